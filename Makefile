@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-depth bench-micro demo stop node-kill node-start release build test test-long foreign-s3 sim model-runs chaos \
+.PHONY: help bench bench-before bench-depth bench-micro compare demo stop node-kill node-start release build test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs check-deps \
 	check-deploy rocksdb release-rocksdb deps test-deps long-deps clean-data
 
@@ -65,8 +65,19 @@ bench: release-rocksdb ## measures yin, and what this machine allows (ROUNDS=, S
 		$(if $(DEPTH),--depth $(DEPTH)) $(if $(LASTING),--lasting $(LASTING)) \
 		$(if $(filter 1,$(HIQLITE)),--hiqlite $(HIQLITE_TARGET)/release/hiqlite-peer)
 
-bench-micro: release-rocksdb ## measures single steps: apply, keys, feed, log, QUIC (ONLY=like: by name)
+# The last commit before nodes had traces, a log on disk, traffic by city, and profiles.
+bench-before: BEFORE := 0a77f5ae
+bench-before: release-rocksdb ## compares the processor time of feeds and likes with an older build (BEFORE=COMMIT, PAIRS=, SECONDS=, CITIES=FOLDER)
+	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
+	@$(ENV); before=$$(deploy/old-yin.sh $(BEFORE)); exec "$$CARGO_TARGET_DIR/release/bench" compare \
+		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" --dir $(DATA)/bench $(if $(PAIRS),--pairs $(PAIRS)) \
+		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(CITIES),--city-data $(CITIES))
+
+bench-micro: release-rocksdb ## measures single steps: apply, keys, feed, log, QUIC, sensitive words (ONLY=like: by name)
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --features jemalloc --bench micro -- $(ONLY)
+
+compare: release-rocksdb ## counts what a feed and a like cost more than at an older commit: make compare BEFORE=COMMIT (needs valgrind)
+	@tests/ratchet/compare.sh $(BEFORE)
 
 bench-depth: release-rocksdb ## measures the processor time of requests with much stored data (OBJECTS=10000,10000000, BIG=1000000, ROUNDS=, KEEP=1)
 	@$(RELEASE_ENV); cargo build --release --locked -p micro --features jemalloc --bin depth
@@ -84,13 +95,25 @@ build: test-deps rocksdb ## builds every program, with the profile of the tests
 test: test-deps rocksdb ## runs every test; ends with "N passed, N failed"
 	@deploy/test.sh
 
-test-long: long-deps release-rocksdb ## also runs the long tests, with RocksDB and allocator of a release (two hours or more)
+test-long: long-deps release-rocksdb ## also runs the long tests, with RocksDB and allocator of a release (three hours or more)
 	@YIN_LONG=1 YIN_ROCKSDB=static YIN_FEATURES=node/jemalloc TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} deploy/test.sh
 	@deploy/foreign-s3.sh
-	@if [ "$$(id -u)" -eq 0 ]; then $(MAKE) distance; else echo "left out: make distance (it needs root)"; fi
+	@tests/stores/run.sh
+	@$(MAKE) clients
+	@$(MAKE) bench-micro ONLY=words
+	@deploy/chart-check.sh
+	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then deploy/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) distance; \
+		else echo "left out: deploy/server-test.sh and make distance (they need root)"; fi
 
 foreign-s3: build ## tries common mistakes with a bucket on another project's S3 server (needs Go)
 	@deploy/foreign-s3.sh
+
+stores: build ## uses S3 servers of five other projects as the bucket (needs Go, Java with Maven, and Node.js)
+	@tests/stores/run.sh $(ONLY)
+
+clients: build ## uploads with eleven HTTP libraries, and through nginx, HAProxy and Caddy
+	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
+	@$(ENV); tests/clients/proxies.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 
 sim: build ## simulates whole clusters in one thread: make sim SEEDS=300 (FROM=, PROFILE=, SECS=)
 	@$(ENV); exec "$$CARGO_TARGET_DIR/debug/sim" --seed $(or $(FROM),$$(date +%s)000) --count $(or $(SEEDS),300) \

@@ -30,7 +30,8 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --system --gid 10001 yin \
     && useradd --system --uid 10001 --gid yin --home-dir /var/lib/yin --shell /usr/sbin/nologin yin \
-    && install -d -o yin -g yin -m 0700 /var/lib/yin /var/lib/yin-s3 /run/yin-join
+    && install -d -o yin -g yin -m 0700 /var/lib/yin /var/lib/yin-s3 /run/yin-join \
+    && install -d -o yin -g yin -m 0755 /run/yin-admin
 COPY --from=build /usr/local/bin/yin /usr/local/bin/yin
 COPY deploy/yin.toml /etc/yin/yin.toml
 USER 10001:10001
@@ -39,9 +40,9 @@ VOLUME ["/var/lib/yin"]
 # HTTP for clients, QUIC between nodes.
 EXPOSE 8080/tcp 7001/udp
 STOPSIGNAL SIGTERM
-# Asks the node over its admin socket. It fails while clients should not be sent to this node. Some
-# orchestrators restart such a container, so a new node has an hour to copy the data.
+# Fails if the node does not answer. Some orchestrators restart such a container, so a missing majority must not
+# count: the node still serves reads. A new node has an hour to copy the data. Balancers should ask /readyz.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=1h --retries=6 \
-    CMD ["yin", "status", "--ready", "--data", "/var/lib/yin"]
+    CMD ["sh", "-c", "yin status --data /var/lib/yin >/dev/null; [ $? -ne 1 ]"]
 ENTRYPOINT ["tini", "--", "yin"]
 CMD ["serve", "--config", "/etc/yin/yin.toml"]

@@ -33,7 +33,7 @@ must_refuse() {
     fi
 }
 
-scripts=(.ci/run deploy/*.sh findings/*.sh tests/mutants/*.sh)
+scripts=(.ci/run deploy/*.sh deploy/chart/*.sh deploy/logs/*.sh findings/*.sh tests/mutants/*.sh tests/ratchet/*.sh tests/stores/*.sh)
 echo "check: shellcheck ${scripts[*]}"
 # shellcheck disable=SC2016  # the broken copy must contain the text as it is
 printf '#!/bin/bash\nrm -rf $1/*\n' >"$broken/script.sh"
@@ -68,6 +68,9 @@ sed 's/yin_ready == 0/yin_ready == 2/' deploy/monitoring/alerts.yaml >"$broken/a
 must_refuse "promtool test rules" "$promtool" test rules "$broken/alerts/alerts-test.yaml"
 "$promtool" test rules deploy/monitoring/alerts-test.yaml
 
+echo "check: a log collector"
+deploy/logs/test.sh
+
 # systemd wants the program of ExecStart to exist, so use another one. Its warnings count as errors.
 echo "check: systemd unit"
 mkdir "$broken/unit" "$broken/bad"
@@ -94,4 +97,7 @@ exposure() {
 must_refuse "systemd-analyze security" exposure "$broken/bad/yin.service"
 exposure "$broken/unit/yin.service"
 tail -n 1 "$broken/security"
+
+echo "check: Helm chart"
+deploy/chart-check.sh --if-installed
 echo "check: all well"

@@ -1,10 +1,11 @@
-# Three nodes and an S3 server on one machine. From the repository's root:
+# Three nodes, an S3 server, Prometheus and Jaeger on one machine. From the repository's root:
 #
-#   export YIN_S3_ACCESS_KEY=yin YIN_S3_SECRET_KEY=$(openssl rand -hex 24)
-#   docker compose -f deploy/compose.yaml up --build
+#   deploy/compose.sh                      starts them, and upgrades them one after the other
+#   deploy/compose.sh --profile grafana    with Grafana and the dashboards, too
 #
-# Nodes: http://localhost:8080, :8081, :8082. The S3 server is the one in the binary, which is meant
-# for a single machine. In production set another one (YIN_S3_ENDPOINT) and remove the service `s3`.
+# Nodes: http://localhost:8080, :8081, :8082. Prometheus: :9090, Jaeger: :16686, Grafana: :3000. The S3 server is
+# the one in the binary, which is meant for a single machine. In production set another one (YIN_S3_ENDPOINT) and
+# remove the service `s3`.
 name: yin
 
 x-node: &node
@@ -29,6 +30,9 @@ x-s3-keys: &s3-keys
 x-node-environment: &node-environment
   <<: *s3-keys
   YIN_TOKEN_FILE: /run/yin-join/token
+  YIN_ADMIN_LISTEN: 0.0.0.0:9180
+  YIN_ADMIN_TOKEN_FILE: /run/yin-admin/token
+  YIN_TRACE_ENDPOINT: http://jaeger:4318
 
 x-healthy-node: &healthy-node
   interval: 2s
@@ -52,7 +56,8 @@ services:
     networks:
       cluster: { ipv4_address: 172.30.77.10 }
 
-  # Makes the first node's identity once, and stores the join token for the others.
+  # Makes the first node's identity once, and stores the join token for the others. Also makes the admin token, with
+  # which Prometheus reads the metrics.
   init:
     <<: *node
     restart: "no"
@@ -65,7 +70,11 @@ services:
           yin init --data /var/lib/yin --zone one --uses 2 --ttl-hours 24 > /run/yin-join/token.new
           mv /run/yin-join/token.new /run/yin-join/token
         fi
-    volumes: ["node1:/var/lib/yin", "join:/run/yin-join"]
+        if [ ! -s /run/yin-admin/token ]; then
+          head -c 32 /dev/urandom | od -An -v -tx1 | tr -d ' \n' > /run/yin-admin/token.new
+          mv /run/yin-admin/token.new /run/yin-admin/token
+        fi
+    volumes: ["node1:/var/lib/yin", "join:/run/yin-join", "admin:/run/yin-admin"]
     network_mode: none
 
   node1:
@@ -84,15 +93,16 @@ services:
       - --s3-path-style
     healthcheck: *healthy-node
     ports: ["127.0.0.1:8080:8080"]
-    volumes: ["node1:/var/lib/yin", "join:/run/yin-join"]
+    volumes: ["node1:/var/lib/yin", "join:/run/yin-join", "admin:/run/yin-admin:ro"]
     networks:
       cluster: { ipv4_address: 172.30.77.11 }
 
   node2:
     <<: *node
     environment: *node-environment
-    depends_on:
-      node1: { condition: service_healthy }
+    depends_on: &after-node1
+      # Not `service_healthy`: after a stop of all nodes, the first one is healthy only with another one.
+      node1: { condition: service_started }
     command:
       - serve
       - --data=/var/lib/yin
@@ -105,15 +115,14 @@ services:
       - --join=172.30.77.11:7001
     healthcheck: *healthy-node
     ports: ["127.0.0.1:8081:8080"]
-    volumes: ["node2:/var/lib/yin", "join:/run/yin-join:ro"]
+    volumes: ["node2:/var/lib/yin", "join:/run/yin-join:ro", "admin:/run/yin-admin:ro"]
     networks:
       cluster: { ipv4_address: 172.30.77.12 }
 
   node3:
     <<: *node
     environment: *node-environment
-    depends_on:
-      node1: { condition: service_healthy }
+    depends_on: *after-node1
     command:
       - serve
       - --data=/var/lib/yin
@@ -126,9 +135,51 @@ services:
       - --join=172.30.77.11:7001
     healthcheck: *healthy-node
     ports: ["127.0.0.1:8082:8080"]
-    volumes: ["node3:/var/lib/yin", "join:/run/yin-join:ro"]
+    volumes: ["node3:/var/lib/yin", "join:/run/yin-join:ro", "admin:/run/yin-admin:ro"]
     networks:
       cluster: { ipv4_address: 172.30.77.13 }
+
+  prometheus:
+    image: prom/prometheus:v3.5.0
+    restart: unless-stopped
+    depends_on:
+      init: { condition: service_completed_successfully }
+    command:
+      - --config.file=/etc/prometheus/prometheus.yaml
+      - --storage.tsdb.path=/prometheus
+      - --storage.tsdb.retention.time=30d
+    ports: ["127.0.0.1:9090:9090"]
+    volumes:
+      - ./monitoring/compose/prometheus.yaml:/etc/prometheus/prometheus.yaml:ro
+      - ./monitoring/alerts.yaml:/etc/prometheus/yin-alerts.yaml:ro
+      - admin:/run/yin-admin:ro
+      - prometheus:/prometheus
+    networks: [cluster]
+
+  # Keeps the newest traces in memory.
+  jaeger:
+    image: jaegertracing/jaeger:2.14.0
+    restart: unless-stopped
+    environment: { JAEGER_LISTEN_HOST: 0.0.0.0 }
+    ports: ["127.0.0.1:16686:16686"]
+    networks: [cluster]
+
+  grafana:
+    image: grafana/grafana:12.3.0
+    profiles: [grafana]
+    restart: unless-stopped
+    environment:
+      # Only this machine reaches the port, so a page needs no login.
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+      GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/yin-dashboards/overview.json
+    ports: ["127.0.0.1:3000:3000"]
+    volumes:
+      - ./monitoring/compose/grafana-sources.yaml:/etc/grafana/provisioning/datasources/yin.yaml:ro
+      - ./monitoring/compose/grafana-dashboards.yaml:/etc/grafana/provisioning/dashboards/yin.yaml:ro
+      - ./monitoring/dashboards:/etc/yin-dashboards:ro
+    networks: [cluster]
 
 volumes:
   s3: {}
@@ -136,6 +187,8 @@ volumes:
   node2: {}
   node3: {}
   join: {}
+  admin: {}
+  prometheus: {}
 
 networks:
   cluster:

@@ -31,8 +31,16 @@ stop() {
 }
 trap 'stop "$node"; stop "$server"; rm -rf "$work"' EXIT
 
+# The kernel never gives these ports to outgoing connections. One of those could take the port while a server restarts.
 free_port() {
-    python3 -c 'import socket; s = socket.create_server(("127.0.0.1", 0)); print(s.getsockname()[1])'
+    python3 -c 'import random, socket
+while True:
+    try:
+        with socket.create_server(("127.0.0.1", random.randrange(10_240, 32_768))) as server:
+            print(server.getsockname()[1])
+            break
+    except OSError:
+        continue'
 }
 
 # within_30_s WHAT COMMAND...: repeats the command until it succeeds, for 30 s at most.

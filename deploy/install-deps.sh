@@ -8,7 +8,8 @@
 #                                   power and fill disks, strace for syncs that fail, ffmpeg for
 #                                   videos as many writers make them, Chromium and Node.js for the
 #                                   web app
-#   deploy/install-deps.sh --long   and for the long ones: mpv, which plays videos, and Firefox
+#   deploy/install-deps.sh --long   and for the long ones: mpv, which plays videos, Firefox, and the
+#                                   databases from which `yin import` reads
 #   deploy/install-deps.sh --ci     and the linters of .ci/run
 #
 # Only for Debian and its derivatives (apt-get, as root or with sudo). This does not install Rust:
@@ -20,10 +21,12 @@ case ${1:-} in
     "") ;;
     --tests) packages+=(e2fsprogs ffmpeg git mount python3 strace) ;;
     --long)
-        packages+=(e2fsprogs ffmpeg git mount mpv python3 strace)
+        packages+=(curl e2fsprogs ffmpeg git mount mpv openssl python3 python3-venv strace)
+        packages+=(mariadb-server redis-server)
         command -v firefox >/dev/null || packages+=(firefox-esr)
+        command -v javac >/dev/null || packages+=(default-jdk-headless)
         ;;
-    --ci) packages+=(e2fsprogs ffmpeg git mount python3 python3-venv shellcheck strace systemd) ;;
+    --ci) packages+=(curl e2fsprogs ffmpeg git mount python3 python3-venv shellcheck strace systemd) ;;
     *)
         echo "usage: deploy/install-deps.sh [--tests | --long | --ci]" >&2
         exit 2

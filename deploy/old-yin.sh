@@ -1,13 +1,37 @@
 #!/usr/bin/env bash
-# Builds `yin` from before feature levels, once, and prints its path. `make test-long` upgrades nodes of that
-# build. The build takes minutes, because it compiles the old versions of all libraries.
+# Builds `yin` from an older commit, once, and prints its path. The build takes minutes, because it compiles the old
+# versions of all libraries.
+#
+#   deploy/old-yin.sh            from before feature levels: `make test-long` upgrades nodes of that build
+#   deploy/old-yin.sh COMMIT     from this commit, as `make release` does: `make bench-before` measures it
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 
-# The last commit before feature levels.
-commit=8e9094e
-yin=$YIN_CACHE/old/yin-$commit
+if [ $# -eq 0 ]; then
+    # The last commit before feature levels.
+    commit=8e9094e
+    yin=$YIN_CACHE/old/yin-$commit
+    profile=debug
+else
+    commit=$1
+    yin=$YIN_CACHE/old/release-$commit
+    profile=release
+fi
+
+# build: compiles the commit in the present folder.
+build() {
+    if [ "$profile" = release ]; then
+        # In a shell of its own, since another RocksDB may belong to that commit.
+        env -u CARGO_TARGET_DIR -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC YIN_ROCKSDB=static bash -euc '
+            deploy/rocksdb.sh static
+            source deploy/env.sh
+            cargo build --release --locked --features node/jemalloc -p node --bin yin --target-dir target'
+    else
+        cargo build --locked -p node --bin yin --target-dir target
+    fi
+}
+
 if [ ! -x "$yin" ]; then
     if ! git -C "$YIN_ROOT" cat-file -e "$commit^{commit}" 2>/dev/null; then
         echo "old-yin: this clone does not reach back to $commit: git fetch --unshallow" >&2
@@ -18,7 +42,7 @@ if [ ! -x "$yin" ]; then
     trap 'rm -rf "$building"' EXIT
     git -C "$YIN_ROOT" archive "$commit" | tar -x -C "$building"
     # A separate target directory, so that the present binary is not replaced.
-    (cd "$building" && cargo build --locked -p node --bin yin --target-dir target) >&2
-    mv "$building/target/debug/yin" "$yin"
+    (cd "$building" && build) >&2
+    mv "$building/target/$profile/yin" "$yin"
 fi
 echo "$yin"

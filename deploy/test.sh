@@ -27,7 +27,7 @@ fi
 
 # Fetch and compile first, so that the time limit is only for the tests.
 [ -n "${YIN_WITHOUT_CHROMIUM:-}" ] || deploy/app-tools.sh >/dev/null
-[ -n "${YIN_WITHOUT_PROMETHEUS:-}" ] || deploy/monitoring-tools.sh >/dev/null
+[ -n "${YIN_WITHOUT_PROMETHEUS:-}" ] || monitoring=$(deploy/monitoring-tools.sh)
 features=(${YIN_FEATURES:+--features "$YIN_FEATURES"})
 cargo test --workspace --locked --no-run "${features[@]}" "$@"
 # Some tests run the built binaries themselves. (Why `--test house`: see the Makefile's build.)
@@ -64,7 +64,12 @@ if [ -n "${YIN_WITHOUT_CHROMIUM:-}" ]; then
     echo "test: left out: the web app in a browser (it needs Chromium and Node.js)"
 fi
 if [ -n "${YIN_WITHOUT_PROMETHEUS:-}" ]; then
-    echo "test: left out: dashboards and alerts on a live cluster (they need Prometheus)"
+    echo "test: left out: dashboards, alerts and a collector on a live cluster (they need Prometheus)"
+else
+    [ -x "$monitoring/victoria-metrics" ] ||
+        echo "test: left out: dashboards and alerts with VictoriaMetrics (Go must be able to compile it)"
+    [ -x "$monitoring/otel-collector" ] ||
+        echo "test: left out: traces in the OpenTelemetry Collector (Go must be able to compile it)"
 fi
 if [ -n "${YIN_WITHOUT_FFMPEG:-}" ]; then
     echo "test: left out: videos as many writers make them (they need ffmpeg)"

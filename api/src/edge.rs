@@ -13,7 +13,8 @@ mod recent_table;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use self::estimate::Estimate;
 use self::hint::{ClientHints, MARGIN};
 use self::measurements::{Measurement, Measurements};
 use self::nodes::NodeMap;
+use crate::answer::base_url::BaseUrl;
 use crate::request::address::{ConnectionInfo, Origin};
 
 /// How many new measurements wait for [`Edge::take_news`]. Further ones stay on this node.
@@ -41,6 +43,8 @@ pub struct Edge(Arc<EdgeState>);
 struct EdgeState {
     /// A node is so far away from this one that it may be clearly nearer to a client.
     is_spread: AtomicBool,
+    /// Nodes that give signs of life.
+    living: AtomicU32,
     nodes: RwLock<Arc<NodeMap>>,
     measurements: Mutex<Measurements>,
     news: Mutex<Vec<Measurement>>,
@@ -74,10 +78,12 @@ impl Edge {
     pub fn set_nodes(&self, me: NodeId, nodes: NodeMap) {
         let is_far = |node: &NodeId| nodes.between(me, *node).is_some_and(|time| time >= MARGIN);
         let is_spread = nodes.nodes.keys().any(is_far);
+        let living = u32::try_from(nodes.living().count()).unwrap_or(u32::MAX);
         let mut known = self.0.nodes.write().unwrap_or_else(PoisonError::into_inner);
         *known = Arc::new(nodes);
         drop(known);
         self.0.is_spread.store(is_spread, Ordering::Relaxed);
+        self.0.living.store(living, Ordering::Relaxed);
     }
 
     /// Returns what clients of this node have measured since the last call, and their TCP handshakes: at most
@@ -109,6 +115,12 @@ impl Edge {
     pub(crate) fn nodes(&self) -> Arc<NodeMap> {
         let nodes = self.0.nodes.read().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(&nodes)
+    }
+
+    /// Returns how many nodes live, this one included.
+    pub(crate) fn living(&self) -> NonZeroU32 {
+        let living = self.0.living.load(Ordering::Relaxed);
+        NonZeroU32::new(living).unwrap_or(NonZeroU32::MIN)
     }
 
     /// Can a node be clearly nearer to a client than this one? No while all nodes are in one place.
@@ -150,11 +162,14 @@ impl Edge {
     }
 
     /// Returns the node that is clearly nearer to a client than this one, `me`. It is seldom computed anew.
+    /// `own` returns the address at which the client reached this node. It decides which others the client
+    /// can use.
     pub(crate) fn nearer_node(
         &self,
         me: NodeId,
         place: ClientPlace,
         lag_max: u64,
+        own: impl FnOnce() -> Option<BaseUrl>,
     ) -> Option<NodeId> {
         let client = place.address?;
         let now = Instant::now();
@@ -162,8 +177,14 @@ impl Edge {
         if !is_due {
             return last;
         }
-        let estimates = self.estimates(me, place);
-        let node = hint::choose(last, me, &estimates, &self.nodes(), lag_max);
+        let nodes = self.nodes();
+        let sources = nodes.usable_sources(own()?.as_str());
+        let mut estimates = self.estimates(me, place);
+        estimates.retain(|id, _| {
+            let source = nodes.nodes.get(id).map(|node| node.url_source);
+            *id == me || source.is_some_and(|source| sources.contains(&source))
+        });
+        let node = hint::choose(last, me, &estimates, &nodes, lag_max);
         locked(&self.0.hints).set(client, node, now);
         node
     }

@@ -3,7 +3,9 @@
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
 
 use crate::answer::error::Code;
-use crate::server::meter::QUEUES;
+use crate::request::rate_limit::LimitScope;
+use crate::request::refusals::{BODIES, CONNECTIONS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS};
+use crate::server::meter::{LISTS, PASSWORDS, QUEUES, UPLOADS};
 use crate::server::routes::HttpRoute;
 
 /// Codes from this one on do not depend on what an endpoint does, so pages and files can have them, too.
@@ -34,8 +36,9 @@ pub fn describe() {
     describe_counter!(
         "yin_http_limited_total",
         Unit::Count,
-        "Requests refused because there were too many, or too many wrong passwords, by limit \
-         (label scope): a sudden rise means an attack or a limit that is too low"
+        "Requests refused and connections closed because there were too many, or too many wrong \
+         passwords, by limit (label scope): a sudden rise means an attack or a limit that is too \
+         low. `yin limits` shows the clients"
     );
     describe_counter!(
         "yin_http_panics_total",
@@ -46,13 +49,13 @@ pub fn describe() {
         "yin_http_queue_length",
         Unit::Count,
         "Requests that wait for their turn on this node, by queue: passwords that have to be \
-         hashed, uploads, and covers of uploaded videos"
+         hashed, uploads, covers of uploaded videos, and pages of long lists"
     );
     describe_histogram!(
         "yin_http_queue_wait_seconds",
         Unit::Seconds,
         "How long requests waited for their turn, by queue: a rise means that this node has too \
-         much to do"
+         much to do. The queue threads is that of all requests"
     );
     describe_counter!(
         "yin_edge_hints_total",
@@ -66,6 +69,18 @@ pub fn describe() {
         "Round trips between clients and nodes that this node learned, by source: client means \
          that clients measured them, handshake that this node did, and node that another node \
          told them"
+    );
+    describe_counter!(
+        "yin_http_traces_dropped_total",
+        Unit::Count,
+        "Requests that should have left a trace and did not, because too many waited for theirs: a \
+         steady rise means that trace.sample_one_in is too small"
+    );
+    describe_gauge!(
+        "yin_https_certificate_expires_seconds",
+        Unit::Seconds,
+        "Unix time at which the certificate that clients get ends (https.certificate_file): a replaced file is \
+         used within seconds"
     );
     begin();
 }
@@ -86,19 +101,15 @@ fn begin() {
         }
     }
     begin_failures("unknown", false);
-    for scope in [
-        "login_per_address",
-        "register_per_address",
-        "upload_per_address",
-        "upload_per_user",
-        "write_per_address",
-        "write_per_user",
-        "wrong_passwords",
-    ] {
+    let rates = LimitScope::ALL.map(LimitScope::name);
+    let others = [BODIES, CONNECTIONS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS];
+    let queues = [LISTS, PASSWORDS, UPLOADS];
+    for scope in rates.into_iter().chain(others).chain(queues) {
         counter!("yin_http_limited_total", "scope" => scope).absolute(0);
     }
     counter!("yin_http_panics_total").absolute(0);
     counter!("yin_edge_hints_total").absolute(0);
+    counter!("yin_http_traces_dropped_total").absolute(0);
     for source in ["client", "handshake", "node"] {
         counter!("yin_edge_measurements_total", "source" => source).absolute(0);
     }

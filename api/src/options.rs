@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::answer::base_url::BaseUrl;
 use crate::request::address::Networks;
+use crate::server::routes::HttpRoute;
 
 /// The node's `[api]` settings. Every field has a default; unknown fields are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,16 +20,25 @@ pub struct Options {
     /// as `public_url`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cdn_url: Option<String>,
-    /// IANA name of the time zone for `create_date`.
+    /// IANA name of the time zone for `create_date`, and for the hours that operators see.
     pub time_zone: String,
     /// Trusted proxies: their `X-Forwarded-*` headers are used. Addresses or networks (`10.0.0.0/8`).
     pub trusted_proxies: Vec<String>,
     /// Browsers and players that ask for the first page, a video or a cover are sent on to a clearly nearer
     /// node (HTTP 307), if one is known.
     pub redirect_to_nearest: bool,
+    /// Connections at the same time. 0: as many as the process may open files, without those that it needs for
+    /// its data.
+    pub connections_max: usize,
     /// Requests that are handled at the same time; further ones are answered 503. One client address gets as
-    /// many as are free, half of all at most.
+    /// many as are free, half of all at most. So does each kind: reads, writes, logins.
     pub requests_max: usize,
+    /// Lists with more than 100 elements that are sent at the same time; further ones are answered 503. One
+    /// client address gets as many as are free.
+    pub lists_max: usize,
+    /// When requests wait longer than this for a thread, writes are answered 503, and at twice this time also
+    /// reads. 0: none is.
+    pub overload_wait_ms: u64,
     /// How long one request may take, except uploads.
     pub request_timeout_ms: u64,
     /// How long a connection may be idle. A balancer must not keep its connections to a node for longer: it
@@ -61,6 +71,7 @@ pub struct Options {
     pub password: PasswordOptions,
     pub upload: UploadOptions,
     pub limits: RateLimits,
+    pub words: WordOptions,
 }
 
 /// How passwords are hashed (argon2id).
@@ -115,11 +126,21 @@ pub struct Rate {
     pub burst: u32,
 }
 
-/// Limits on this node, per client address (IPv6: per /64) and per user. The defaults are meant to stop
-/// machines, not people.
+/// Limits on this node, per client address (IPv6: per /64), per user and per route. The defaults are meant to
+/// stop machines, not people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RateLimits {
+    /// The limits hold for the whole cluster, not for each node: each allows its share of them. Only for
+    /// clients that a balancer spreads over all nodes. It does not change `requests`.
+    pub cluster_wide: bool,
+    /// All requests to endpoints of this node. Videos, pictures and health checks do not count.
+    pub requests: Rate,
+    /// Limits of single routes for all clients together, with spaces between them: `PATH=RATE/BURST`, e.g.
+    /// `/douyin/comment/list=50/200`.
+    pub per_route: String,
+    pub read_per_address: Rate,
+    pub read_per_user: Rate,
     pub register_per_address: Rate,
     pub login_per_address: Rate,
     /// Has no effect, and only remains so that older files can be read. It locked owners out.
@@ -131,6 +152,36 @@ pub struct RateLimits {
     pub write_per_user: Rate,
 }
 
+/// Sensitive words, and what happens to texts of users that have them. Texts from before stay as they are.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct WordOptions {
+    /// Words, separated by commas.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub list: Option<String>,
+    /// A file on this node with more words, one a line: see [`crate::words`]. It is read at the start, and
+    /// when this name changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// Names of new users. They cannot be masked.
+    pub names: WordAction,
+    pub titles: WordAction,
+    pub comments: WordAction,
+    pub messages: WordAction,
+}
+
+/// What happens to a text with a sensitive word.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum WordAction {
+    /// It is stored.
+    Pass,
+    /// It is stored with a `*` for each character of the word.
+    Mask,
+    /// It is refused, and the error names the word.
+    Refuse,
+}
+
 impl Default for Options {
     fn default() -> Self {
         Self {
@@ -139,7 +190,10 @@ impl Default for Options {
             time_zone: "Asia/Shanghai".to_owned(),
             trusted_proxies: Vec::new(),
             redirect_to_nearest: false,
+            connections_max: 0,
             requests_max: 4_096,
+            lists_max: 256,
+            overload_wait_ms: 500,
             request_timeout_ms: 30_000,
             idle_timeout_ms: 620_000,
             read_timeout_ms: 5_000,
@@ -156,6 +210,7 @@ impl Default for Options {
             password: PasswordOptions::default(),
             upload: UploadOptions::default(),
             limits: RateLimits::default(),
+            words: WordOptions::default(),
         }
     }
 }
@@ -186,7 +241,7 @@ impl Default for UploadOptions {
             unproven_bytes_max: 4 << 30,
             covers_parallel_max: 0,
             cover_wait_ms: 10_000,
-            bucket_wait_ms: 10_000,
+            bucket_wait_ms: 12_000,
             orphan_age_s: 24 * 3_600,
         }
     }
@@ -196,6 +251,11 @@ impl Default for RateLimits {
     fn default() -> Self {
         let rate = |per_second, burst| Rate { per_second, burst };
         Self {
+            cluster_wide: false,
+            requests: rate(0, 0),
+            per_route: String::new(),
+            read_per_address: rate(0, 0),
+            read_per_user: rate(0, 0),
             register_per_address: rate(20, 2_000),
             login_per_address: rate(20, 2_000),
             login_per_name: None,
@@ -203,6 +263,19 @@ impl Default for RateLimits {
             upload_per_user: rate(2, 200),
             write_per_address: rate(2_000, 20_000),
             write_per_user: rate(200, 4_000),
+        }
+    }
+}
+
+impl Default for WordOptions {
+    fn default() -> Self {
+        Self {
+            list: None,
+            file: None,
+            names: WordAction::Refuse,
+            titles: WordAction::Refuse,
+            comments: WordAction::Mask,
+            messages: WordAction::Mask,
         }
     }
 }
@@ -236,6 +309,7 @@ impl Options {
     pub(crate) fn parse(&self) -> Result<ParsedOptions, InvalidSetting> {
         for (name, is_set) in [
             ("requests_max", self.requests_max > 0),
+            ("lists_max", self.lists_max > 0),
             ("idle_timeout_ms", self.idle_timeout_ms > 0),
             ("body_bytes_max", self.body_bytes_max > 0),
             ("list_items_max", self.list_items_max > 0),
@@ -251,6 +325,17 @@ impl Options {
             }
         }
         crate::request::password::Hasher::check(&self.password)?;
+        self.limits.routes().map_err(|why| InvalidSetting {
+            name: "limits.per_route",
+            why,
+        })?;
+        if self.words.names == WordAction::Mask {
+            return Err(InvalidSetting {
+                name: "words.names",
+                why: "must be pass or refuse: a user with a masked name could not log in"
+                    .to_owned(),
+            });
+        }
         Ok(ParsedOptions {
             public: base("public_url", self.public_url.as_deref())?,
             cdn: base("cdn_url", self.cdn_url.as_deref())?,
@@ -269,6 +354,10 @@ impl Options {
         })
     }
 
+    pub(crate) fn overload_wait(&self) -> Duration {
+        Duration::from_millis(self.overload_wait_ms)
+    }
+
     pub(crate) fn read_timeout(&self) -> Duration {
         Duration::from_millis(self.read_timeout_ms)
     }
@@ -282,6 +371,33 @@ impl Options {
     pub(crate) fn write_timeout(&self) -> Duration {
         Duration::from_millis(self.write_timeout_ms)
     }
+}
+
+impl RateLimits {
+    /// Returns the limits of routes, by path.
+    pub(crate) fn routes(&self) -> Result<Vec<(&'static str, Rate)>, String> {
+        let limits = self.per_route.split_whitespace();
+        let limits = limits.map(|limit| {
+            route_limit(limit).ok_or_else(|| {
+                format!(
+                    "{limit} is not PATH=RATE/BURST with the path of an endpoint, such as \
+                     /douyin/comment/list=50/200"
+                )
+            })
+        });
+        limits.collect()
+    }
+}
+
+fn route_limit(limit: &str) -> Option<(&'static str, Rate)> {
+    let (path, rate) = limit.split_once('=')?;
+    let route = HttpRoute::find(path).filter(|route| route.is_endpoint())?;
+    let (per_second, burst) = rate.split_once('/')?;
+    let rate = Rate {
+        per_second: per_second.parse().ok()?,
+        burst: burst.parse().ok()?,
+    };
+    Some((route.path, rate))
 }
 
 fn base(name: &'static str, url: Option<&str>) -> Result<Option<BaseUrl>, InvalidSetting> {
@@ -325,5 +441,17 @@ mod tests {
         assert!(refused(r#"{"requests_max":0}"#).contains("api.requests_max"));
         assert!(refused(r#"{"password":{"memory_kib":1}}"#).contains("api.password"));
         assert!(refused(r#"{"colour":"red"}"#).contains("colour"));
+        for wrong in [
+            "/douyin/feed",
+            "/douyin/feed=1",
+            "/healthz=1/2",
+            "/nothing=1/2",
+        ] {
+            let options = format!(r#"{{"limits":{{"per_route":"{wrong}"}}}}"#);
+            assert!(
+                refused(&options).contains("api.limits.per_route"),
+                "{wrong}"
+            );
+        }
     }
 }

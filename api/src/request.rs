@@ -1,9 +1,11 @@
 //! What comes in: parameters, bodies and tokens of a request, and the limits for its sender.
 pub(crate) mod address;
+pub(crate) mod admission;
 pub(crate) mod body;
 pub(crate) mod call;
 pub(crate) mod fair_share;
 pub(crate) mod form;
+pub(crate) mod forwarded;
 pub(crate) mod idempotency;
 pub mod logins;
 pub(crate) mod multipart;
@@ -11,7 +13,10 @@ pub(crate) mod number;
 pub(crate) mod params;
 pub(crate) mod part;
 pub(crate) mod password;
+pub(crate) mod proxy_hints;
 pub(crate) mod rate_limit;
+pub(crate) mod refusals;
 pub(crate) mod session;
 pub(crate) mod text;
 pub(crate) mod trace;
+pub(crate) mod turns;

@@ -75,9 +75,13 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="YinLeaderChangesOften"}', value: 1 }]
   - name: YinPeerSlow
+    # Node 4 is a learner in a far zone.
     interval: 1m
     input_series:
       - { series: 'yin_peer_round_trip_seconds{job="yin",instance="n1",peer="2"}', values: '0.01 0.3x20' }
+      - { series: 'yin_peer_round_trip_seconds{job="yin",instance="n1",peer="4"}', values: '0.3x21' }
+      - { series: 'yin_peer_is_fellow_voter{job="yin",instance="n1",peer="2"}', values: '1x21' }
+      - { series: 'yin_peer_is_fellow_voter{job="yin",instance="n1",peer="4"}', values: '0x21' }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
@@ -178,15 +182,18 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{ labels: '{alertname="YinFollowerBehind"}', value: 1 }]
-  - name: YinReplicaDies
+  - name: YinNodeFails
+    # The counter of n1 goes on in its next process. The replica of n2 was started again within the same process.
     interval: 1m
     input_series:
-      - { series: 'yin_raft_deaths_total{job="yin",instance="n1"}', values: '0 0 0 1x5' }
+      - { series: 'yin_node_failures_total{job="yin",instance="n1"}', values: '4 4 _ 5x5' }
+      - { series: 'yin_node_failures_total{job="yin",instance="n2"}', values: '0x8' }
+      - { series: 'yin_raft_deaths_total{job="yin",instance="n2"}', values: '0 0 0 1x5' }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 1m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 5m
-        exp_samples: [{ labels: '{alertname="YinReplicaDies"}', value: 1 }]
+        exp_samples: [{ labels: '{alertname="YinNodeFails"}', value: 2 }]
   - name: YinSnapshotsFail
     interval: 1m
     input_series:
@@ -224,6 +231,16 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 2h
         exp_samples: [{ labels: '{alertname="YinCertificateNotRenewed"}', value: 1 }]
+  - name: YinHttpsCertificateEnds
+    # Time begins at 0 here: 9 days are left.
+    interval: 1m
+    input_series:
+      - { series: 'yin_https_certificate_expires_seconds{job="yin",instance="n1"}', values: '777600x130' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2h
+        exp_samples: [{ labels: '{alertname="YinHttpsCertificateEnds"}', value: 1 }]
   - name: YinRequestsFail
     interval: 1m
     input_series:
@@ -282,6 +299,16 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{ labels: '{alertname="YinBucketFails"}', value: 1 }]
+  - name: YinBackupOld
+    interval: 1h
+    input_series:
+      - { series: 'yin_backup_time_seconds{job="yin",instance="n1"}', values: '1x60' }
+      - { series: 'yin_backup_time_seconds{job="yin",instance="n2"}', values: '0x60' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 47h }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 50h
+        exp_samples: [{ labels: '{alertname="YinBackupOld"}', value: 1 }]
   - name: YinPasswordsGuessed
     interval: 1m
     input_series:

@@ -68,13 +68,16 @@ groups:
           summary: "{{ $labels.instance }} saw {{ $value | humanize }} changes of the leader in 15 minutes"
           description: "Each stops writes for a second. Look for a slow disk (yin_log_sync_seconds), an overloaded machine or a bad network; set cluster.profile to wan for nodes that are far apart."
 
+      # Learners may be as far away as their clients are.
       - alert: YinPeerSlow
-        expr: yin_peer_round_trip_seconds > 0.25
+        expr: |
+          yin_peer_round_trip_seconds > 0.25
+          and on (job, instance, peer) yin_peer_is_fellow_voter == 1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "A round trip from {{ $labels.instance }} to node {{ $labels.peer }} takes {{ $value | humanizeDuration }}"
-          description: "Writes wait for the fastest majority. Voters should not be further apart than this, even with cluster.profile = wan."
+          description: "Both have a vote, and writes wait for the fastest majority. Voters should not be further apart than this, even with cluster.profile = wan."
 
       # Each node asks each other member every 2 s, so a follower sees 0.5 errors a second at most.
       - alert: YinPeerUnreachable
@@ -157,12 +160,13 @@ groups:
           summary: "Node {{ $labels.node }} lacks {{ $value | humanize }} log entries"
           description: "If this does not fall, its disk is too slow, or it is down. Until then it cannot replace a failed node."
 
-      - alert: YinReplicaDies
-        expr: increase(yin_raft_deaths_total[1h]) > 0
-        labels: { severity: critical }
+      # A process that fails ends before its metrics are read again, so the next one counts that.
+      - alert: YinNodeFails
+        expr: increase(yin_node_failures_total[1h]) > 0 or increase(yin_raft_deaths_total[1h]) > 0
+        labels: { severity: warning }
         annotations:
-          summary: "The replica on {{ $labels.instance }} stopped after an error"
-          description: "It was started again. The log has the reason, most often a failing disk."
+          summary: "{{ $labels.instance }} failed within the last hour"
+          description: "It was started again. `yin logs --level error --since 2h` shows the reason, most often a failing disk. If it shows none, the system killed the process, for example because memory ran out."
 
       - alert: YinSnapshotsFail
         expr: increase(yin_raft_snapshot_failures_total[1h]) > 2
@@ -193,6 +197,15 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           description: "Nodes renew it after 30 of its 90 days. The log says why this fails."
+
+      # Only nodes with HTTPS have this metric. If your certificates live only some days, lower the limit.
+      - alert: YinHttpsCertificateEnds
+        expr: yin_https_certificate_expires_seconds - time() < 10 * 24 * 3600
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The HTTPS certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          description: "After that, clients refuse this node. Renew the certificate: the node takes new files within seconds. If it cannot use them, `yin status` says why."
 
   - name: yin-clients
     rules:
@@ -249,6 +262,13 @@ groups:
         annotations:
           summary: "The S3 bucket fails {{ $labels.instance }} ({{ $labels.operation }})"
           description: "Look into the log of the S3 server."
+
+      - alert: YinBackupOld
+        expr: time() - max by (job) (yin_backup_time_seconds > 0) > 2 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The latest backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+          description: "`yin status` on the nodes says why none is made. `yin backup` makes one now."
 
       - alert: YinPasswordsGuessed
         expr: sum by (job) (increase(yin_http_limited_total{scope="wrong_passwords"}[10m])) > 100

@@ -12,6 +12,10 @@ use transport::network::PeerId;
 pub struct NodeReport {
     /// The address for clients, e.g. `http://10.0.0.3:8080`.
     pub http_url: String,
+    /// Where `http_url` comes from: `advertised`, `shared` or `listening`. Older builds do not say it.
+    pub http_url_source: String,
+    /// The host name and port at which other nodes reach this one; empty if it only has an IP address.
+    pub cluster_name: String,
     pub zone: String,
     /// `leader`, `voter`, `learner`, `joining`, `draining` or `damaged`.
     pub role: String,
@@ -51,9 +55,11 @@ pub type MemberList = BTreeMap<PeerId, MemberView>;
 /// because nodes of other releases read them, too.
 impl NodeReport {
     /// Returns the keys and values for gossip. Texts longer than [`TEXT_BYTES_MAX`] are cut.
-    pub(crate) fn keys(&self) -> [(&'static str, String); 10] {
+    pub(crate) fn keys(&self) -> [(&'static str, String); 12] {
         [
             ("http_url", cut(&self.http_url)),
+            ("http_url_source", cut(&self.http_url_source)),
+            ("cluster_name", cut(&self.cluster_name)),
             ("zone", cut(&self.zone)),
             ("role", cut(&self.role)),
             ("version", cut(&self.version)),
@@ -74,6 +80,8 @@ impl NodeReport {
         let text = |key| get(key).map(cut).unwrap_or_default();
         NodeReport {
             http_url: text("http_url"),
+            http_url_source: text("http_url_source"),
+            cluster_name: text("cluster_name"),
             zone: text("zone"),
             role: text("role"),
             version: text("version"),
@@ -129,7 +137,8 @@ fn read_round_trips(text: &str) -> BTreeMap<PeerId, Duration> {
     pairs.collect()
 }
 
-/// Longest text that a node sends or accepts. Four such texts and the numbers stay below 2 kB, round trips apart.
+/// Longest text that a node sends or accepts. Six such texts and the numbers stay below 2 kB, without the round
+/// trips.
 const TEXT_BYTES_MAX: usize = 256;
 
 fn cut(text: &str) -> String {
@@ -143,6 +152,8 @@ mod tests {
     fn report() -> NodeReport {
         NodeReport {
             http_url: "http://10.0.0.3:8080".into(),
+            http_url_source: "listening".into(),
+            cluster_name: "yin-2.example:7001".into(),
             zone: "home".into(),
             role: "voter".into(),
             version: "0.1.0".into(),
@@ -198,6 +209,6 @@ mod tests {
             .iter()
             .map(|(key, value)| key.len() + value.len())
             .sum();
-        assert!(size + 4 * TEXT_BYTES_MAX < 2000, "{size}");
+        assert!(size + 6 * TEXT_BYTES_MAX < 2000, "{size}");
     }
 }

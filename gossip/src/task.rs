@@ -219,7 +219,7 @@ impl GossipTask {
             && !std::mem::replace(&mut observations.has_warned_of_duplicate, true)
         {
             let node = self.network.me();
-            tracing::error!(%node, %address, "another process gossips as this node; was its data directory copied?");
+            tracing::error!(peer = %node, %address, "another process gossips as this node; was its data directory copied?");
         }
         let me = self.network.me();
         let now = Instant::now();

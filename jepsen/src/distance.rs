@@ -19,9 +19,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 
-use self::finding::{Finding, table};
+use self::finding::{Finding, exit_code, table};
 use self::region::{Plan, Region};
+use crate::evidence::Begun;
 use crate::world::Ground;
+use crate::world::stall::Probe;
 
 /// What can be checked, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -74,8 +76,8 @@ pub(crate) struct Distance {
 }
 
 impl Distance {
-    /// Returns the exit code: 0 if all promises were kept, otherwise 1. Call it on the main thread before any
-    /// other thread exists.
+    /// Returns the exit code: 0 if all promises were kept, 1 if one was broken, 3 if one could not be measured.
+    /// Call it on the main thread before any other thread exists.
     ///
     /// # Errors
     /// If the harness fails. That is no verdict.
@@ -97,7 +99,7 @@ impl Distance {
         let figures = serde_json::to_vec_pretty(&findings)?;
         std::fs::write(self.out.join("findings.json"), figures).context("writing the figures")?;
         println!("\n{}", table(&findings));
-        Ok(u8::from(findings.iter().any(|finding| !finding.is_kept)))
+        Ok(exit_code(&findings))
     }
 
     async fn check(&self, seed: u64, ground: Ground) -> Result<Vec<Finding>> {
@@ -113,12 +115,15 @@ impl Distance {
         };
         let region = Region::start(ground, plan).await?;
         let phase = Duration::from_secs(self.seconds);
+        let begun = Begun::now();
+        let probe = Probe::start(begun);
         let mut findings = Vec::new();
         for check in Check::value_variants() {
             if !self.only.is_empty() && !self.only.contains(check) {
                 continue;
             }
             println!("checking {check:?}");
+            let from_ns = begun.elapsed_ns();
             let found = match check {
                 Check::Staying => staying::check(&region, phase / 6).await,
                 Check::Pairs => pairs::check(&region, self.pairs, seed).await,
@@ -129,10 +134,12 @@ impl Distance {
             };
             // What one check leaves behind must not disturb the next one.
             region.connect(0.0, None);
-            findings.extend(found.unwrap_or_else(|error| {
+            let found = found.unwrap_or_else(|error| {
                 let promise = format!("the check {check:?} ends");
-                vec![Finding::new(promise, format!("{error:#}"), false)]
-            }));
+                vec![Finding::unmeasured(promise, format!("{error:#}"))]
+            });
+            let stalled_ms = probe.worst_ms(from_ns, begun.elapsed_ns());
+            findings.extend(found.into_iter().map(|finding| finding.weigh(stalled_ms)));
         }
         Ok(findings)
     }

@@ -6,7 +6,8 @@
 //! [`nemesis`] has the faults, [`schedule`] their times, [`workload`] the clients. [`coverage`]
 //! says what must have happened. [`evidence`] has all data of a run, and [`report`] draws it.
 //!
-//! Exit codes: 0 no violation found, 1 violation, 2 unknown, 3 the harness failed.
+//! Exit codes: 0 no violation found, 1 violation, 2 unknown, 3 the harness failed. `jepsen distance` also ends
+//! with 3 if a check could not be measured.
 mod chaos;
 mod coverage;
 mod distance;

@@ -12,6 +12,8 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 
+use crate::logs::line;
+
 /// Lines that can wait for the reader. With usual lines this is about 1 MiB.
 const LINES_MAX: usize = 4_096;
 
@@ -22,6 +24,16 @@ static IS_REPLICA_ENDING: AtomicBool = AtomicBool::new(false);
 /// Drops the lines of openraft from now on, because the replica is about to be stopped.
 pub(crate) fn silence_openraft() {
     IS_REPLICA_ENDING.store(true, Ordering::Relaxed);
+}
+
+/// Returns whether an event belongs into the log.
+pub(crate) fn is_wanted(event: &Metadata<'_>) -> bool {
+    !event.target().starts_with("openraft") || !IS_REPLICA_ENDING.load(Ordering::Relaxed)
+}
+
+/// Counts lines that are in no log, by where they should have gone.
+pub(crate) fn count_lost(output: &'static str, lines: u64) {
+    metrics::counter!("yin_log_lines_lost_total", "output" => output).increment(lines);
 }
 
 /// How the lines of the log look.
@@ -48,17 +60,13 @@ impl LineFormat {
     fn notice(self, lost: u64) -> String {
         const WHAT: &str = "log lines were dropped: no process read standard error";
         let (priority, target) = (self.priority(Level::WARN), module_path!());
+        if self.is_json {
+            return format!("{priority}{}", line::notice(lost, WHAT, target));
+        }
         let mut time = String::new();
         // Writing to a string cannot fail.
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
-        if self.is_json {
-            format!(
-                "{priority}{{\"timestamp\":\"{time}\",\"level\":\"WARN\",\"message\":\"{WHAT}\",\
-                 \"lines\":{lost},\"target\":\"{target}\"}}\n"
-            )
-        } else {
-            format!("{priority}{time}  WARN {target}: {WHAT} lines={lost}\n")
-        }
+        format!("{priority}{time}  WARN {target}: {WHAT} lines={lost}\n")
     }
 }
 
@@ -93,6 +101,16 @@ impl StderrWriter {
             queue,
             dropped,
         })
+    }
+
+    /// Begins a line of this level.
+    pub(crate) fn line(&self, level: Level) -> LogLine<'_> {
+        LogLine {
+            writer: self,
+            priority: self.format.priority(level),
+            is_wanted: true,
+            bytes: Vec::new(),
+        }
     }
 
     /// Waits until all lines so far are written, or the time ends.
@@ -141,19 +159,12 @@ impl<'a> MakeWriter<'a> for StderrWriter {
     type Writer = LogLine<'a>;
 
     fn make_writer(&'a self) -> LogLine<'a> {
-        LogLine {
-            writer: self,
-            priority: self.format.priority(Level::INFO),
-            is_wanted: true,
-            bytes: Vec::new(),
-        }
+        self.line(Level::INFO)
     }
 
     fn make_writer_for(&'a self, event: &Metadata<'_>) -> LogLine<'a> {
-        let mut line = self.make_writer();
-        line.priority = self.format.priority(*event.level());
-        line.is_wanted =
-            !event.target().starts_with("openraft") || !IS_REPLICA_ENDING.load(Ordering::Relaxed);
+        let mut line = self.line(*event.level());
+        line.is_wanted = is_wanted(event);
         line
     }
 }
@@ -184,6 +195,7 @@ impl Drop for LogLine<'_> {
             Ok(()) => {}
             Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {
                 self.writer.dropped.fetch_add(1, Ordering::Relaxed);
+                count_lost("stderr", 1);
             }
         }
     }

@@ -1,16 +1,22 @@
 //! `yin`: the only binary. It starts and stops the parts of a node in order, and runs the other
 //! commands.
 mod admin;
+mod backup;
 mod bench;
 mod config;
 mod data;
+mod import;
 mod log_writer;
+mod logs;
 mod membership;
 mod metric_table;
+mod pprof;
 mod process_metrics;
 mod random;
 mod serve;
 mod telemetry;
+mod traces;
+mod traffic;
 
 use std::io::IsTerminal as _;
 use std::os::unix::process::CommandExt as _;
@@ -22,16 +28,19 @@ use clap::Parser as _;
 use serde::Serialize;
 
 use crate::admin::blobs::{self, BlobsShape};
-use crate::admin::clocks::{self, ClocksShape};
 use crate::admin::shapes::{MemberShape, StatusShape, TransferRequest, VerifyShape};
-use crate::admin::{client, drain, retire, revoke, table, tokens};
+use crate::admin::{
+    client, clocks, cluster_config, drain, limits, retire, revoke, show, table, tokens,
+};
+use crate::backup::restore;
 use crate::config::cli::{
-    AdminArgs, BucketCommand, Cli, CliCommand, DevCommand, DevS3Args, InternalCommand, Output,
-    StatusArgs,
+    AdminArgs, BucketCommand, Cli, CliCommand, DevCommand, DevS3Args, ImportCommand,
+    InternalCommand, Output, StatusArgs,
 };
 use crate::config::settings;
 use crate::data::permissions;
 use crate::membership::{init, recover};
+use crate::pprof::sampler;
 use crate::serve::node::{self, ExitReason};
 use crate::serve::signals;
 
@@ -114,6 +123,8 @@ fn restart() -> std::io::Error {
     let program = program.unwrap_or_else(|_| "/proc/self/exe".into());
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_else(|| "yin".into());
+    // The timer of a running profile would go on, and end the new program.
+    sampler::halt();
     std::process::Command::new(program)
         .arg0(name)
         .args(arguments)
@@ -147,6 +158,10 @@ async fn run(command: CliCommand) -> Result<Next> {
             let members: Vec<MemberShape> = get(&args, "/members").await?;
             print(&args, &members, |members| table::members(members))?;
         }
+        CliCommand::Logs(flags) => logs::command::run(&flags).await?,
+        CliCommand::LogLevel(flags) => logs::command::run_level(&flags).await?,
+        CliCommand::Trace(args) => admin::traces::run(&args).await?,
+        CliCommand::Traffic(flags) => admin::traffic::run(&flags).await?,
         CliCommand::Verify(flags) if flags.blobs => {
             let report: BlobsShape = client::recount(&flags.admin.data, "/verify/blobs").await?;
             print(&flags.admin, &report, blobs::table)?;
@@ -161,6 +176,7 @@ async fn run(command: CliCommand) -> Result<Next> {
                 return Ok(Next::Exit(ExitCode::FAILURE));
             }
         }
+        CliCommand::Show(command) => show::run(command).await?,
         CliCommand::Bucket(BucketCommand::Claim { admin, old_names }) => {
             client::request::<_, ()>(&admin.data, "/bucket/claim", Some(&old_names)).await?;
             print(&admin, &(), |()| blobs::claimed(old_names))?;
@@ -177,15 +193,13 @@ async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Drain(flags) => drain::run(&flags).await?,
         CliCommand::Retire(flags) => retire::run(&flags).await?,
         CliCommand::Revoke(flags) => revoke::run(&flags).await?,
+        CliCommand::Limits(args) => limits::run(&args).await?,
+        CliCommand::Config(command) => cluster_config::run(&command).await?,
         CliCommand::Recover(flags) => recover::run(&flags).await?,
-        CliCommand::Clock(flags) if flags.accept => {
-            let accepted = client::request(&flags.admin.data, "/clock", Some(&())).await?;
-            print(&flags.admin, &accepted, clocks::accepted)?;
-        }
-        CliCommand::Clock(flags) => {
-            let clocks: ClocksShape = get(&flags.admin, "/clock").await?;
-            print(&flags.admin, &clocks, clocks::table)?;
-        }
+        CliCommand::Backup(flags) => backup::client::run(&flags).await?,
+        CliCommand::Restore(flags) => restore::run(&flags).await?,
+        CliCommand::Clock(flags) => clocks::run(&flags).await?,
+        CliCommand::Import(ImportCommand::Goyin(flags)) => import::run(&flags).await?,
         CliCommand::Dev(DevCommand::S3(flags)) => dev_s3(&flags).await?,
         CliCommand::Bench(_) | CliCommand::Internal(InternalCommand::Cover { .. }) => {
             unreachable!("handled before the runtime")

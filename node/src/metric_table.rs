@@ -38,12 +38,32 @@ fn describe() {
         "Requests whose answers are not completely sent, including downloads and waiting chat \
          polls: a steady rise means that this node is overloaded"
     );
+    describe_feeds();
     describe_cluster();
     describe_machine();
     counter!("yin_leader_moves_total").absolute(0);
+    counter!("yin_backup_failures_total").absolute(0);
+    counter!("yin_log_lines_lost_total", "output" => "stderr").absolute(0);
+    counter!("yin_log_lines_lost_total", "output" => "disk").absolute(0);
+    counter!("yin_traces_sent_total").absolute(0);
+    for why in ["collector", "queue"] {
+        counter!("yin_traces_lost_total", "why" => why).absolute(0);
+    }
     gauge!("yin_ready").set(0.0);
     gauge!("yin_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     process_metrics::begin();
+}
+
+fn describe_feeds() {
+    describe_counter!(
+        "yin_feeds_total",
+        Unit::Count,
+        "Feeds that clients got, by their country, region and city. The first 100 places of each \
+         node are counted apart, and later ones as country other. Without city data, all are unknown"
+    );
+    for country in ["unknown", "other"] {
+        counter!("yin_feeds_total", "country" => country, "region" => "", "city" => "").absolute(0);
+    }
 }
 
 fn describe_cluster() {
@@ -62,11 +82,43 @@ fn describe_cluster() {
         Unit::Seconds,
         "Round trip to another node, by its number (label peer): NaN while that node is dead"
     );
+    describe_gauge!(
+        "yin_peer_is_fellow_voter",
+        Unit::Count,
+        "1 if both this node and another one (label peer) have a vote, otherwise 0: writes may wait for the \
+         round trip between two voters"
+    );
+    describe_gauge!(
+        "yin_settings_revision",
+        Unit::Count,
+        "Revision of the cluster's settings that this node uses: it should be the same on all nodes"
+    );
+    describe_gauge!(
+        "yin_backup_time_seconds",
+        Unit::Seconds,
+        "Unix time at which the latest complete backup was made, by any node; 0 if there is none"
+    );
+    describe_counter!(
+        "yin_backup_failures_total",
+        Unit::Count,
+        "Backups and test restores of this node that failed: yin status says why"
+    );
     describe_counter!(
         "yin_leader_moves_total",
         Unit::Count,
         "Times that this node handed leadership to another zone because most writes enter there: \
          a steady rise means that clients move to and fro"
+    );
+    describe_counter!(
+        "yin_traces_sent_total",
+        Unit::Count,
+        "Traces that the collector took (trace.endpoint)"
+    );
+    describe_counter!(
+        "yin_traces_lost_total",
+        Unit::Count,
+        "Traces that the collector did not get (label why): collector, because it did not take them, or \
+         queue, because too many waited. Requests are not affected"
     );
     describe_gauge!(
         "yin_certificate_expires_seconds",
@@ -91,6 +143,18 @@ fn describe_machine() {
         "yin_disk_reserve_bytes",
         Unit::Bytes,
         "With less free space than this, the node refuses writes (storage.disk_reserve_bytes)"
+    );
+    describe_counter!(
+        "yin_node_failures_total",
+        Unit::Count,
+        "Times that this node ended without being stopped: after an error, by a crash or by a kill. The next \
+         process tells of it, and yin logs has the reason"
+    );
+    describe_counter!(
+        "yin_log_lines_lost_total",
+        Unit::Count,
+        "Lines that are missing in the log, by output: stderr if no process reads standard error, disk \
+         if the disk is full or slow"
     );
     describe_counter!(
         "process_cpu_seconds_total",

@@ -4,15 +4,20 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::env::VarError;
 use std::io::IsTerminal as _;
 use std::panic::PanicHookInfo;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tracing::level_filters::LevelFilter;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::Directive;
+use tracing_subscriber::layer::{Layer, SubscriberExt as _};
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use crate::log_writer::{LineFormat, StderrWriter};
+use crate::logs::disk::{DiskLog, DiskOptions};
+use crate::logs::line::LineLayer;
 use crate::metric_table;
 
 /// Upper limits of the buckets of histograms whose names end with `_seconds`. Uploads may take a minute.
@@ -24,44 +29,124 @@ const SECONDS: [f64; 16] = [
 const COUNTS: [f64; 10] = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0];
 
 /// What is logged unless `YIN_LOG` says something else.
-const USUAL_FILTER: &str =
-    "info,openraft=error,chitchat=warn,object_store=warn,s3s=warn,s3s_fs=warn";
+const USUAL_FILTER: &str = "info";
+/// Comes before a filter with `info`, `debug` or `trace` for all targets. Otherwise most lines would be from
+/// these libraries.
+const QUIET_LIBRARIES: &str = "openraft=error,chitchat=warn,object_store=warn,s3s=warn,s3s_fs=warn";
 /// What is logged whatever `YIN_LOG` says: what operators did, and why a process ended.
 const ALWAYS: [&str; 3] = ["audit=info", "fatal=error", "panic=error"];
 
 /// How long a thread that panicked waits until its line was read.
 const PANIC_WITHIN: Duration = Duration::from_millis(100);
 
+/// What can be changed of the log while the program runs.
+static CONTROLS: OnceLock<LogControls> = OnceLock::new();
+
+struct LogControls {
+    filter: reload::Handle<EnvFilter, Registry>,
+    disk: DiskLog,
+}
+
+/// The two places of the log.
+#[derive(Clone)]
+pub(crate) struct LogOutputs {
+    stderr: StderrWriter,
+    disk: DiskLog,
+}
+
+impl LogOutputs {
+    /// Waits until the lines so far are written. Each place gets this time.
+    pub(crate) fn flush(&self, within: Duration) {
+        self.stderr.flush(within);
+        self.disk.flush(within);
+    }
+}
+
 /// Starts logging to standard error, by the [`filter`] of `YIN_LOG`. The returned value can flush the last
 /// lines.
 ///
 /// # Errors
 /// When no thread can be started.
-pub(crate) fn logs() -> std::io::Result<StderrWriter> {
+pub(crate) fn logs() -> std::io::Result<LogOutputs> {
     let format = LineFormat {
         is_json: !std::io::stderr().is_terminal(),
         has_priority: is_journal(),
     };
-    let lines = StderrWriter::start(format, std::io::stderr())?;
+    let outputs = LogOutputs {
+        stderr: StderrWriter::start(format, std::io::stderr())?,
+        disk: DiskLog::new(),
+    };
     // The command fails with the filter's error, which has to be logged, too.
-    let mut filter = filter().unwrap_or_else(|_| EnvFilter::new(USUAL_FILTER));
-    for always in ALWAYS {
-        filter = filter.add_directive(always.parse().expect("a directive"));
-    }
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(lines.clone());
+    let filter = filter().or_else(|_| parse_filter(USUAL_FILTER));
+    let filter = filter.expect("the usual filter can be read");
+    let (filter, changed_filter) = reload::Layer::new(with_necessary(filter));
+    let lines = LineLayer {
+        stderr: format.is_json.then(|| outputs.stderr.clone()),
+        disk: outputs.disk.clone(),
+        trace: api::traces::current,
+    };
+    let lines: Box<dyn Layer<Registry> + Send + Sync> = if format.is_json {
+        Box::new(lines)
+    } else {
+        let text = fmt::layer::<Registry>().with_writer(outputs.stderr.clone());
+        Box::new(text.and_then(lines))
+    };
+    tracing_subscriber::registry()
+        .with(lines.with_filter(filter))
+        .init();
+    // This function is called once.
+    let _ = CONTROLS.set(LogControls {
+        filter: changed_filter,
+        disk: outputs.disk.clone(),
+    });
     if format.is_json {
-        builder.json().flatten_event(true).init();
-        let flushed = lines.clone();
+        let flushed = outputs.clone();
         std::panic::set_hook(Box::new(move |panic| {
             log_panic(panic);
             flushed.flush(PANIC_WITHIN);
         }));
-    } else {
-        builder.init();
     }
-    Ok(lines)
+    Ok(outputs)
+}
+
+/// Writes the log to this disk, too, with all lines since the start of the program. `None`: not on this node.
+pub(crate) fn write_to_disk(options: Option<DiskOptions>) {
+    let started = CONTROLS.get().map(|it| it.disk.start(options));
+    if let Some(Err(error)) = started {
+        tracing::warn!(%error, "this node keeps no log on its disk, so `yin logs` misses its lines");
+    }
+}
+
+/// Changes the filter of the log from now on. An empty `text` is the filter of `YIN_LOG`, as at the start.
+///
+/// # Errors
+/// When a part of it is neither a level nor `target=level`. The old filter stays.
+pub(crate) fn set_filter(text: &str) -> Result<()> {
+    let new = match text.trim() {
+        "" => filter()?,
+        text => parse_filter(text)?,
+    };
+    let controls = CONTROLS.get().context("this program has no log")?;
+    controls
+        .filter
+        .reload(with_necessary(new))
+        .context("changing the filter of the log")?;
+    tracing::info!(target: "audit", filter = text, "the filter of the log was changed");
+    Ok(())
+}
+
+/// Returns the present filter of the log, as `YIN_LOG` could have it.
+pub(crate) fn filter_in_use() -> String {
+    let controls = CONTROLS.get();
+    let filter = controls.map(|it| it.filter.with_current(ToString::to_string));
+    filter.and_then(Result::ok).unwrap_or_default()
+}
+
+fn with_necessary(filter: EnvFilter) -> EnvFilter {
+    let always = ALWAYS.into_iter();
+    always.fold(filter, |filter, always| {
+        filter.add_directive(always.parse().expect("a directive"))
+    })
 }
 
 /// Reads the filter of the log from `YIN_LOG`. An empty one is the usual one.
@@ -70,17 +155,21 @@ pub(crate) fn logs() -> std::io::Result<StderrWriter> {
 /// When a part of it is neither a level nor `target=level`.
 pub(crate) fn filter() -> Result<EnvFilter> {
     match std::env::var("YIN_LOG") {
-        Ok(text) => parse_filter(&text),
+        Ok(text) => parse_filter(&text).context("understanding YIN_LOG"),
         Err(VarError::NotPresent) => parse_filter(""),
         Err(VarError::NotUnicode(_)) => bail!("YIN_LOG is not UTF-8"),
     }
 }
 
-fn parse_filter(text: &str) -> Result<EnvFilter> {
+/// Reads a filter of the log. An empty one is the usual one.
+///
+/// # Errors
+/// When a part of it is neither a level nor `target=level`.
+pub(crate) fn parse_filter(text: &str) -> Result<EnvFilter> {
     let parts = text.split(',').map(str::trim);
-    let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
+    let mut parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
     if parts.is_empty() {
-        return Ok(EnvFilter::new(USUAL_FILTER));
+        parts.push(USUAL_FILTER);
     }
     for part in &parts {
         // A word alone would be a target, and everything else would be silent: most often, a misspelt level.
@@ -93,12 +182,17 @@ fn parse_filter(text: &str) -> Result<EnvFilter> {
             && part.parse::<Directive>().is_ok();
         if !is_level && !is_rule {
             bail!(
-                "YIN_LOG has {part:?}, which is neither a level (error, warn, info, debug, trace, off) nor a \
-                 rule like access=debug"
+                "{part:?} is neither a level (error, warn, info, debug, trace, off) nor a rule like \
+                 access=debug"
             );
         }
     }
-    EnvFilter::try_new(parts.join(",")).context("understanding YIN_LOG")
+    let levels = parts.iter().map(|part| part.parse::<LevelFilter>());
+    let is_verbose = levels.flatten().max() >= Some(LevelFilter::INFO);
+    // Later rules win, so each library can still be asked for.
+    let quiet = is_verbose.then_some(QUIET_LIBRARIES);
+    let parts: Vec<&str> = quiet.into_iter().chain(parts).collect();
+    EnvFilter::try_new(parts.join(",")).context("understanding the filter")
 }
 
 /// Returns whether standard error goes to systemd's journal. The variable alone does not tell: programs that a
@@ -212,9 +306,12 @@ mod tests {
     #[test]
     fn a_filter_that_makes_no_sense_is_refused() {
         let same = |text: &str| parse_filter(text).unwrap().to_string();
-        assert_eq!(same(""), EnvFilter::new(USUAL_FILTER).to_string());
+        assert_eq!(same(""), same("info"));
         assert_eq!(same(" , "), same(""));
         assert_eq!(same("info, access=debug"), same("info,access=debug"));
+        assert_eq!(same("debug"), same(&format!("{QUIET_LIBRARIES},debug")));
+        assert!(same("debug,openraft=debug").contains("openraft=debug"));
+        assert!(!same("error").contains("openraft"));
         for wrong in [
             "error,raft=loud",
             "verbose",
@@ -223,7 +320,7 @@ mod tests {
             "=info",
         ] {
             let why = parse_filter(wrong).unwrap_err().to_string();
-            assert!(why.contains("YIN_LOG"), "{wrong}: {why}");
+            assert!(why.contains("neither a level"), "{wrong}: {why}");
         }
     }
 }

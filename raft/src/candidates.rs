@@ -121,7 +121,7 @@ fn judge(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<boo
             _ = stopping.wait_for(|is_stopping| *is_stopping) => {}
             may_lead = may_lead_by_all(&core, &raft, node) => {
                 if !may_lead {
-                    tracing::warn!(node, "a node that does not vote wants to lead: refused");
+                    tracing::warn!(peer = node, "a node that does not vote wants to lead: refused");
                 }
                 tell.send_replace(Some(may_lead));
             }
@@ -173,7 +173,7 @@ async fn ask(core: &Core, node: u64) -> Option<(u64, Voters)> {
     match codec::decode("the voters", &answer) {
         Ok(voters) => Some((node, voters)),
         Err(error) => {
-            tracing::warn!(node, %error, "an answer cannot be read");
+            tracing::warn!(peer = node, %error, "an answer cannot be read");
             None
         }
     }

@@ -8,6 +8,7 @@ use model::time::{self, Timestamp};
 
 use crate::core::Core;
 use crate::interface::{Consistency, Error};
+use crate::leader_breaker::Asker;
 use crate::member_survey::{self, Members, SurveyResult};
 use crate::message::{AdminOutcome, WriteOutcome};
 use crate::proposer;
@@ -103,7 +104,13 @@ async fn raise(core: &Core, surveyed: &SurveyResult) {
 
 async fn jump(core: &Core, term: u64, to: ClockReading, is_ordered: bool) -> WriteOutcome {
     // A new leader may not have applied the rise of the level yet.
-    let reading = read::read(core, Consistency::Linearizable, core.election() * 4).await;
+    let reading = read::read(
+        core,
+        Asker::Node,
+        Consistency::Linearizable,
+        core.election() * 4,
+    )
+    .await;
     let level = reading.and_then(|_| core.level());
     let level = match level {
         Ok(level) => level,

@@ -18,6 +18,7 @@ use crate::clock::Clock;
 use crate::codec;
 use crate::freshness::Proofs;
 use crate::interface::{Error, Reading, Status};
+use crate::leader_breaker::LeaderBreaker;
 use crate::lost_entries::VerifiedTerm;
 use crate::member_survey::Survey;
 use crate::message::WriteOutcome;
@@ -27,7 +28,7 @@ use crate::progress::Progress;
 use crate::session_lease::SessionLeases;
 use crate::session_lease::member::QueuedSession;
 use crate::snapshot::Durability;
-use crate::snapshot_transfer::IncomingSnapshots;
+use crate::snapshot_transfer::{IncomingSnapshots, OutgoingSnapshots};
 use crate::stamp::Stamps;
 use crate::starts::Starts;
 use crate::state_machine::{AppliedState, StateMachine};
@@ -75,6 +76,7 @@ pub(crate) struct Core {
     pub(crate) verified_term: VerifiedTerm,
     pub(crate) candidates: Candidates,
     pub(crate) incoming_snapshots: IncomingSnapshots,
+    pub(crate) outgoing_snapshots: Arc<OutgoingSnapshots>,
     pub(crate) applied: Arc<AppliedState>,
     pub(crate) running: RwLock<Running>,
     pub(crate) leadership: watch::Sender<Leadership>,
@@ -82,6 +84,7 @@ pub(crate) struct Core {
     /// True once this node has applied everything that was committed before it started.
     pub(crate) is_recovered: watch::Sender<bool>,
     pub(crate) leader_contact: LeaderContact,
+    pub(crate) leader_breaker: LeaderBreaker,
     pub(crate) is_disk_low: AtomicBool,
     /// At the leader: so many voters are low on disk space that no write could be committed.
     pub(crate) is_quorum_low: AtomicBool,
@@ -139,6 +142,7 @@ impl Core {
             events: broadcast::Sender::new(options.limits.events_waiting_max.max(1)),
             room: parts.room,
             applied_bytes: AtomicU64::new(0),
+            times: Arc::default(),
         };
         let started = parts.clock.since_boot().as_nanos();
         let sessions = SessionLeases::new(options.limits.lease, Arc::clone(&parts.clock), sessions);
@@ -153,12 +157,14 @@ impl Core {
             verified_term: VerifiedTerm::default(),
             candidates: Candidates::default(),
             incoming_snapshots: IncomingSnapshots::default(),
+            outgoing_snapshots: Arc::default(),
             applied: Arc::new(applied),
             running: RwLock::new(Running::Restarting),
             leadership: watch::Sender::default(),
             status: watch::Sender::new(Status::before_start()),
             is_recovered: watch::Sender::default(),
             leader_contact: LeaderContact::begin(),
+            leader_breaker: LeaderBreaker::new(),
             is_disk_low: AtomicBool::default(),
             is_quorum_low: AtomicBool::default(),
             proposals,

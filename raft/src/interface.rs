@@ -31,6 +31,8 @@ pub struct Proposal {
 pub struct Written {
     pub reply: Reply,
     pub position: Position,
+    /// How long the leader took to answer. After that, this node only had to apply the change itself.
+    pub answered_after: Duration,
 }
 
 /// How fresh a read must be.

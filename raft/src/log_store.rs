@@ -12,6 +12,7 @@ use openraft::{LogIdOptionExt, OptionalSend};
 use storage::log::LogStore;
 
 use crate::codec;
+use crate::entry_times::{EntryMoment, EntryTimes};
 use crate::shutdown::ShutdownGuard;
 use crate::snapshot::Durability;
 use crate::types::{Entry, LogId, Types, Vote};
@@ -25,6 +26,7 @@ pub(crate) struct Log {
     store: Arc<dyn LogStore>,
     /// `None` in openraft's own test suite, which purges entries that no state has applied.
     durability: Option<Arc<Durability>>,
+    times: Arc<EntryTimes>,
     append_bytes_max: usize,
     _guard: ShutdownGuard,
 }
@@ -33,12 +35,14 @@ impl Log {
     pub(crate) fn new(
         store: Arc<dyn LogStore>,
         durability: Option<Arc<Durability>>,
+        times: Arc<EntryTimes>,
         append_bytes_max: usize,
         guard: ShutdownGuard,
     ) -> Self {
         Self {
             store,
             durability,
+            times,
             append_bytes_max,
             _guard: guard,
         }
@@ -203,12 +207,23 @@ impl RaftLogStorage<Types> for Log {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries = entries
+        let entries: Vec<_> = entries
             .into_iter()
             .map(|entry| (entry.index(), codec::encode_entry(&entry)))
             .collect();
+        let ends = entries.first().zip(entries.last());
+        let indexes = ends.map(|(first, last)| first.0..=last.0);
+        if let Some(indexes) = &indexes {
+            self.times.begin(indexes.clone());
+        }
+        let times = Arc::clone(&self.times);
         // Only the store knows when the entries are on disk, so only it completes the callback.
-        let done = Box::new(move |result| callback.io_completed(result));
+        let done = Box::new(move |result: io::Result<()>| {
+            if let (Ok(()), Some(indexes)) = (&result, indexes) {
+                times.note(indexes, EntryMoment::Synced);
+            }
+            callback.io_completed(result);
+        });
         self.store.append(entries, done).await
     }
 

@@ -164,11 +164,11 @@ async fn ask(core: &Core, node: u64, reading: ClockReading) -> Option<MemberRepo
     let about = match answer.map(|answer| About::read(&answer)) {
         Ok(Ok(about)) => about,
         Ok(Err(error)) => {
-            tracing::warn!(%error, node, "cannot read how a peer is");
+            tracing::warn!(%error, peer = node, "cannot read how a peer is");
             return None;
         }
         Err(error) => {
-            tracing::debug!(%error, node, "a peer does not say how it is");
+            tracing::debug!(%error, peer = node, "a peer does not say how it is");
             return None;
         }
     };

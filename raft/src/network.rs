@@ -318,6 +318,8 @@ impl RaftNetworkV2<Types> for Peer {
             closed = &mut cancel => return Err(StreamingError::Closed(closed)),
             announced = self.announce(vote, &data.info) => announced?,
         };
+        let core = self.core.upgrade();
+        let _transfer = core.map(|core| core.outgoing_snapshots.begin(self.peer));
         let (chunks, taken) = mpsc::channel(CHUNKS_AHEAD);
         let reading = snapshot_transfer::send(data, skipped, chunks);
         let sending = self

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::id::NodeId;
+use storage::breaker::BreakerRules;
 use storage::log::LogStore;
 use storage::metadata::MetadataStore;
 use storage::state::StateStore;
@@ -47,6 +48,9 @@ impl Options {
         }
     }
 }
+
+/// When requests of clients that need the leader fail at once, unless the operator says otherwise.
+pub const BREAKER_RULES: BreakerRules = BreakerRules::new(1_000, 20);
 
 /// On a long line, a write waits at most about this long for the next request or entry that may leave.
 const WAIT_MS: u64 = 16;

@@ -1,8 +1,8 @@
 //! The membership plan: a pure function from the state of the cluster to the one next step.
 //!
 //! Only the leader acts on it. A silent node loses its vote only when a live learner takes its place, or when
-//! the node is certainly gone: an operator retired it, or another node has its address. How votes are spread
-//! over zones is in [`crate::spread`].
+//! the node is certainly gone: an operator retired it, or another node has its address or name. How votes are
+//! spread over zones is in [`crate::spread`].
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -30,6 +30,8 @@ pub struct MemberLiveness {
     pub unfit: BTreeMap<NodeId, &'static str>,
     /// The zone of each node that names one.
     pub zones: BTreeMap<NodeId, String>,
+    /// The host name and port of each node that has one.
+    pub names: BTreeMap<NodeId, String>,
     /// The last entry that each node has applied.
     pub applied: BTreeMap<NodeId, u64>,
     pub round_trips: RoundTrips,
@@ -66,6 +68,8 @@ pub struct Standing {
     pub unfit: BTreeMap<NodeId, &'static str>,
     /// The zone of each node. Nodes that name none count as one zone.
     pub zones: BTreeMap<NodeId, String>,
+    /// The host name and port of each node that has one. Gossip remembers those of silent nodes for a while.
+    pub names: BTreeMap<NodeId, String>,
     pub round_trips: RoundTrips,
     /// How many voters there should be.
     pub voters_wanted: usize,
@@ -98,6 +102,25 @@ pub fn next(standing: &Standing) -> Option<Step> {
         .or_else(|| standing.improve())
 }
 
+/// Returns the only `alive` node with the name of `node`, which is gone. It is newer.
+///
+/// A machine that lost its disk often comes back at another address, but under its name. For example, a pod of
+/// Kubernetes does. A name that several living nodes share proves nothing.
+#[must_use]
+pub fn namesake(
+    names: &BTreeMap<NodeId, String>,
+    alive: &BTreeSet<NodeId>,
+    node: NodeId,
+) -> Option<NodeId> {
+    let name = names.get(&node)?;
+    let mut living = alive
+        .iter()
+        .copied()
+        .filter(|it| names.get(it) == Some(name));
+    let found = living.next().filter(|found| *found > node);
+    found.filter(|_| living.next().is_none())
+}
+
 impl Standing {
     /// Describes the cluster as this node knows it from its `status`, its state and the nodes' `liveness`.
     ///
@@ -128,6 +151,7 @@ impl Standing {
             unfit: liveness.unfit,
             // What a node says now is newer than what it said when it joined.
             zones: zones.chain(liveness.zones).collect(),
+            names: liveness.names,
             round_trips: liveness.round_trips,
             voters_wanted: model::cluster::settings(view)?.voters as usize,
         })
@@ -139,16 +163,33 @@ impl Standing {
         2 * voters.intersection(&self.alive).count() > voters.len()
     }
 
-    /// Returns the live member that has the address of `node`, which is then certainly gone. Its number must
-    /// be higher: a new node is a member a moment before it is heard of, and the old one must not pass for
-    /// its successor.
+    /// Returns the live member that has the address or the name of `node`, which is then certainly gone. Its
+    /// number must be higher: a new node is a member a moment before it is heard of, and the old one must not
+    /// pass for its successor.
     fn successor(&self, node: NodeId) -> Option<NodeId> {
+        if !self.silent.contains(&node) {
+            return None;
+        }
         let address = self.addresses.get(&node)?;
         let is_alive = |other: &NodeId| *other > node && self.alive.contains(other);
         let mut others = self.addresses.iter().filter(|(other, _)| is_alive(other));
-        let is_gone = self.silent.contains(&node);
-        let found = others.find(|(_, theirs)| is_gone && *theirs == address);
-        found.map(|(other, _)| *other)
+        let found = others.find(|(_, theirs)| *theirs == address);
+        let at_address = found.map(|(other, _)| *other);
+        at_address.or_else(|| {
+            let namesake = namesake(&self.names, &self.alive, node)?;
+            // No other node has checked a name. So a name alone takes a vote only if it gives it to a new node.
+            let is_enough = if self.voters.contains(&node) {
+                self.may_vote(namesake)
+            } else {
+                self.addresses.contains_key(&namesake)
+            };
+            is_enough.then_some(namesake)
+        })
+    }
+
+    /// Can this learner take a vote?
+    fn may_vote(&self, node: NodeId) -> bool {
+        self.learners.contains(&node) && !self.voteless.contains(&node)
     }
 
     /// Returns the voters that are not retired.
@@ -186,13 +227,13 @@ impl Standing {
             }
             let mut voters = self.voters.clone();
             voters.remove(old);
-            let may_vote =
-                |node: &NodeId| self.learners.contains(node) && !self.voteless.contains(node);
-            let new = match successor.filter(may_vote) {
-                Some(successor) => Some(successor).filter(|node| self.has_caught_up(*node)),
-                None => self.candidate(&voters, &self.alive),
+            let new = match successor.filter(|node| self.may_vote(*node)) {
+                Some(successor) if self.has_caught_up(successor) => Some(successor),
+                // It may copy data for hours, so it is not waited for when the old one is gone for long.
+                Some(_) if !self.lost.contains(old) => None,
+                Some(_) | None => self.candidate(&voters, &self.alive),
             };
-            let is_certainly_gone = successor.is_some_and(|node| !may_vote(&node));
+            let is_certainly_gone = successor.is_some_and(|node| !self.may_vote(node));
             if new.is_none() && !is_certainly_gone {
                 continue;
             }
@@ -328,6 +369,43 @@ mod tests {
         assert_eq!(voters(next(&wiped)), Some(ids(&[1, 2])));
         (wiped.voters, wiped.learners) = (ids(&[1, 2]), ids(&[3, 4]));
         assert_eq!(next(&wiped), Some(Step::Remove(NodeId(3))));
+    }
+
+    #[test]
+    fn a_newcomer_takes_the_place_of_the_voter_whose_name_it_has() {
+        let mut wiped = standing(&[1, 2, 3], &[4]);
+        let at = |node: u8| SocketAddr::from(([10, 0, 0, node], 7001));
+        wiped.addresses = [1_u8, 2, 3, 4]
+            .map(|node| (NodeId(node.into()), at(node)))
+            .into();
+        let names = |names: [&str; 4]| (1..).map(NodeId).zip(names.map(str::to_owned)).collect();
+        wiped.names = names(["a", "b", "c", "c"]);
+        assert_eq!(next(&wiped), None, "both are alive");
+        (wiped.alive, wiped.silent) = (ids(&[1, 2, 4]), ids(&[3]));
+        wiped.replicated.insert(NodeId(4), 10);
+        assert_eq!(next(&wiped), None, "it has not caught up");
+        let mut slow = wiped.clone();
+        slow.learners.insert(NodeId(5));
+        slow.alive.insert(NodeId(5));
+        slow.replicated.insert(NodeId(5), 5_000);
+        assert_eq!(next(&slow), None);
+        slow.lost = ids(&[3]);
+        assert_eq!(voters(next(&slow)), Some(ids(&[1, 2, 5])));
+        wiped.replicated.insert(NodeId(4), 5_000);
+        assert_eq!(voters(next(&wiped)), Some(ids(&[1, 2, 4])));
+        let mut after = wiped.clone();
+        (after.voters, after.learners) = (ids(&[1, 2, 4]), ids(&[3]));
+        assert_eq!(next(&after), Some(Step::Remove(NodeId(3))));
+
+        // A name proves nothing if several living nodes have it, or if the other one votes or never may.
+        let mut shared = wiped.clone();
+        shared.names = names(["a", "c", "c", "c"]);
+        assert_eq!(next(&shared), None);
+        shared.names = names(["c", "c", "b", "d"]);
+        (shared.alive, shared.silent) = (ids(&[2, 3, 4]), ids(&[1]));
+        assert_eq!(next(&shared), None);
+        wiped.voteless = ids(&[4]);
+        assert_eq!(next(&wiped), None);
     }
 
     #[test]

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use crate::codec::SequenceBuilder;
 use crate::core::{Core, yield_to_others};
+use crate::entry_times::EntryMoment;
 use crate::interface::Error;
 use crate::message::{Write, WriteOutcome};
 use crate::session_lease::SessionKey;
@@ -258,6 +259,8 @@ fn own_request(core: &Core) -> RequestId {
 struct NextEntry {
     batch: CommandBatch,
     answers: Vec<oneshot::Sender<WriteOutcome>>,
+    /// How long the oldest of them was in the queue.
+    waited: Duration,
 }
 
 /// Returns one stamp for a whole entry, since the log gives the order of its commands. Returns `None` until
@@ -355,6 +358,7 @@ fn gather(
     Some(NextEntry {
         batch: CommandBatch(builder.finish()),
         answers,
+        waited,
     })
 }
 
@@ -382,6 +386,11 @@ impl NextEntry {
             Ok(written) => {
                 metrics::histogram!("yin_raft_commit_seconds").record(begun.elapsed());
                 let id = written.log_id;
+                let queued = begun.checked_sub(self.waited).unwrap_or(begun);
+                let times = &core.applied.times;
+                times.note_at(id.index(), EntryMoment::Queued, queued);
+                times.note_at(id.index(), EntryMoment::Proposed, begun);
+                times.note_at(id.index(), EntryMoment::Committed, Instant::now());
                 // Before the writes are acknowledged, the leases of earlier leaders must be over.
                 core.sessions.lead(id.committed_leader_id().term);
                 self.answer_each(id.index(), written.data.0);

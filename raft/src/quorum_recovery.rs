@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use model::id::NodeId;
+use serde::{Deserialize, Serialize};
 use storage::log::LogStore;
 use storage::state::StateStore;
 use tokio::sync::oneshot;
@@ -27,6 +29,42 @@ pub struct QuorumRecovery {
     pub former: BTreeSet<NodeId>,
     /// The last entry that this node has. Later ones, which only the former voters had, are lost.
     pub last_index: u64,
+}
+
+/// How far the data of a node goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LogExtent {
+    /// The term of the last entry. Of two nodes, the one with the later term has more, even if its log is
+    /// shorter. With equal terms, the longer log has more.
+    pub term: u64,
+    pub last_index: u64,
+    /// A majority had all entries up to this one, as far as the node knows.
+    pub committed_index: u64,
+}
+
+/// Returns how far the data of a node goes. It may be running.
+///
+/// # Errors
+/// When the disk fails.
+pub fn extent(log: &dyn LogStore, state: &dyn StateStore) -> io::Result<LogExtent> {
+    let marker = state.read().map_err(io::Error::other)?.marker;
+    let applied = codec::decode_marker(&marker)?.last_log_id;
+    let status = log.status();
+    let decode = |id: &Bytes| codec::decode_log_id(id);
+    let purged = status.purged.as_ref().map(decode).transpose()?;
+    let committed = status.committed.as_ref().map(decode).transpose()?;
+    let mut last = purged.max(applied);
+    if let Some(index) = status.last
+        && let Some((_, bytes)) = log.read(index..index + 1, 1)?.first()
+    {
+        last = last.max(Some(codec::decode_entry(bytes)?.log_id));
+    }
+    let committed = committed.max(purged).max(applied);
+    Ok(LogExtent {
+        term: last.map_or(0, |id| id.committed_leader_id().term),
+        last_index: index_of(last.as_ref()),
+        committed_index: index_of(committed.as_ref()),
+    })
 }
 
 /// Returns the voters, as far as this node's log goes.

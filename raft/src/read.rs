@@ -5,6 +5,7 @@ use tokio::time::Instant;
 
 use crate::core::Core;
 use crate::interface::{Consistency, Error, Reading};
+use crate::leader_breaker::{self, Asker};
 use crate::position::Position;
 use crate::read_index;
 use crate::session_lease::member;
@@ -16,6 +17,7 @@ const FOR_ANSWER_MAX: Duration = Duration::from_millis(20);
 /// As [`crate::replica::Replica::read`].
 pub(crate) async fn read(
     core: &Core,
+    asker: Asker,
     consistency: Consistency,
     within: Duration,
 ) -> Result<Reading, Error> {
@@ -25,17 +27,24 @@ pub(crate) async fn read(
     }
     match consistency {
         Consistency::Local => recovered(core, deadline).await?,
-        Consistency::Bounded(age) => return bounded(core, age, deadline).await,
-        Consistency::Token(token) => return member::read(core, token, deadline).await,
-        Consistency::Session(Some(position)) => reach(core, position, deadline).await?,
-        Consistency::Session(None) | Consistency::Linearizable => newest(core, deadline).await?,
+        Consistency::Bounded(age) => return bounded(core, asker, age, deadline).await,
+        Consistency::Token(token) => return member::read(core, asker, token, deadline).await,
+        Consistency::Session(Some(position)) => reach(core, asker, position, deadline).await?,
+        Consistency::Session(None) | Consistency::Linearizable => {
+            newest(core, asker, deadline).await?;
+        }
     }
     core.reading()
 }
 
 /// Returns a view that has everything that was committed `age` before this call. A tenth of `age` is left for
 /// the answer, because its header tells how old the view is when the client gets it.
-async fn bounded(core: &Core, age: Duration, deadline: Instant) -> Result<Reading, Error> {
+async fn bounded(
+    core: &Core,
+    asker: Asker,
+    age: Duration,
+    deadline: Instant,
+) -> Result<Reading, Error> {
     let began = core.clock.since_boot();
     let reading = core.reading()?;
     let for_answer = (age / 10).min(FOR_ANSWER_MAX);
@@ -45,13 +54,14 @@ async fn bounded(core: &Core, age: Duration, deadline: Instant) -> Result<Readin
     {
         return Ok(reading);
     }
-    newest(core, deadline).await?;
+    newest(core, asker, deadline).await?;
     core.reading()
 }
 
 /// Waits until this node has everything that was committed before this call.
-async fn newest(core: &Core, deadline: Instant) -> Result<(), Error> {
-    let index = read_index::fetch(core, deadline).await?;
+async fn newest(core: &Core, asker: Asker, deadline: Instant) -> Result<(), Error> {
+    let index = read_index::fetch(core, deadline);
+    let index = leader_breaker::ask(core, asker, index).await?;
     applied(core, index, deadline).await
 }
 
@@ -76,7 +86,12 @@ async fn recovered(core: &Core, deadline: Instant) -> Result<(), Error> {
     }
 }
 
-async fn reach(core: &Core, position: Position, deadline: Instant) -> Result<(), Error> {
+async fn reach(
+    core: &Core,
+    asker: Asker,
+    position: Position,
+    deadline: Instant,
+) -> Result<(), Error> {
     if core
         .seal()?
         .is_some_and(|seal| seal.epoch != position.epoch)
@@ -89,7 +104,8 @@ async fn reach(core: &Core, position: Position, deadline: Instant) -> Result<(),
     }
     // Either this node lags, or there is no such position. A client gets a position after its commit, so a
     // read index from now on covers every real one.
-    if read_index::fetch(core, deadline).await? < position.index {
+    let newest = read_index::fetch(core, deadline);
+    if leader_breaker::ask(core, asker, newest).await? < position.index {
         return Err(Error::FuturePosition);
     }
     applied(core, position.index, deadline).await

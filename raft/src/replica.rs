@@ -7,12 +7,15 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use model::id::NodeId;
 use model::token::TokenHash;
+use storage::breaker::CircuitBreaker;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
 use transport::network::Handlers;
 
 use crate::core::{Core, Running};
+use crate::entry_times::EntryStep;
 use crate::interface::{Applied, Consistency, Error, Proposal, Reading, Status, Written};
+use crate::leader_breaker::Asker;
 use crate::member_survey::Survey;
 use crate::message::Admin;
 use crate::options::{Options, Parts};
@@ -20,14 +23,15 @@ use crate::position::{Invalid, Position};
 use crate::session_lease;
 use crate::starts::Starts;
 use crate::{
-    gauges, health, heartbeat, membership, proposer, read, read_index, server, snapshot_schedule,
-    starts, status, supervisor, write, write_batcher,
+    gauges, health, heartbeat, leader_breaker, membership, proposer, read, read_index, server,
+    snapshot_schedule, starts, status, supervisor, write, write_batcher,
 };
 
 /// The handle on this node's replica. Clones share it; when the last is dropped, it stops.
 #[derive(Clone)]
 pub struct Replica {
     shared: Arc<SharedReplica>,
+    asker: Asker,
 }
 
 /// The replica and the tasks that run it.
@@ -94,7 +98,34 @@ impl Replica {
         ];
         let tasks = Mutex::new(tasks);
         let shared = Arc::new(SharedReplica { core, tasks });
-        Ok((Self { shared }, handlers))
+        let asker = Asker::Node;
+        Ok((Self { shared, asker }, handlers))
+    }
+
+    /// Returns a handle for the requests of clients. Those that need the leader fail at once while it is too
+    /// slow or missing: see [`Replica::breaker`].
+    #[must_use]
+    pub fn for_clients(&self) -> Self {
+        Self {
+            shared: Arc::clone(&self.shared),
+            asker: Asker::Client,
+        }
+    }
+
+    /// Returns a handle whose requests always wait for the leader, as those of this node itself do. For health
+    /// checks: a breaker must not decide whether clients are sent here.
+    #[must_use]
+    pub fn for_node(&self) -> Self {
+        Self {
+            shared: Arc::clone(&self.shared),
+            asker: Asker::Node,
+        }
+    }
+
+    /// Returns the circuit breaker between this node's clients and the leader.
+    pub fn breaker(&self) -> &CircuitBreaker {
+        let core = &self.shared.core;
+        core.leader_breaker.of(core.leader())
     }
 
     /// Makes this node the first voter of a new cluster. Does nothing if that was done before.
@@ -115,7 +146,9 @@ impl Replica {
     /// [`Error::Unavailable`] when certainly nothing was changed, [`Error::Unknown`] when that is not
     /// certain, [`Error::Stopped`].
     pub async fn write(&self, proposal: Proposal, within: Duration) -> Result<Written, Error> {
-        write::write(&self.shared.core, proposal, within).await
+        let core = &self.shared.core;
+        let writing = write::write(core, proposal, within);
+        leader_breaker::ask(core, self.asker, writing).await
     }
 
     /// Returns a view that is as fresh as `consistency` asks for, or an error; never an older view.
@@ -124,7 +157,7 @@ impl Replica {
     /// [`Error::Unavailable`] when there is none `within` this time, [`Error::FuturePosition`],
     /// [`Error::Stopped`].
     pub async fn read(&self, consistency: Consistency, within: Duration) -> Result<Reading, Error> {
-        read::read(&self.shared.core, consistency, within).await
+        read::read(&self.shared.core, self.asker, consistency, within).await
     }
 
     /// As [`Replica::read`] with [`Consistency::Token`], but without waiting. Returns `None` when this node
@@ -272,10 +305,23 @@ impl Replica {
         self.change(Admin::AcceptClocks).await
     }
 
+    /// Returns the cluster's feature level, as far as this node has applied the log.
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub fn level(&self) -> Result<u32, Error> {
+        self.shared.core.level()
+    }
+
     /// Returns the members' latest answers, which are a few seconds old at most.
     pub fn survey(&self) -> Arc<Survey> {
         let survey = self.shared.core.survey.lock();
         Arc::clone(&survey.unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns when this node logged and applied the entry at `index`, if that was in the last seconds.
+    pub fn entry_steps(&self, index: u64) -> Vec<EntryStep> {
+        self.shared.core.applied.times.steps(index)
     }
 
     /// Returns how many writes reached this leader since the last call, by the node that got them from a

@@ -1,5 +1,5 @@
 //! Decides when a snapshot is due: after so many entries or bytes were applied since the last one, or for a
-//! peer that would otherwise have too much to apply.
+//! peer that would otherwise have too much to apply. While a peer still gets the last one, the next one is late.
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::core::Core;
-use crate::interface::Error;
+use crate::interface::{Error, Status};
 use crate::status;
 
 const EVERY: Duration = Duration::from_secs(1);
@@ -19,6 +19,9 @@ const AGAIN: Duration = Duration::from_millis(200);
 /// installed. An estimate: a like of 76 bytes takes 24 µs; 367 MB took 20 s at most, which gives 6. In doubt
 /// a new one is taken, because it serves the next peer as well.
 const BYTES_PER_APPLIED: u64 = 16;
+/// While a peer gets the latest snapshot, the next one is due only after this many times as much. That is up to
+/// 1 GiB of log, and 128 MB of memory for the places of its entries.
+const LATE_TIMES: u64 = 4;
 
 /// Has snapshots taken when they are due, until the replica stops.
 pub(crate) async fn run(core: Arc<Core>) {
@@ -40,8 +43,14 @@ pub(crate) async fn run(core: Arc<Core>) {
         let since = status
             .applied_index
             .saturating_sub(status.snapshot_index.max(index));
-        let is_due = since >= limits.snapshot_entries
-            || (since > 0 && applied_bytes.wrapping_sub(bytes) >= limits.snapshot_bytes);
+        let times = if is_needed(&core, &status) {
+            LATE_TIMES
+        } else {
+            1
+        };
+        let since_bytes = applied_bytes.wrapping_sub(bytes);
+        let is_due = since >= limits.snapshot_entries.saturating_mul(times)
+            || (since > 0 && since_bytes >= limits.snapshot_bytes.saturating_mul(times));
         if is_due && let Ok(raft) = core.raft() {
             (index, bytes) = (status.applied_index, applied_bytes);
             if let Err(error) = raft.trigger().snapshot().await {
@@ -49,6 +58,15 @@ pub(crate) async fn run(core: Arc<Core>) {
             }
         }
     }
+}
+
+/// Returns whether a peer still needs the latest snapshot, or the log behind it.
+fn is_needed(core: &Core, status: &Status) -> bool {
+    let keep = core.options.limits.keep_entries;
+    let enough = status.last_log_index.saturating_sub(keep);
+    let outgoing = &core.outgoing_snapshots;
+    // On a full disk, the log has to make room.
+    !core.is_disk_low() && outgoing.is_needed(&status.replicated, enough)
 }
 
 /// Returns the bytes of all entries that were applied since the last snapshot.
@@ -74,7 +92,7 @@ pub(crate) async fn renew(core: &Core, reach: u64, bytes: u64) -> bool {
     let behind = core.log.bytes(reach + 1..u64::MAX);
     let is_stale = behind >= core.options.limits.stale_bytes
         && behind.saturating_mul(BYTES_PER_APPLIED) >= bytes;
-    if !is_stale || core.is_disk_low() {
+    if !is_stale || core.is_disk_low() || is_needed(core, &status::now(core)) {
         return false;
     }
     tracing::info!(behind, "a peer needs a snapshot: a new one is taken");

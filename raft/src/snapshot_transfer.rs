@@ -10,22 +10,25 @@
 //! how much do you have of snapshot "a"?             300 MB
 //! snapshot "a" from byte 300 M …                    complete
 //! ```
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use model::id::NodeId;
 use storage::state::{SnapshotInfo, SnapshotSink};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
-use transport::network;
+use transport::network::{self, PeerId};
 
 use crate::snapshot::{Durability, SnapshotData};
 
 /// Received bytes that are written at once: switching threads for each small chunk would cost more than the
 /// writing.
 const WRITE_BYTES: usize = 1 << 20;
-/// How long the beginning of a snapshot waits on the disk for the rest.
+/// How long the beginning of a snapshot waits on the receiver's disk for the rest, and how long the sender keeps
+/// the snapshot for that.
 const KEPT_FOR: Duration = Duration::from_secs(600);
 
 /// The snapshots that come to this node.
@@ -110,6 +113,77 @@ impl IncomingSnapshots {
         self.beginning
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The peers that get a snapshot from this node, until they have caught up.
+///
+/// For them, the latest snapshot stays the latest one (see `snapshot_schedule`), and the log behind it stays too.
+/// With a newer snapshot, a transfer that broke off would begin anew. Over a slow line, that could go on for ever.
+#[derive(Default)]
+pub(crate) struct OutgoingSnapshots(Mutex<BTreeMap<PeerId, SnapshotTarget>>);
+
+/// A peer that needs the latest snapshot.
+struct SnapshotTarget {
+    /// Transfers under way.
+    transfers: u32,
+    /// The last entry that the peer was known to have.
+    replicated: u64,
+    /// Without any progress, nothing is kept for the peer from this moment on.
+    until: Instant,
+}
+
+/// One transfer to a peer. It ends when this is dropped.
+pub(crate) struct OutgoingTransfer {
+    all: Arc<OutgoingSnapshots>,
+    peer: PeerId,
+}
+
+impl OutgoingSnapshots {
+    /// Notes that a transfer to `peer` begins.
+    pub(crate) fn begin(self: &Arc<Self>, peer: PeerId) -> OutgoingTransfer {
+        let new = SnapshotTarget {
+            transfers: 0,
+            replicated: 0,
+            until: Instant::now() + KEPT_FOR,
+        };
+        self.lock().entry(peer).or_insert(new).transfers += 1;
+        let all = Arc::clone(self);
+        OutgoingTransfer { all, peer }
+    }
+
+    /// Returns whether a peer still needs the latest snapshot or the log behind it.
+    ///
+    /// `replicated` has the last entry of each follower. A follower that has the entry `enough` needs no
+    /// snapshot, even if a newer one is taken.
+    pub(crate) fn is_needed(&self, replicated: &BTreeMap<NodeId, u64>, enough: u64) -> bool {
+        let now = Instant::now();
+        let mut targets = self.lock();
+        targets.retain(|peer, target| {
+            // It is no member any more, or this node does not lead.
+            let Some(&has) = replicated.get(&NodeId(peer.0)) else {
+                return false;
+            };
+            if target.transfers > 0 || has > target.replicated {
+                target.until = now + KEPT_FOR;
+            }
+            target.replicated = has;
+            target.transfers > 0 || (has < enough && now < target.until)
+        });
+        !targets.is_empty()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerId, SnapshotTarget>> {
+        // Every change is one step, so the data of a poisoned lock is intact.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for OutgoingTransfer {
+    fn drop(&mut self) {
+        if let Some(target) = self.all.lock().get_mut(&self.peer) {
+            target.transfers = target.transfers.saturating_sub(1);
+        }
     }
 }
 

@@ -20,13 +20,14 @@ use storage::state::StateStore;
 use tokio::sync::broadcast;
 
 use crate::codec;
+use crate::entry_times::{EntryMoment, EntryTimes};
 use crate::interface::Applied;
 use crate::options::Room;
 use crate::progress::Progress;
 use crate::shutdown::ShutdownGuard;
 use crate::snapshot::{Builder, Durability, SnapshotData, SnapshotOf};
 use crate::types::{
-    CommandBatch, LogId, Payload, Replies, SnapshotMeta, StoredMembership, Types, index_of,
+    CommandBatch, Entry, LogId, Payload, Replies, SnapshotMeta, StoredMembership, Types, index_of,
 };
 
 /// A round is committed when its commands reach this many bytes.
@@ -45,6 +46,7 @@ pub(crate) struct AppliedState {
     pub(crate) room: Option<Room>,
     /// Bytes of all commands that this node has applied since it started.
     pub(crate) applied_bytes: AtomicU64,
+    pub(crate) times: Arc<EntryTimes>,
 }
 
 pub(crate) struct StateMachine {
@@ -74,6 +76,11 @@ impl StateMachine {
         let Some(last) = round.last else {
             return Ok(());
         };
+        let count = u64::try_from(round.batches.len()).unwrap_or(u64::MAX);
+        let entries = (last.index() + 1).saturating_sub(count)..=last.index();
+        self.applied
+            .times
+            .note(entries.clone(), EntryMoment::Applying);
         let membership = round
             .membership
             .unwrap_or(self.meta.last_membership.clone());
@@ -99,6 +106,7 @@ impl StateMachine {
         self.applied
             .applied_bytes
             .fetch_add(bytes, Ordering::Relaxed);
+        self.applied.times.note(entries, EntryMoment::Applied);
         self.applied.progress.advance(last.index());
         self.publish(last.index(), done.events, false);
         answer(round.responders, done.replies)
@@ -271,6 +279,28 @@ impl Work {
             events: applied.events,
         })
     }
+}
+
+/// Applies entries to a state that no replica runs on. They must follow the last one that it has.
+///
+/// # Errors
+/// As for a running replica: when this machine cannot access the state or decode a command.
+pub(crate) fn replay(state: &Arc<dyn StateStore>, entries: Vec<Entry>) -> Result<(), Fault> {
+    let before = codec::decode_marker(&state.read()?.marker)?;
+    let mut round = Round::default();
+    for entry in entries {
+        round.push(entry.log_id, entry.payload, None);
+    }
+    let Some(last) = round.last else {
+        return Ok(());
+    };
+    let membership = round.membership.unwrap_or(before.last_membership);
+    let work = Work {
+        state: Arc::clone(state),
+        batches: round.batches,
+        marker: codec::encode_marker(Some(last), &membership),
+    };
+    work.run().map(drop)
 }
 
 /// Returns the replies to each entry's own commands.

@@ -57,6 +57,7 @@ pub(crate) async fn open(core: &Arc<Core>) -> Result<(Raft, Shutdown), String> {
     let log = Log::new(
         Arc::clone(&core.log),
         Some(Arc::clone(&core.applied.durability)),
+        Arc::clone(&core.applied.times),
         core.options.limits.append_bytes_max,
         guard,
     );

@@ -29,7 +29,8 @@ pub(crate) async fn write(
     proposal: Proposal,
     within: Duration,
 ) -> Result<Written, Error> {
-    let deadline = Instant::now() + within;
+    let begun = Instant::now();
+    let deadline = begun + within;
     // This node too must log and apply the write before it can answer.
     if core.is_disk_low() {
         metrics::counter!("yin_raft_writes_refused_total", "why" => "disk").increment(1);
@@ -57,12 +58,14 @@ pub(crate) async fn write(
         doubt: None,
     };
     let (mut reply, mut index) = retried.until_done().await?;
+    let mut answered_after = begun.elapsed();
     reach(core, index, deadline).await?;
     if proposal.issued.is_none() && reply == Reply::Rejected(Rejection::RequestExpired) {
         // Certainly not done: this node was far behind the log when it set the time of issue, and is not any
         // more.
         retried.write.issued = issue(core, Some(issued))?;
         (reply, index) = retried.until_done().await?;
+        answered_after = begun.elapsed();
         reach(core, index, deadline).await?;
     }
     let seal = core.seal().map_err(|error| Error::Unknown {
@@ -72,6 +75,7 @@ pub(crate) async fn write(
     Ok(Written {
         reply,
         position: Position { epoch, index },
+        answered_after,
     })
 }
 

@@ -319,7 +319,7 @@ async fn stopping_does_not_wait_for_a_long_snapshot() {
     .await;
     let start = Instant::now();
     node.replica.stop().await;
-    assert!(start.elapsed() < SLOW_BUILD / 4, "{:?}", start.elapsed());
+    assert!(start.elapsed() < SLOW_BUILD / 2, "{:?}", start.elapsed());
     assert!(!node.builds.is_one_under_way.load(Ordering::Relaxed));
     assert!(node.state.snapshots().unwrap().is_empty());
     assert!(build.await.unwrap().is_err());

@@ -17,6 +17,8 @@ mod levels;
 mod members;
 mod on_disk;
 mod reading;
+mod refounding;
+mod slow_leader;
 mod snapshots;
 mod suite;
 pub(crate) mod support;

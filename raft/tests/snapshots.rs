@@ -1,23 +1,29 @@
 //! Which snapshot on a disk is current, and which ones are removed.
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
+use model::id::NodeId;
 use model::overlay::Changes;
 use storage::directory_owner::DirectoryOwner;
 use storage::state::memory::MemoryState;
 use storage::state::rocks::RocksState;
 use storage::state::{SnapshotInfo, StateStore};
 use tokio::sync::mpsc;
-use transport::network::{self, PeerId};
+use tokio::time::sleep;
+use transport::memory::Link;
+use transport::network::{self, Network as _, PeerId};
 
 use crate::codec;
 use crate::interface::{Consistency, Error};
 use crate::options::{Blocking, Limits, Options};
 use crate::snapshot::{self, Builder, Durability, SnapshotData};
-use crate::snapshot_transfer::{self, ArrivedPart, IncomingSnapshots};
+use crate::snapshot_transfer::{self, ArrivedPart, IncomingSnapshots, OutgoingSnapshots};
 use crate::tests::support::cluster::Cluster;
-use crate::tests::support::wait::until;
+use crate::tests::support::wait::{eventually, until};
 use crate::types::{LogId, StoredMembership, log_id};
 
 fn marker(applied: LogId) -> Bytes {
@@ -198,6 +204,106 @@ async fn a_transfer_that_broke_off_goes_on_where_it_ended() {
     let whole = snapshot_transfer::receive(&disk, arrived, announced(), chunks).await;
     assert_eq!(whole.ok(), Some(sent.clone()));
     assert_eq!(incoming.kept_bytes(&sent.id), 0);
+}
+
+/// Nothing is kept for a peer that makes no progress for so long.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_is_kept_for_a_peer_until_it_has_caught_up() {
+    let outgoing = Arc::<OutgoingSnapshots>::default();
+    let (four, five) = (PeerId(4), PeerId(5));
+    // Node 4 needs the entries up to 100.
+    let is_needed = |has: u64| outgoing.is_needed(&BTreeMap::from([(NodeId(4), has)]), 100);
+    assert!(!is_needed(0), "nothing is under way");
+    let transfer = outgoing.begin(four);
+    sleep(2 * PATIENCE).await;
+    assert!(is_needed(0), "it takes long");
+    drop(transfer);
+    sleep(PATIENCE / 2).await;
+    assert!(is_needed(0), "the rest may follow");
+    // The rest came. Now it gets the log.
+    for has in [60, 80, 99] {
+        assert!(is_needed(has));
+        sleep(PATIENCE * 3 / 4).await;
+    }
+    assert!(!is_needed(100));
+
+    drop(outgoing.begin(four));
+    assert!(is_needed(0));
+    sleep(PATIENCE).await;
+    assert!(!is_needed(0), "it did not come back");
+    let _transfer = outgoing.begin(five);
+    assert!(!is_needed(0), "node 5 is no member any more");
+}
+
+/// Returns how many snapshots a learner got over a slow line while `count` messages were written, and by how
+/// many entries the leader's latest snapshot moved before the learner had the first one.
+async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
+    let mut cluster = Cluster::with(3, |node| Options {
+        limits: Limits {
+            snapshot_entries: 50,
+            keep_entries: 5,
+            transfer_stall: Duration::from_secs(15),
+            ..Limits::default()
+        },
+        ..Options::new(node)
+    })
+    .await;
+    cluster.join(4).await;
+    let leader = cluster.leader().await;
+    cluster.isolate(4);
+    let text = "x".repeat(400);
+    let large = (0..300).map(|_| cluster.say(leader, &text));
+    for written in join_all(large).await {
+        written.unwrap();
+    }
+    for _ in 0..20 {
+        cluster.say(leader, "short").await.unwrap();
+    }
+    let first = cluster.node(leader);
+    first.replica.snapshot_now().await.unwrap();
+    until("purged", &first.replica, |it| it.purged_index > 20).await;
+    let before = first.replica.status().snapshot_index;
+
+    let mut events = cluster.node(4).replica.events();
+    let transfers = || first.network.sent().transfers;
+    let tried = transfers();
+    cluster.hub.heal();
+    // The snapshot takes several seconds.
+    let slow = Link {
+        bytes_per_second: Some(30_000),
+        ..Link::default()
+    };
+    cluster.hub.set_link(PeerId(leader), PeerId(4), slow);
+    eventually("a transfer", || async {
+        (transfers() > tried).then_some(())
+    })
+    .await;
+    for _ in 0..count {
+        cluster.say(leader, "short").await.unwrap();
+    }
+    let written = first.replica.status().committed_index;
+    let learner = &cluster.node(4).replica;
+    until("the snapshot", learner, |it| it.applied_index >= before).await;
+    let moved = first.replica.status().snapshot_index - before;
+    until("caught up", learner, |it| it.applied_index >= written).await;
+    let installed = std::iter::from_fn(|| events.try_recv().ok());
+    (installed.filter(|it| it.is_replaced).count(), moved)
+}
+
+/// The leader's next snapshot was due after 50 entries. Then the log behind the first one would have been gone,
+/// and the learner would have needed the second one as well, and so on.
+#[tokio::test(start_paused = true)]
+async fn a_slow_peer_needs_one_snapshot_however_much_is_written_meanwhile() {
+    assert_eq!(snapshots_over_a_slow_line(120).await, (1, 0));
+}
+
+/// Otherwise, a slow peer would fill the leader's disk.
+#[tokio::test(start_paused = true)]
+async fn the_log_that_is_kept_for_a_slow_peer_has_a_limit() {
+    let (_, moved) = snapshots_over_a_slow_line(250).await;
+    assert!(moved >= 200, "{moved}");
 }
 
 /// More failures than a replica survives deaths.

@@ -29,10 +29,12 @@ fn adapters(log: Arc<dyn LogStore>, state: Arc<dyn StateStore>) -> (Log, StateMa
         events: broadcast::Sender::new(1),
         room: None,
         applied_bytes: Default::default(),
+        times: Arc::default(),
     });
     let machine = StateMachine::open(applied, guard.clone()).unwrap();
     // The suite purges entries that no state has applied.
-    (Log::new(log, None, 1 << 20, guard), machine)
+    let log = Log::new(log, None, Arc::default(), 1 << 20, guard);
+    (log, machine)
 }
 
 struct Memory;

@@ -9,20 +9,23 @@
 //!
 //! A request to the real bucket takes these steps:
 //! 1. `bucket` checks the key.
-//! 2. `breaker` lets the request pass, or refuses it at once after too many failures.
+//! 2. The [breaker](crate::breaker) lets the request pass, or refuses it at once after too many slow ones.
 //! 3. The whole request has a deadline. Each attempt has a shorter one, in `transport`.
 //! 4. `transport` tells a refusal (403, no such bucket) from a failure (5xx, no connection).
 //! 5. object_store repeats a failed attempt up to three times.
 //!
 //! The process must install a TLS provider (`rustls` with ring) before it creates the first `S3Bucket`,
 //! also for plain HTTP. The reasons for these choices are in `storage/decisions`, 0018 to 0021.
-mod breaker;
 pub mod bucket;
 mod check;
 pub mod config;
+pub mod credentials;
+mod failure;
 pub mod memory;
+mod partial;
 pub mod problem;
 mod store_clock;
+pub mod trace_context;
 mod transport;
 pub mod unusable;
 mod upload;
@@ -42,7 +45,7 @@ pub enum Error {
     #[error("the blob store does not answer: {why}")]
     Unavailable { why: String },
     /// The store refuses the request. Credentials, bucket or configuration are probably wrong.
-    #[error("the blob store refuses: {why}; check endpoint, bucket and keys")]
+    #[error("the blob store refuses: {why}")]
     Refused { why: String },
 }
 

@@ -4,7 +4,9 @@
 //! It has three parts, each a trait with a real and an in-memory implementation: [`log`] (never loses an
 //! acknowledged entry), [`state`] (one atomic commit per applied batch) and [`blob`] (an S3-compatible
 //! bucket). [`metadata`] is the trait for one small file, which the crate `node` writes.
+//! [`breaker`] keeps calls away from a service that is too slow.
 pub mod blob;
+pub mod breaker;
 pub mod directory_owner;
 pub mod free_space;
 pub mod log;

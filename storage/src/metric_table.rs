@@ -31,6 +31,7 @@ pub fn describe() {
         Unit::Seconds,
         "Time until the S3 bucket answered, with the time to send the bytes of a put, by operation"
     );
+    describe_breakers();
     describe_state();
     begin();
 }
@@ -45,7 +46,27 @@ fn begin() {
             .absolute(0);
         }
     }
+    for breaker in ["bucket", "leader"] {
+        for to in ["closed", "half-open", "open"] {
+            counter!("yin_breaker_changes_total", "breaker" => breaker, "to" => to).absolute(0);
+        }
+    }
     counter!("yin_log_syncs_total").absolute(0);
+}
+
+fn describe_breakers() {
+    describe_gauge!(
+        "yin_breaker_state",
+        Unit::Count,
+        "State of the circuit breakers between this node and the bucket, and between its clients and the \
+         leader, by breaker: 0 closed, 1 half-open (one request tries), 2 open (requests fail at once)"
+    );
+    describe_counter!(
+        "yin_breaker_changes_total",
+        Unit::Count,
+        "Changes of the circuit breakers, by breaker and new state (label to): a steady rise means that the \
+         bucket or the leader is often too slow"
+    );
 }
 
 fn describe_state() {

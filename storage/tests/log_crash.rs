@@ -23,9 +23,11 @@ fn nothing_acknowledged_is_lost_by_kills() {
     let mut vote = 0;
     for round in 0..20_u64 {
         let mut child = children::start("append", dir.path());
-        child.hear().expect("it begins");
+        // Some lines in each round, however slow the disk is.
+        let mut heard: Vec<String> = std::iter::from_fn(|| child.hear()).take(15).collect();
         std::thread::sleep(Duration::from_millis(3 + round * 7 % 40));
-        for said in child.kill() {
+        heard.extend(child.kill());
+        for said in heard {
             let (what, number) = said.split_once(' ').unwrap();
             let number: u64 = number.parse().unwrap();
             if what == "vote" {

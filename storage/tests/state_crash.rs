@@ -60,7 +60,9 @@ fn no_durable_commit_is_lost_by_kills() {
     let mut told = 0;
     for round in 0..10_u64 {
         let mut child = children::start("commit", dir.path());
+        // Two lines mean more than 50 commits in each round, however slow the disk is.
         child.hear().expect("it begins");
+        told = child.hear().expect("it goes on").parse().unwrap();
         std::thread::sleep(Duration::from_millis(5 + round * 13 % 50));
         if let Some(last) = child.kill().last() {
             told = last.parse().unwrap();

@@ -1,6 +1,6 @@
 //! Tests flipped bits in an open state, unreadable files, and a disk that refuses files for a while.
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use model::error::Fault;
@@ -10,7 +10,7 @@ use storage::state::{StateOpenError, StateStore as _};
 
 use crate::state_crash::{newest, nth_commit};
 use crate::state_twin::options;
-use crate::tools::{PATIENCE, flip, owner};
+use crate::tools::{PATIENCE, owner, try_flip};
 
 /// Without caches, every read goes to the files.
 fn without_caches() -> Options {
@@ -34,6 +34,31 @@ fn read_all(state: &RocksState) -> Result<usize, Fault> {
     pairs.map(|pairs| pairs.len())
 }
 
+/// Flips a bit in the largest table of an open state. The tables of `RocksState::create` are smaller, and
+/// RocksDB rewrites them soon after that, so the newest table may be one that no read of the state needs.
+/// Returns `None` if the table was just removed.
+fn damage(dir: &Path) -> Option<PathBuf> {
+    let length = |path: &PathBuf| path.metadata().map_or(0, |metadata| metadata.len());
+    let files = fs::read_dir(dir.join("db")).unwrap();
+    let files = files.map(|file| file.unwrap().path());
+    let tables = files.filter(|path| path.extension().is_some_and(|extension| extension == "sst"));
+    let largest = tables.max_by_key(length)?;
+    try_flip(&largest, 50, 1).ok().map(|()| largest)
+}
+
+/// Damages the state until `is_met`. A merge may have read a table before the bit flipped. Then it replaces
+/// the table by a good one, which is damaged next.
+fn damage_until(dir: &Path, mut is_met: impl FnMut() -> bool) {
+    let begun = Instant::now();
+    let mut damaged = damage(dir);
+    while !is_met() {
+        assert!(begun.elapsed() < PATIENCE, "not noticed: {damaged:?}");
+        if !damaged.as_ref().is_some_and(|table| table.exists()) {
+            damaged = damage(dir);
+        }
+    }
+}
+
 /// Checks that all calls fail now, and that the next opening fails, too.
 fn is_given_up(state: RocksState, dir: &Path) {
     assert!(state.read().is_err());
@@ -52,8 +77,7 @@ fn a_flipped_bit_is_met_by_a_read_and_remembered() {
     state.make_durable().unwrap();
     assert!(read_all(&state).unwrap() > 30);
     assert_eq!(state.damage(), None);
-    flip(&newest(dir.path(), ".sst"), 50, 1);
-    read_all(&state).unwrap_err();
+    damage_until(dir.path(), || read_all(&state).is_err());
     let what = state.damage().unwrap();
     assert!(what.contains("Corruption"), "{what}");
     is_given_up(state, dir.path());
@@ -63,7 +87,7 @@ fn a_flipped_bit_is_met_by_a_read_and_remembered() {
 #[test]
 fn a_flipped_bit_is_met_by_a_merge_of_files() {
     let dir = tempfile::tempdir().unwrap();
-    // All commits fit in the memtable, so there is one file. Otherwise a merge might have read it already.
+    // All commits fit in the memtable, so there is one file.
     let options = Options {
         write_buffer_bytes: 8 << 20,
         ..without_caches()
@@ -71,15 +95,13 @@ fn a_flipped_bit_is_met_by_a_merge_of_files() {
     let state = RocksState::create(dir.path(), &owner(1), options).unwrap();
     commit(&state, 1..100).unwrap();
     state.make_durable().unwrap();
-    flip(&newest(dir.path(), ".sst"), 50, 1);
-    let (begun, mut number) = (Instant::now(), 100);
-    let mut last = Ok(());
-    while state.damage().is_none() {
-        assert!(begun.elapsed() < PATIENCE, "no merge met it: {last:?}");
-        // Each round adds a file until RocksDB merges them. After that fails, these calls fail, too.
-        last = commit(&state, number..number + 10).and_then(|()| state.make_durable().map(drop));
+    let mut number = 100;
+    damage_until(dir.path(), || {
+        // Each call adds a file until RocksDB merges them. After that fails, these calls fail, too.
+        let _ = commit(&state, number..number + 10).and_then(|()| state.make_durable());
         number += 10;
-    }
+        state.damage().is_some()
+    });
     is_given_up(state, dir.path());
 }
 

@@ -98,13 +98,14 @@ pub(crate) fn copy_dir(from: &Path, to: &Path) {
 }
 
 pub(crate) fn flip(path: &Path, at: usize, mask: u8) {
+    try_flip(path, at, mask).unwrap();
+}
+
+/// Does the same with a file that its owner may remove at any moment.
+pub(crate) fn try_flip(path: &Path, at: usize, mask: u8) -> io::Result<()> {
     // In place, because RocksDB may read the file at the same time.
-    let file = fs::File::options()
-        .read(true)
-        .write(true)
-        .open(path)
-        .unwrap();
+    let file = fs::File::options().read(true).write(true).open(path)?;
     let (at, mut byte) = (at as u64, [0]);
-    file.read_exact_at(&mut byte, at).unwrap();
-    file.write_all_at(&[byte[0] ^ mask], at).unwrap();
+    file.read_exact_at(&mut byte, at)?;
+    file.write_all_at(&[byte[0] ^ mask], at)
 }

@@ -36,7 +36,8 @@ export class Person {
     const person = new Person();
     person.context = await browser.newContext({ locale: "en-US", ...options });
     person.page = await person.context.newPage();
-    person.page.setDefaultTimeout(30_000);
+    // Enough for a busy machine.
+    person.page.setDefaultTimeout(90_000);
     const note = (fault) => { if (!HARMLESS.test(fault)) person.faults.push(fault); };
     person.page.on("pageerror", (error) => note(error.stack));
     person.page.on("console", (message) => { if (message.type() === "error") note(message.text()); });

@@ -55,11 +55,9 @@ const SCREENS = {
 
 /** `storageState` has the account whose screens are shown. */
 export async function lookAtScreens(browser, url, storageState, out) {
-  const axe = await readFile(need.resolve("axe-core/axe.min.js"), "utf8");
   const faults = [];
   for (const [size, options] of Object.entries(SIZES)) {
     const person = await Person.arrive(browser, url, { ...options, storageState });
-    await person.page.evaluate(axe);
     await person.watches();
     for (const [name, lead] of Object.entries(SCREENS)) {
       await lead(person);
@@ -89,7 +87,10 @@ async function settled(page) {
   });
 }
 
-async function audit(page) {
+/** Returns the grave faults that axe-core finds in a page. */
+export async function audit(page) {
+  const isLoaded = await page.evaluate(() => "axe" in globalThis);
+  if (!isLoaded) await page.evaluate(await readFile(need.resolve("axe-core/axe.min.js"), "utf8"));
   const { violations } = await page.evaluate(() => globalThis.axe.run({ resultTypes: ["violations"] }));
   const grave = violations.filter((one) => GRAVE.includes(one.impact));
   return grave.map((one) => `${one.help}: ${one.nodes.map((node) => node.html.slice(0, 160)).join("\n  ")}`);

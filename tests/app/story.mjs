@@ -12,8 +12,13 @@ import { DESKTOP, PHONE, Person, openBrowser } from "./people.mjs";
 import { addSample } from "./sample.mjs";
 import { lookAtScreens } from "./screens.mjs";
 
-/** The app goes on at another node within this time, besides what a message takes on this machine. */
-const GOES_ON_MS = 3_000;
+/**
+ * The app goes on at another node within this time, besides what a message takes on this machine. It takes 2 s with
+ * one election, but a busy machine may need a second one.
+ */
+const GOES_ON_MS = 6_000;
+/** A timer that is later than this shows that the machine stood still. */
+const LATE_MS = 100;
 /** A node with such answers is far away. */
 const FAR_MS = 150;
 
@@ -120,14 +125,16 @@ await step("ben's node dies while he types: nothing is lost, nothing is sent twi
   await ben.page.getByRole("textbox", { name: "Message…" }).fill("Lucky you.");
   const usual = await sendTimed("Lucky you.");
   await ben.page.getByRole("textbox", { name: "Message…" }).fill(text);
+  const stoodStill = measureStandstills();
   process.kill(second.pid, "SIGKILL");
   const took = await sendTimed(text);
+  const stood = stoodStill();
   await ada.sees(text);
   await ada.write("Message…", "Bring a coat!");
   await ben.sees("Bring a coat!");
   assert.equal(await ada.page.getByRole("log").getByText(text).count(), 1);
-  console.log(`     went on after ${took} ms; a message usually takes ${usual} ms`);
-  assert.ok(took <= GOES_ON_MS + usual, `it took ${took} ms`);
+  console.log(`     went on after ${took} ms; a message usually takes ${usual} ms; ${stood} ms of standstill`);
+  assert.ok(took <= GOES_ON_MS + usual + 2 * stood, `it took ${took} ms`);
 });
 
 await step("ben's videos play on, too", async () => {
@@ -157,6 +164,22 @@ const account = await ada.context.storageState();
 for (const { context } of [ada, ben]) await context.close();
 await step("every screen looks well, in both themes and sizes", () => lookAtScreens(browser, home.url, account, out));
 await browser.close();
+
+/** Returns a function that ends the measurement, and returns for how long this machine stood still. */
+function measureStandstills() {
+  let [last, stood] = [Date.now(), 0];
+  const look = () => {
+    const passed = Date.now() - last;
+    last += passed;
+    if (passed > LATE_MS) stood += passed;
+  };
+  const looks = setInterval(look, LATE_MS / 10);
+  return () => {
+    clearInterval(looks);
+    look();
+    return stood;
+  };
+}
 
 async function step(name, play) {
   const began = Date.now();

@@ -10,7 +10,7 @@ use harness::wait::{self, PATIENCE};
 use tempfile::TempDir;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use crate::process::run_program;
+use crate::process::{run, run_program};
 
 /// Small enough for the small disks of some tests.
 const CONFIG: &str = "
@@ -112,6 +112,23 @@ impl Cluster {
         self.nodes.push(node);
         self.run(self.nodes.len() - 1);
         self.nodes.len() - 1
+    }
+
+    /// Founds another cluster of one node, with more flags. It has the configuration and the bucket of this one.
+    ///
+    /// # Panics
+    /// When the node does not get ready.
+    pub async fn found_beside(&self, name: &str, flags: &[&str]) -> Node {
+        let mut node = node(self.dir.path().join(name));
+        node.extra = words(flags);
+        let (status, _, errors) = run(&init(path(&node.data)));
+        assert!(status.success(), "yin init: {errors}");
+        let config = self.dir.path().join("yin.toml");
+        let mut command = node.command(&yin(), &config, self.s3.address);
+        command.env(LOG.0, LOG.1);
+        node.start(command).expect("a node can be started");
+        node.ready().await;
+        node
     }
 
     /// Starts S3 and waits until it answers.

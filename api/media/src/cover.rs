@@ -94,7 +94,7 @@ fn cover_picture(movie: &Movie, file: &mut File) -> Result<RgbImage, CoverError>
         Some(best) => Ok(best.picture),
         None => Err(end
             .err()
-            .unwrap_or_else(|| CoverError::undecodable("the decoder gave none that is light"))),
+            .unwrap_or_else(|| CoverError::undecodable("there is none, or it is too dark"))),
     }
 }
 
@@ -125,7 +125,7 @@ struct CoverSearch<'m> {
     avc: &'m Avc,
     /// Number of the picture that players show first.
     first: usize,
-    /// The pictures are so large that the process has not the memory to decode many of them. Only the first
+    /// The pictures are so large that the process has no memory to decode many of them. Only the first
     /// shown one is looked at. If it is dark, it is no cover, since the video may fade in.
     is_large: bool,
     /// A picture that is as light as that ends the search.

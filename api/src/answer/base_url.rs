@@ -6,6 +6,9 @@ use http::HeaderMap;
 use http::header::HOST;
 use http::uri::{Authority, Uri};
 
+use crate::request::address::Origin;
+use crate::request::forwarded;
+
 /// A URL's scheme, authority and optional path prefix, without a trailing slash. Nothing in it
 /// needs an escape in JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,24 +32,38 @@ impl BaseUrl {
 
     /// Returns the base by which the client reached this node; `None` without a valid host.
     ///
-    /// `is_proxied`: the peer is a trusted proxy, so its `X-Forwarded-*` headers count.
-    pub(crate) fn of_request(uri: &Uri, headers: &HeaderMap, is_proxied: bool) -> Option<Self> {
-        let forwarded = |name| is_proxied.then(|| first(headers, name)).flatten();
-        let scheme = match forwarded("x-forwarded-proto") {
-            Some("https") => "https",
-            _ => "http",
-        };
-        let host = forwarded("x-forwarded-host")
+    /// The `X-Forwarded-*` headers of a trusted proxy count.
+    pub(crate) fn of_request(uri: &Uri, headers: &HeaderMap, origin: &Origin) -> Option<Self> {
+        let proxied = origin.is_proxied.then_some(headers);
+        let is_secure = proxied
+            .and_then(forwarded::scheme)
+            .map_or(origin.is_secure, |scheme| {
+                scheme.eq_ignore_ascii_case("https")
+            });
+        let scheme = scheme(is_secure);
+        let host = proxied
+            .and_then(forwarded::host)
             .or_else(|| uri.authority().map(Authority::as_str))
             .or_else(|| headers.get(HOST)?.to_str().ok())?;
         let authority: Authority = host.parse().ok()?;
-        is_plain(&authority).then(|| Self(format!("{scheme}://{authority}").into()))
+        if !is_plain(&authority) {
+            return None;
+        }
+        // Some proxies name the port apart. If another proxy in front of them ends HTTPS, they name their own port,
+        // such as 80, beside the client's scheme.
+        let port = proxied
+            .and_then(forwarded::port)
+            .filter(|port| authority.port().is_none() && ![80, 443].contains(port));
+        Some(Self(match port {
+            Some(port) => format!("{scheme}://{authority}:{port}").into(),
+            None => format!("{scheme}://{authority}").into(),
+        }))
     }
 
     /// For a client that names no host: the address that it reached.
-    pub(crate) fn at(address: SocketAddr) -> Self {
+    pub(crate) fn at(address: SocketAddr, is_secure: bool) -> Self {
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        Self(format!("http://{address}").into())
+        Self(format!("{}://{address}", scheme(is_secure)).into())
     }
 
     /// For a client of which not even that address is known.
@@ -59,15 +76,13 @@ impl BaseUrl {
     }
 }
 
+fn scheme(is_secure: bool) -> &'static str {
+    if is_secure { "https" } else { "http" }
+}
+
 fn needs_escape(url: &str) -> bool {
     url.chars()
         .any(|letter| letter.is_control() || matches!(letter, '"' | '\\'))
-}
-
-/// Returns the first element of a header to which proxies append.
-fn first<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let value = headers.get(name)?.to_str().ok()?;
-    value.split(',').next().map(str::trim)
 }
 
 /// Returns whether this is only a host and perhaps a port: no user name, and nothing that could
@@ -92,7 +107,22 @@ mod tests {
     }
 
     fn told(uri: &str, pairs: &[(&'static str, &str)], is_proxied: bool) -> Option<String> {
-        BaseUrl::of_request(&uri.parse().unwrap(), &headers(pairs), is_proxied)
+        reached(uri, pairs, is_proxied, false)
+    }
+
+    fn reached(
+        uri: &str,
+        pairs: &[(&'static str, &str)],
+        is_proxied: bool,
+        is_secure: bool,
+    ) -> Option<String> {
+        let origin = Origin {
+            address: [10, 0, 0, 1].into(),
+            client: None,
+            is_proxied,
+            is_secure,
+        };
+        BaseUrl::of_request(&uri.parse().unwrap(), &headers(pairs), &origin)
             .map(|base| base.as_str().to_owned())
     }
 
@@ -134,6 +164,22 @@ mod tests {
     }
 
     #[test]
+    fn https_to_this_node_makes_links_with_https() {
+        let host = ("host", "yin.example:8443");
+        let plain = ("x-forwarded-proto", "http");
+        for (pairs, is_proxied, scheme) in [
+            (vec![host], false, "https"),
+            (vec![host, plain], false, "https"),
+            (vec![host], true, "https"),
+            // The client's own way counts, not the proxy's.
+            (vec![host, plain], true, "http"),
+        ] {
+            let base = reached("/", &pairs, is_proxied, true).unwrap();
+            assert_eq!(base, format!("{scheme}://yin.example:8443"), "{pairs:?}");
+        }
+    }
+
+    #[test]
     fn a_host_that_is_none_is_not_repeated() {
         for wrong in ["u@h", "a/b", "a b", "", "a\"b", "a<b>", "a,b", "a%2e"] {
             assert_eq!(told("/", &[("host", wrong)], false), None, "{wrong}");
@@ -150,5 +196,45 @@ mod tests {
         ];
         assert_eq!(told("/", &pairs, false).unwrap(), "http://inner:8080");
         assert_eq!(told("/", &pairs, true).unwrap(), "https://outer.example");
+    }
+
+    #[test]
+    fn proxies_name_scheme_and_port_in_several_ways() {
+        let host = ("host", "outer.example");
+        let port = |port| ("x-forwarded-port", port);
+        let https = ("x-forwarded-proto", "HTTPS");
+        for (pairs, expected) in [
+            (vec![host, https], "https://outer.example"),
+            (vec![host, https, port("443")], "https://outer.example"),
+            (vec![host, https, port("80")], "https://outer.example"),
+            (
+                vec![host, https, port("8443")],
+                "https://outer.example:8443",
+            ),
+            (vec![host, port("80")], "http://outer.example"),
+            (vec![host, port("x")], "http://outer.example"),
+            (
+                vec![("host", "outer.example:1"), port("2")],
+                "http://outer.example:1",
+            ),
+            (
+                vec![
+                    ("host", "inner"),
+                    (
+                        "forwarded",
+                        "for=1.2.3.4;Proto=https;host=\"outer.example:8443\", for=::1",
+                    ),
+                ],
+                "https://outer.example:8443",
+            ),
+            (
+                // A proxy that sends X-Forwarded-* may pass on what the client says in this header.
+                vec![host, https, ("forwarded", "proto=http;host=evil.example")],
+                "https://outer.example",
+            ),
+        ] {
+            assert_eq!(told("/", &pairs, true).unwrap(), expected, "{pairs:?}");
+            assert!(told("/", &pairs, false).unwrap().starts_with("http://"));
+        }
     }
 }

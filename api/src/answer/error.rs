@@ -27,6 +27,7 @@ pub enum Code {
     ConsistencyUnknown = 1007,
     IdempotencyKeyInvalid = 1008,
     IdempotencyKeyReused = 1009,
+    WordRefused = 1010,
     TokenMissing = 2001,
     TokenInvalid = 2002,
     CredentialsWrong = 2003,
@@ -74,6 +75,7 @@ impl Code {
         Self::ConsistencyUnknown,
         Self::IdempotencyKeyInvalid,
         Self::IdempotencyKeyReused,
+        Self::WordRefused,
         Self::TokenMissing,
         Self::TokenInvalid,
         Self::CredentialsWrong,
@@ -157,6 +159,7 @@ impl Code {
             Self::IdempotencyKeyReused => {
                 "this Idempotency-Key belongs to another request: make a new key for each"
             }
+            Self::WordRefused => "a text has a word that is not allowed here",
             Self::TokenMissing => "a token is needed: log in and send it as `token`",
             Self::TokenInvalid => "the token is not valid: log in again",
             Self::CredentialsWrong => "wrong user name or password",
@@ -213,6 +216,8 @@ pub(crate) struct ApiError {
     pub(crate) message: String,
     /// For `Retry-After`; every 429 and 503 has one.
     pub(crate) retry_after: Option<Duration>,
+    /// The limit that refused the request, if one did. Operators see it, clients do not.
+    pub(crate) limit: Option<&'static str>,
 }
 
 /// The result of a handler.
@@ -226,6 +231,7 @@ impl ApiError {
             code,
             message: message.into(),
             retry_after: None,
+            limit: None,
         }
     }
 
@@ -233,6 +239,15 @@ impl ApiError {
         Self {
             retry_after: Some(retry_after),
             ..code.into()
+        }
+    }
+
+    /// Names the limit that refused the request.
+    #[must_use]
+    pub(crate) fn by(self, limit: &'static str) -> Self {
+        Self {
+            limit: Some(limit),
+            ..self
         }
     }
 

@@ -13,6 +13,7 @@ use crate::answer::error::{ApiError, HandlerResult};
 use crate::answer::wire;
 use crate::request::call::json;
 use crate::request::trace::RequestTrace;
+use crate::server::routes::HttpRoute;
 
 /// httpx gives up after 5 s, `OkHttp` after 10 s.
 const SPACE_EVERY: Duration = Duration::from_secs(3);
@@ -24,12 +25,11 @@ pub(crate) struct SentPieceByPiece;
 /// Returns `answer`, a JSON text, if it is there within some seconds. Otherwise the response begins, and
 /// goes on with a space now and then until the answer is there.
 ///
-/// The response has begun when a late error comes, so the error has HTTP 200. `blank`: the endpoint's other
-/// fields in an error.
+/// The response has begun when a late error comes, so the error has HTTP 200. `route` is the endpoint's path.
 pub(crate) async fn patiently(
     answer: impl Future<Output = Result<Bytes, ApiError>> + Send + 'static,
     trace: &RequestTrace,
-    blank: &'static str,
+    route: &'static str,
 ) -> HandlerResult {
     let mut answer = Box::pin(answer);
     if let Ok(answer) = time::timeout(SPACE_EVERY, &mut answer).await {
@@ -40,10 +40,7 @@ pub(crate) async fn patiently(
         let mut answer = answer?;
         let (piece, rest) = match time::timeout(SPACE_EVERY, &mut answer).await {
             Ok(Ok(body)) => (body, None),
-            Ok(Err(error)) => {
-                let body = wire::error_body(error.code, &error.message, blank);
-                (body.into(), None)
-            }
+            Ok(Err(error)) => (late_error(&error, route), None),
             Err(_) => (SPACE, Some(answer)),
         };
         Some((Ok::<_, Infallible>(piece), rest))
@@ -63,6 +60,14 @@ pub(crate) async fn patiently(
 
 const SPACE: Bytes = Bytes::from_static(b" ");
 
+/// Returns the body for an error, and counts it. The middleware saw only how the response began.
+fn late_error(error: &ApiError, route: &'static str) -> Bytes {
+    let code = error.code.number().to_string();
+    metrics::counter!("yin_http_failures_total", "route" => route, "code" => code).increment(1);
+    let blank = HttpRoute::find(route).map_or("", |route| route.blank);
+    wire::error_body(error.code, &error.message, blank).into()
+}
+
 #[cfg(test)]
 mod tests {
     use http::StatusCode;
@@ -76,7 +81,7 @@ mod tests {
             time::sleep(Duration::from_secs(after_s)).await;
             answer
         };
-        let response = patiently(answer, &RequestTrace::default(), r#","list":[]"#).await;
+        let response = patiently(answer, &RequestTrace::default(), "/douyin/message/chat").await;
         let response = response.unwrap();
         assert_eq!(response.status(), StatusCode::OK);
         let body = response.into_body().collect().await.unwrap().to_bytes();
@@ -90,13 +95,13 @@ mod tests {
         assert_eq!(text(answer(), 10).await, "   {}");
         let late = text(Err(Code::Stopped.into()), 4).await;
         assert!(late.starts_with(r#" {"status_code":5003"#), "{late}");
-        assert!(late.ends_with(r#","list":[]}"#), "{late}");
+        assert!(late.ends_with(r#","message_list":[]}"#), "{late}");
     }
 
     #[tokio::test(start_paused = true)]
     async fn no_client_waits_five_seconds_for_a_byte() {
         let (never, trace) = (std::future::pending(), RequestTrace::default());
-        let response = patiently(never, &trace, "");
+        let response = patiently(never, &trace, "/douyin/message/chat");
         let response = time::timeout(Duration::from_secs(4), response).await;
         let mut body = response.unwrap().unwrap().into_body();
         for _ in 0..10 {

@@ -3,6 +3,7 @@ use model::command::{Operation, Reply};
 use model::comment::{self, AddComment, CommentItem, DeleteComment};
 use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
+use model::video;
 use storage::state::SharedView;
 
 use crate::answer::error::{Code, HandlerResult};
@@ -31,6 +32,8 @@ pub(crate) async fn action(call: Call) -> HandlerResult {
 async fn add(call: &Call, caller: Caller, video: VideoId) -> HandlerResult {
     let text = call.params.required("comment_text")?.trim();
     let text = text::lines("comment_text", text, TEXT_CHARACTERS_MAX)?;
+    let app = &call.app;
+    let text = app.filtered("comment_text", text, |words| words.comments)?;
     let operation = Operation::AddComment(AddComment { video, text });
     let written = call.write(Some(caller.token), operation).await?;
     let Reply::Commented { comment } = &written.reply else {
@@ -80,5 +83,10 @@ impl Listing for UnderVideo {
 
     fn id(item: &CommentItem) -> u64 {
         item.id.0
+    }
+
+    fn size(&self, view: &SharedView) -> Result<u64, Fault> {
+        let video = video::item(view, None, self.video)?;
+        Ok(video.map_or(0, |video| video.comment_count))
     }
 }

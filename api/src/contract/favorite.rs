@@ -3,6 +3,7 @@ use model::command::Operation;
 use model::error::Fault;
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
+use model::user;
 use model::video::VideoItem;
 use storage::state::SharedView;
 
@@ -47,6 +48,11 @@ impl Listing for Liked {
 
     fn id(item: &VideoItem) -> u64 {
         item.id.0
+    }
+
+    fn size(&self, view: &SharedView) -> Result<u64, Fault> {
+        let user = user::profile(view, None, self.user)?;
+        Ok(user.map_or(0, |user| user.favorite_count))
     }
 
     fn has_place(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {

@@ -1,8 +1,10 @@
 //! Long lists. A client that does not page gets the whole list, but the node never holds all of it in memory.
 //!
-//! The first elements are read at once; most lists have no more. The rest is read in pages on the blocking
-//! threads, from the same view, each when the client has taken the one before. Clients can page with the
-//! optional parameters `limit` and `cursor` (the id of the last element that they have).
+//! The first elements are read at once; most lists have no more. The rest is read in pages on threads with a
+//! low priority, from the same view, each when the client has taken the one before. So many long lists keep
+//! each other waiting, but little else. Clients can page with the optional parameters `limit` and `cursor` (the
+//! id of the last element that they have).
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -18,11 +20,18 @@ use crate::answer::error::{ApiError, Code, HandlerResult};
 use crate::answer::json::Json;
 use crate::answer::wire::{self, RenderContext, Shape};
 use crate::request::call::{Call, json};
-use crate::seam::{self, BlockingExecutor};
+use crate::request::fair_share::{Pool, Share};
+use crate::request::password::parallel;
+use crate::request::turns::{Turn, TurnScheduler};
+use crate::seam;
+use crate::server::app::App;
+use crate::server::meter::{LISTS, QueueTimer};
 
 /// Read on the async thread: a few milliseconds at most.
 const FIRST_PAGE: usize = 100;
 const PAGE: usize = 500;
+/// How long a list waits for its next page while others have their turn. Most clients give up earlier.
+const TURN_WITHIN: Duration = Duration::from_secs(30);
 /// A view keeps old data on the disk, so a slower client is cut off. A phone that gets 20 kB a second has 12
 /// MB by then, some 6,000 long comments.
 const VIEW_TIME_MAX: Duration = Duration::from_secs(600);
@@ -32,6 +41,37 @@ pub(crate) struct Page {
     /// Id of the last element that the client has.
     pub(crate) after: Option<u64>,
     pub(crate) limit: usize,
+}
+
+/// The long lists that are being read. Their pages use half of the processors at most, with low priority, and
+/// the clients take turns.
+pub(crate) struct LongLists {
+    pub(crate) places: Pool<IpAddr>,
+    turns: TurnScheduler,
+}
+
+impl LongLists {
+    pub(crate) fn new(lists_max: usize) -> Self {
+        Self {
+            places: Pool::new(lists_max as u64),
+            // Each list that has a place may wait.
+            turns: TurnScheduler::new(parallel(0), usize::MAX),
+        }
+    }
+
+    /// Waits until this client may read a list that needs much work at once.
+    ///
+    /// # Errors
+    /// [`Code::Overloaded`] when it has its share already, or the others take too long.
+    pub(crate) async fn turn(&self, call: &Call) -> Result<(Share<IpAddr>, Turn), ApiError> {
+        let full = || ApiError::from(Code::Overloaded).by(LISTS);
+        let place = self.places.place(call.origin.client).ok_or_else(full)?;
+        let waiting = QueueTimer::start(LISTS);
+        let within = call.app.options().read_timeout();
+        let turn = self.turns.next(call.origin.address, within).await;
+        drop(waiting);
+        Ok((place, turn.ok_or_else(full)?))
+    }
 }
 
 /// One kind of list.
@@ -44,6 +84,8 @@ pub(crate) trait Listing: Send + Sync + 'static {
 
     fn page(&self, view: &SharedView, page: Page) -> Result<Option<Vec<Self::Item>>, Fault>;
     fn id(item: &Self::Item) -> u64;
+    /// Returns how many elements the whole list has, by its counter.
+    fn size(&self, view: &SharedView) -> Result<u64, Fault>;
     /// Returns whether a page can begin behind `element`. It may have left the list. Where the ids give the
     /// order, every element has a place.
     fn has_place(&self, _view: &SharedView, _element: u64) -> Result<bool, Fault> {
@@ -65,12 +107,18 @@ pub(crate) fn limit(call: &Call, most: usize) -> Result<usize, ApiError> {
 
 /// Answers with a list.
 pub(crate) async fn answer<L: Listing>(call: &Call, view: SharedView, listing: L) -> HandlerResult {
-    let limit = limit(call, call.app.options.list_items_max)?;
+    let limit = limit(call, call.app.options().list_items_max)?;
     let page = Page {
         // No element has the id 0.
         after: call.params.number("cursor")?.filter(|id| *id > 0),
         limit: limit.min(FIRST_PAGE),
     };
+    let full = || ApiError::from(Code::Overloaded).by(LISTS);
+    let place = call.app.long_lists.places.place(call.origin.client);
+    if place.is_none() && limit > FIRST_PAGE && listing.size(&view)? > FIRST_PAGE as u64 {
+        // Before the first page is read for nothing.
+        return Err(full());
+    }
     let context = call.render_context();
     let items = listing.page(&view, page)?.ok_or(L::MISSING)?;
     // Otherwise the client would get the first page again and again.
@@ -97,7 +145,9 @@ pub(crate) async fn answer<L: Listing>(call: &Call, view: SharedView, listing: L
         view: Lease::new(view),
         after: last,
         left: limit - items.len(),
-        blocking: Arc::clone(&call.app.parts.blocking),
+        app: call.app.clone(),
+        address: call.origin.address,
+        _place: place.ok_or_else(full)?,
     };
     let start = stream::once(std::future::ready(Ok(text.into_bytes())));
     let rest = stream::try_unfold(Some(rest), |rest| async {
@@ -118,7 +168,9 @@ struct Rest<L> {
     view: Lease,
     after: Option<u64>,
     left: usize,
-    blocking: Arc<dyn BlockingExecutor>,
+    app: App,
+    address: IpAddr,
+    _place: Share<IpAddr>,
 }
 
 /// Why a list broke off in the middle; its client sees a body that ends too soon.
@@ -133,6 +185,11 @@ impl<L: Listing> Rest<L> {
             after: self.after,
             limit: self.left.min(PAGE),
         };
+        let waiting = QueueTimer::start(LISTS);
+        let turns = &self.app.long_lists.turns;
+        let turn = turns.next(self.address, TURN_WITHIN).await;
+        drop(waiting);
+        let turn = turn.ok_or_else(|| BrokenOff("this node has too much to do".to_owned()))?;
         let view = self.view.get().ok_or_else(|| {
             tracing::info!(
                 list = L::NAME,
@@ -151,9 +208,10 @@ impl<L: Listing> Rest<L> {
                 text.raw(",");
             }
             wire::write_all(&items, &context, &mut text);
+            drop(turn);
             Ok((text, items.len(), items.last().map(L::id)))
         };
-        let (mut text, count, last) = seam::run(&self.blocking, read)
+        let (mut text, count, last) = seam::run(&self.app.parts.hashing, read)
             .await
             .map_err(|error| BrokenOff(error.to_string()))?
             .map_err(|error| BrokenOff(error.message))?;

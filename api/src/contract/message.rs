@@ -17,7 +17,6 @@ use crate::request::number::Moment;
 use crate::request::session::{Caller, Reader};
 use crate::request::text;
 use crate::seam;
-use crate::server::routes::NO_MESSAGES;
 
 const TEXT_CHARACTERS_MAX: usize = 500;
 
@@ -33,23 +32,25 @@ pub(crate) async fn action(call: Call) -> HandlerResult {
     }
     let text = call.params.required("content")?;
     let text = text::lines("content", text, TEXT_CHARACTERS_MAX)?;
+    let app = &call.app;
+    let text = app.filtered("content", text, |words| words.messages)?;
     let operation = Operation::SendMessage(SendMessage { to, text });
     call.write_and_answer(caller, operation).await
 }
 
 /// `GET /douyin/message/chat/`: ascending; with `pre_msg_time` only later messages. With `wait_ms`,
 /// an empty answer waits that long for a message.
-pub(crate) async fn chat(call: Call) -> HandlerResult {
+pub(crate) async fn chat(mut call: Call) -> HandlerResult {
     let peer = call.params.id("to_user_id", UserId)?;
     let after = call.params.moment("pre_msg_time");
     let part = match after {
         None => Part::Latest,
         Some(moment) => Part::After {
             time: moment.last,
-            includes_own: call.app.options.chat_poll_includes_own,
+            includes_own: call.app.options().chat_poll_includes_own,
         },
     };
-    let limit = list::limit(&call, call.app.options.chat_messages_max)?;
+    let limit = list::limit(&call, call.app.options().chat_messages_max)?;
     let wait = call.params.number("wait_ms")?.map(Duration::from_millis);
     let (reader, caller) = call.read_as_caller().await?;
     let query = ChatQuery {
@@ -62,12 +63,14 @@ pub(crate) async fn chat(call: Call) -> HandlerResult {
     let found = query.find(&call, reader).await?;
     match wait {
         Some(wait) if found.messages.is_empty() => {
+            // Polls that wait have places of their own.
+            call.leave_place();
             let trace = call.trace.clone();
             let answer = async move {
                 let messages = query.wait(&call, caller, wait).await?;
                 Ok::<_, ApiError>(call.list_body(MESSAGES, &messages))
             };
-            patiently(answer, &trace, NO_MESSAGES).await
+            patiently(answer, &trace, "/douyin/message/chat").await
         }
         _ => Ok(json(call.list_body(MESSAGES, &found.messages))),
     }
@@ -141,7 +144,7 @@ impl ChatQuery {
         };
         let mut poll = app.long_polls.wait(&app.parts.replica, pair);
         let began = Instant::now();
-        let end = began + wait.min(app.options.chat_wait());
+        let end = began + wait.min(app.options().chat_wait());
         let mut draining = app.parts.draining.clone();
         loop {
             let WholeSeconds { messages, next_in } =

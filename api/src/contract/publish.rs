@@ -8,6 +8,7 @@ use http::HeaderMap;
 use model::command::{Operation, Reply};
 use model::error::Fault;
 use model::id::{UserId, VideoId};
+use model::user;
 use model::video::{self, Publish, VideoItem};
 use raft::interface::Written;
 use storage::state::SharedView;
@@ -22,6 +23,7 @@ use crate::request::call::{Call, ClaimedIdentity, NoFields};
 use crate::request::fair_share::Share;
 use crate::request::multipart::{self, Multipart};
 use crate::request::params;
+use crate::request::rate_limit::LimitScope;
 use crate::request::session::Caller;
 use crate::request::text::check_line;
 use crate::request::trace::WriteStatus;
@@ -36,7 +38,7 @@ const FORM_BYTES_MAX: u64 = 1 << 20;
 /// `POST /douyin/publish/action/`: a form with `data`, `token` and `title` in any order.
 pub(crate) async fn action(State(app): State<App>, request: Request) -> HandlerResult {
     let (head, body) = request.into_parts();
-    let options = &app.options.upload;
+    let options = app.options().upload.clone();
     let bytes_max = options.bytes_max.saturating_add(FORM_BYTES_MAX);
     let minimum_speed = MinimumSpeed {
         silence_max: Duration::from_millis(options.stall_ms),
@@ -50,7 +52,6 @@ pub(crate) async fn action(State(app): State<App>, request: Request) -> HandlerR
         app.drain.clone(),
     );
     let call = Call::of_head(&app, &head)?;
-    app.limiter.upload(call.origin.address)?;
     if declared(&head.headers).is_some_and(|size| size > bytes_max) {
         return Err(too_large(options.bytes_max));
     }
@@ -104,7 +105,7 @@ impl Form {
     where
         S: Stream<Item = Result<Bytes, UploadBodyError>> + Unpin,
     {
-        let bytes_max = self.call.app.options.upload.bytes_max;
+        let bytes_max = self.call.app.options().upload.bytes_max;
         let broke = |error| broke(error, bytes_max);
         while let Some(head) = multipart.next_field().await.map_err(broke)? {
             match head.name.as_str() {
@@ -140,7 +141,7 @@ impl Form {
         let app = &self.call.app;
         let mut tee = Tee::new(app, self.call.origin.client, self.caller.is_some())?;
         let taken = async {
-            let broke = |error| broke(error, app.options.upload.bytes_max);
+            let broke = |error| broke(error, app.options().upload.bytes_max);
             while let Some(chunk) = multipart.chunk().await.map_err(broke)? {
                 tee.write(chunk).await?;
             }
@@ -160,7 +161,7 @@ impl Form {
     async fn authenticate(&mut self) -> Result<(), ApiError> {
         if self.caller.is_none() && self.call.claimed_identity()? != ClaimedIdentity::Missing {
             let caller = self.call.authenticate().await?;
-            self.call.app.limiter.upload_by(caller.user)?;
+            self.call.limit_user(LimitScope::UploadPerUser, caller)?;
             self.place = Some(self.call.app.uploads.enter_as(caller.user).await?);
             self.caller = Some(caller);
         }
@@ -183,7 +184,7 @@ impl Form {
         };
         let video = self.video.take().ok_or_else(|| ApiError::missing("data"))?;
         let app = self.call.app.clone();
-        let stored = video.store(&app).await?;
+        let stored = video.store(&app, &self.call.trace).await?;
         let operation = Operation::Publish(Publish {
             title,
             video: stored.video.clone(),
@@ -211,7 +212,9 @@ impl Form {
         let caller = self.caller.ok_or(Code::TokenMissing)?;
         let title = self.call.params.required("title")?.trim();
         check_line("title", title, TITLE_CHARACTERS_MAX)?;
-        Ok((caller, title.to_owned()))
+        let app = &self.call.app;
+        let title = app.filtered("title", title.to_owned(), |words| words.titles)?;
+        Ok((caller, title))
     }
 }
 
@@ -278,5 +281,10 @@ impl Listing for Published {
 
     fn id(item: &VideoItem) -> u64 {
         item.id.0
+    }
+
+    fn size(&self, view: &SharedView) -> Result<u64, Fault> {
+        let author = user::profile(view, None, self.author)?;
+        Ok(author.map_or(0, |author| author.work_count))
     }
 }

@@ -3,7 +3,7 @@ use model::command::Operation;
 use model::error::Fault;
 use model::id::UserId;
 use model::relation::{self, Follow, Unfollow};
-use model::user::Profile;
+use model::user::{self, Profile};
 use storage::state::SharedView;
 
 use crate::answer::error::{Code, HandlerResult};
@@ -44,10 +44,13 @@ async fn related(call: Call, side: Side) -> HandlerResult {
 pub(crate) async fn friends(call: Call) -> HandlerResult {
     let user = call.params.id("user_id", UserId)?;
     let (reader, caller) = call.read_as_caller().await?;
-    let limit = list::limit(&call, call.app.options.friends_max)?;
+    let limit = list::limit(&call, call.app.options().friends_max)?;
     // All are read to sort them, however few are asked for.
+    let turn = call.app.long_lists.turn(&call).await?;
     let found = seam::run(&call.app.parts.blocking, move || {
-        relation::friends(&reader.view, caller.user, user, limit)
+        let found = relation::friends(&reader.view, caller.user, user, limit);
+        drop(turn);
+        found
     })
     .await??;
     let items = found.ok_or(Code::UserNotFound)?;
@@ -81,6 +84,14 @@ impl Listing for Related {
 
     fn id(item: &Profile) -> u64 {
         item.id.0
+    }
+
+    fn size(&self, view: &SharedView) -> Result<u64, Fault> {
+        let user = user::profile(view, None, self.user)?;
+        Ok(user.map_or(0, |user| match self.side {
+            Side::Following => user.follow_count,
+            Side::Followers => user.follower_count,
+        }))
     }
 
     fn has_place(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {

@@ -48,8 +48,14 @@ pub(crate) struct WholeSeconds {
 }
 
 impl LeaderTime {
-    /// Returns the present time, by this node's clock unless the stamps in `view` show that it is wrong.
-    pub(crate) fn now(&self, view: &impl View, clock: &dyn Clock) -> Result<Timestamp, Fault> {
+    /// Returns the present time by this node's clock, which is `ahead_ms` ahead of the majority's. If the stamps
+    /// in `view` show that this is wrong, they count.
+    pub(crate) fn now(
+        &self,
+        view: &impl View,
+        clock: &dyn Clock,
+        ahead_ms: i64,
+    ) -> Result<Timestamp, Fault> {
         let stamp = time::last_stamp(view)?;
         let boot = clock.since_boot();
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -59,7 +65,7 @@ impl LeaderTime {
         let least = stamp
             .0
             .saturating_add(u64::try_from(passed).unwrap_or(u64::MAX));
-        let own = clock.now().0;
+        let own = clock.now().0.saturating_add_signed(-ahead_ms);
         let is_right = (least..=least.saturating_add(AHEAD_MS_MAX)).contains(&own);
         Ok(Timestamp(if is_right { own } else { least }))
     }
@@ -147,8 +153,9 @@ mod tests {
     #[test]
     fn a_wrong_clock_does_not_count() {
         let (time, empty) = (LeaderTime::default(), Memory::default());
-        let now = |clock| time.now(&empty, &FixedClock(clock)).unwrap();
-        assert_eq!(now(40_000), Timestamp(40_000));
-        assert_eq!(now(90_000), Timestamp(0));
+        let now = |clock, ahead_ms| time.now(&empty, &FixedClock(clock), ahead_ms).unwrap();
+        assert_eq!(now(40_000, 0), Timestamp(40_000));
+        assert_eq!(now(40_000, 700), Timestamp(39_300));
+        assert_eq!(now(90_000, 0), Timestamp(0));
     }
 }

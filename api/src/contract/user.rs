@@ -24,7 +24,6 @@ struct Welcome {
 /// `POST /douyin/user/register/`
 pub(crate) async fn register(call: Call) -> HandlerResult {
     let app = &call.app;
-    app.limiter.register(call.origin.address)?;
     let (name, password) = credentials(&call)?;
     check_line("username", name, NAME_CHARACTERS_MAX)?;
     check_password("password", password, PASSWORD_CHARACTERS_MAX)?;
@@ -34,13 +33,18 @@ pub(crate) async fn register(call: Call) -> HandlerResult {
         return Err(Code::NameTaken.into());
     }
     check_direction("username", name)?;
+    // It is refused, or stays as it is.
+    app.filtered("username", name.to_owned(), |words| words.names)?;
     let random = &*app.parts.random;
     let token = NewToken::new(random);
     let operation = Operation::Register(Register {
         name: name.to_owned(),
-        password_hash: app
-            .hasher
-            .hash(call.origin.address, password, random)
+        password_hash: call
+            .trace
+            .time(
+                "password",
+                app.hasher.hash(call.origin.address, password, random),
+            )
             .await?,
         token: token.hash(),
     });
@@ -58,7 +62,6 @@ pub(crate) async fn register(call: Call) -> HandlerResult {
 /// time.
 pub(crate) async fn login(call: Call) -> HandlerResult {
     let (name, password) = credentials(&call)?;
-    call.app.limiter.login(call.origin.address)?;
     let mut attempt = PendingLogin::begin(&call.app, name, call.origin.address).await?;
     match try_login(&call, name, password, &mut attempt).await {
         // Another login has just stored a new hash of the same password: check against that one.
@@ -84,7 +87,8 @@ async fn try_login(
     let random = &*call.app.parts.random;
     let hasher = &call.app.hasher;
     let address = call.origin.address;
-    let check = hasher.verify(address, password, stored, random).await?;
+    let checked = hasher.verify(address, password, stored, random);
+    let check = call.trace.time("password", checked).await?;
     attempt.judge(name, check.is_right);
     let Some(account) = account.filter(|_| check.is_right) else {
         return Err(Code::CredentialsWrong.into());

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::answer::base_url::BaseUrl;
 use crate::edge::ClientPlace;
 use crate::edge::estimate::Estimate;
-use crate::edge::nodes::{Availability, EdgeNode, NodeMap};
+use crate::edge::nodes::{Availability, NodeMap};
 use crate::edge::recent_table::RecentTable;
 use crate::request::address::Origin;
 use crate::server::app::App;
@@ -81,23 +81,27 @@ pub(crate) fn nearer_node(
     if !app.parts.edge.is_spread() {
         return None;
     }
-    let may_move = app.options.redirect_to_nearest;
+    let may_move = app.options().redirect_to_nearest;
     if !route.is_some_and(|route| route.is_endpoint() || may_move && route.can_move()) {
         return None;
     }
     let place = ClientPlace::of(request.extensions(), origin);
-    let lag_max = app.options.ready_lag_entries_max;
-    let node = app.parts.edge.nearer_node(app.parts.node, place, lag_max)?;
-    let own = BaseUrl::of_request(request.uri(), request.headers(), origin.is_proxied)?;
-    let nodes = app.parts.edge.nodes();
-    // The node may have gone since it was chosen.
-    let is_serving = |node: &&EdgeNode| node.availability == Availability::Serving;
-    let url = &nodes.nodes.get(&node).filter(is_serving)?.url;
-    if !nodes.is_open_to(own.as_str()) || own.as_str() == url {
+    let lag_max = app.options().ready_lag_entries_max;
+    let own = || BaseUrl::of_request(request.uri(), request.headers(), origin);
+    let edge = &app.parts.edge;
+    let node = edge.nearer_node(app.parts.node, place, lag_max, own)?;
+    let (own, nodes) = (own()?, edge.nodes());
+    let node = nodes.nodes.get(&node)?;
+    // Since it was chosen, the node may have gone, or the client may have come at another address.
+    let is_usable = node.availability == Availability::Serving
+        && nodes
+            .usable_sources(own.as_str())
+            .contains(&node.url_source);
+    if !is_usable || own.as_str() == node.url {
         return None;
     }
     metrics::counter!("yin_edge_hints_total").increment(1);
-    HeaderValue::try_from(url).ok()
+    HeaderValue::try_from(&node.url).ok()
 }
 
 /// Returns the answer that sends a client to a nearer node, if the operator wants that, and the request is
@@ -108,7 +112,7 @@ pub(crate) fn redirect(
     route: Option<&HttpRoute>,
     nearest: &HeaderValue,
 ) -> Option<Response> {
-    let can_move = app.options.redirect_to_nearest && route.is_some_and(HttpRoute::can_move);
+    let can_move = app.options().redirect_to_nearest && route.is_some_and(HttpRoute::can_move);
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     let query = request.uri().query().unwrap_or_default();
     if !can_move || !is_read || query.split('&').any(|part| part == REDIRECTED) {

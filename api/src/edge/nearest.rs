@@ -41,7 +41,7 @@ struct NearestNode<'a> {
 pub(crate) async fn nearest(State(app): State<App>, request: Request) -> HandlerResult {
     let (head, _) = request.into_parts();
     let call = Call::of_head(&app, &head)?;
-    let _place = app.enter(&call.origin)?;
+    let _place = app.enter(&call.origin, call.trace.steps().route)?;
     let limit = match call.params.number("limit")? {
         Some(0) => {
             let why = "limit must be at least 1";
@@ -53,19 +53,20 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let place = ClientPlace::of(&head.extensions, &call.origin);
     let estimates = edge.estimates(me, place);
     let nodes = edge.nodes();
-    let own = BaseUrl::of_request(&head.uri, &head.headers, call.origin.is_proxied);
+    let own = BaseUrl::of_request(&head.uri, &head.headers, &call.origin);
     let own = own.unwrap_or_else(BaseUrl::localhost);
-    let is_open = nodes.is_open_to(own.as_str());
-    let serving = nodes.serving(app.options.ready_lag_entries_max);
-    // A client that cannot use the nodes' own addresses learns that it is right where it is.
-    let usable = serving.filter(|found| is_open || found.id == me);
+    let sources = nodes.usable_sources(own.as_str());
+    let is_usable = |found: &ServingNode<'_>| sources.contains(&found.node.url_source);
+    let serving = nodes.serving(app.options().ready_lag_entries_max);
+    // A client that cannot use the address of this node learns that it is right where it is.
+    let usable = serving.filter(|found| is_usable(found) || found.id == me);
     let mut ranked: Vec<(ServingNode<'_>, Option<Estimate>)> = usable
         .map(|found| (found, estimates.get(&found.id).copied()))
         .collect();
     ranked.sort_by_key(|(found, estimate)| rank(*found, *estimate, me));
     let named = ranked.into_iter().map(|(found, estimate)| NearestNode {
         node: found.id,
-        url: if is_open {
+        url: if is_usable(&found) {
             &found.node.url
         } else {
             own.as_str()

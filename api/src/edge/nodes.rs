@@ -11,9 +11,6 @@ use crate::answer::base_url::BaseUrl;
 #[derive(Clone, Debug, Default)]
 pub struct NodeMap {
     pub nodes: BTreeMap<NodeId, EdgeNode>,
-    /// The operator says where clients reach each node (`http.advertise_url`). Otherwise the nodes name the
-    /// addresses at which they listen, and these may lead nowhere from outside.
-    pub has_public_urls: bool,
 }
 
 /// One node, as it reports itself.
@@ -21,6 +18,7 @@ pub struct NodeMap {
 pub struct EdgeNode {
     /// The address for clients, without a slash at the end, e.g. `https://tokyo.yin.example`.
     pub url: String,
+    pub url_source: UrlSource,
     /// The operator's label for its location; may be empty.
     pub zone: String,
     pub availability: Availability,
@@ -30,6 +28,17 @@ pub struct EdgeNode {
     pub load: u32,
     /// Smoothed round trips from this node to others.
     pub round_trips: BTreeMap<NodeId, Duration>,
+}
+
+/// Where a node's address for clients comes from. It decides which clients can use the address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum UrlSource {
+    /// `http.advertise_url`: every client reaches this node there, and no other.
+    Advertised,
+    /// `api.public_url`: it may lead to any node.
+    Shared,
+    /// The node listens there. From outside, this may lead nowhere.
+    Listening,
 }
 
 /// Whether clients can be sent to a node.
@@ -84,23 +93,27 @@ impl NodeMap {
         measured(one, other).or_else(|| measured(other, one))
     }
 
-    /// Returns whether the nodes' addresses lead to them for a client that reached this node at `own`.
+    /// Returns which addresses of nodes are open to a client that reached this node at `own`, by their source.
     ///
-    /// They do if `own` is one of them. Behind a balancer, addresses that the operator has not set lead
-    /// nowhere, and stay private.
-    pub(crate) fn is_open_to(&self, own: &str) -> bool {
+    /// These are the advertised ones, and those with the same source as `own`. All others stay private. For
+    /// example, a client behind a balancer never learns where the nodes listen, also while only some of them
+    /// have an advertised address.
+    pub(crate) fn usable_sources(&self, own: &str) -> BTreeSet<UrlSource> {
         let own = plain(own);
-        self.has_public_urls || self.living().any(|node| node.url == own)
+        let same = self.living().filter(|node| node.url == own);
+        let sources = same.map(|node| node.url_source);
+        sources.chain([UrlSource::Advertised]).collect()
     }
 
-    /// Returns the addresses of the other living nodes for a client that reached this one at `own`. There are
-    /// none if the client cannot use them.
+    /// Returns the addresses of the other living nodes, for a client that reached this one at `own`. Addresses
+    /// that the client cannot use are left out.
     pub(crate) fn others(&self, own: &str) -> Vec<String> {
-        if !self.is_open_to(own) {
-            return Vec::new();
-        }
+        let usable = self.usable_sources(own);
         let own = plain(own);
-        let urls = self.living().map(|node| &node.url);
+        let nodes = self.living();
+        let urls = nodes
+            .filter(|node| usable.contains(&node.url_source))
+            .map(|node| &node.url);
         let others = urls.filter(|url| **url != own && check_url(url).is_ok());
         // Several nodes can share an address.
         let others: BTreeSet<&String> = others.collect();
@@ -124,7 +137,7 @@ impl NodeMap {
         named.map(|(id, _)| *id).collect()
     }
 
-    fn living(&self) -> impl Iterator<Item = &EdgeNode> {
+    pub(crate) fn living(&self) -> impl Iterator<Item = &EdgeNode> {
         let nodes = self.nodes.values();
         nodes.filter(|node| node.availability != Availability::Gone)
     }
@@ -142,6 +155,7 @@ pub(crate) mod tests {
     pub(crate) fn serving_node(round_trips: BTreeMap<NodeId, Duration>) -> EdgeNode {
         EdgeNode {
             url: String::new(),
+            url_source: UrlSource::Listening,
             zone: String::new(),
             availability: Availability::Serving,
             applied: 1_000,
@@ -164,7 +178,6 @@ pub(crate) mod tests {
         });
         NodeMap {
             nodes: nodes.collect(),
-            has_public_urls: false,
         }
     }
 
@@ -211,8 +224,34 @@ pub(crate) mod tests {
         assert_eq!(map.others("http://127.0.0.1:1"), ["http://127.0.0.1:2"]);
         assert_eq!(map.others("http://localhost:2"), ["http://127.0.0.1:1"]);
         assert!(map.others("https://balancer.example").is_empty());
-        map.has_public_urls = true;
+        for node in map.nodes.values_mut() {
+            node.url_source = UrlSource::Advertised;
+        }
         assert_eq!(map.others("https://balancer.example").len(), 2);
+    }
+
+    #[test]
+    fn private_addresses_stay_private_while_only_some_nodes_have_public_ones() {
+        let mut map = map(&[(1, &[]), (2, &[]), (3, &[]), (4, &[])]);
+        let mut change = |id, url: &str, source| {
+            let node = map.nodes.get_mut(&NodeId(id)).unwrap();
+            node.url = url.to_owned();
+            node.url_source = source;
+        };
+        change(1, "https://one.example", UrlSource::Advertised);
+        change(2, "https://all.example", UrlSource::Shared);
+        for (own, others) in [
+            ("https://one.example", ""),
+            ("https://all.example", "https://one.example"),
+            ("https://other.example", "https://one.example"),
+            // This client is where the nodes listen.
+            (
+                "http://127.0.0.1:3",
+                "http://127.0.0.1:4 https://one.example",
+            ),
+        ] {
+            assert_eq!(map.others(own).join(" "), others, "{own}");
+        }
     }
 
     #[test]

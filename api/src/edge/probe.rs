@@ -12,6 +12,7 @@ use crate::edge::measurements::ROUND_TRIP_MAX;
 use crate::edge::nodes::NodeMap;
 use crate::request::address::Origin;
 use crate::request::call::{Call, NoFields};
+use crate::request::rate_limit::LimitScope;
 use crate::server::app::App;
 
 /// Lets scripts of any origin read the exact times of their request.
@@ -37,7 +38,8 @@ pub(crate) async fn report(State(app): State<App>, request: Request) -> HandlerR
         .drain
         .read(&head.headers, body, REPORT_BYTES_MAX, &mut share);
     let body = body.await?;
-    app.limiter.write(origin.address)?;
+    let call = Call::of_head(&app, &head)?;
+    call.limit_address(LimitScope::WritePerAddress)?;
     let Some(client) = origin.client else {
         let why = "the proxy in front of this node names no client, so nothing can be stored: \
                    tell its operator";
@@ -45,7 +47,7 @@ pub(crate) async fn report(State(app): State<App>, request: Request) -> HandlerR
     };
     let times = times(&body, &app.parts.edge.nodes())?;
     app.parts.edge.report(client, &times);
-    Call::of_head(&app, &head)?.answer(&NoFields {})
+    call.answer(&NoFields {})
 }
 
 /// Reads `{"2": 12.5, "https://tokyo.yin.example": 80}`: round trips in milliseconds, by a node's id or

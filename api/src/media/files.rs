@@ -26,8 +26,8 @@ use crate::answer::wire;
 use crate::media::picture::Cover;
 use crate::media::range::RequestedBytes;
 use crate::request::address::Origin;
-use crate::request::fair_share::Share;
-use crate::server::app::App;
+use crate::request::trace::RequestTrace;
+use crate::server::app::{App, RequestPlace};
 
 /// URLs contain a hash of their content, so it may be kept for ever.
 const FOR_EVER: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
@@ -59,7 +59,7 @@ pub(crate) async fn media(
     if wire::tag(&blob) != tag {
         return Err(Code::FileNotFound.into());
     }
-    serve(&app, permit.client, &method, &headers, &blob).await
+    serve(&app, &permit, &method, &headers, &blob).await
 }
 
 /// `GET|HEAD /static/{avatar|background}/{id}.{extension}`
@@ -85,8 +85,9 @@ pub(crate) async fn picture(
 
 /// A request's place until its answer begins. Sending a body needs none.
 pub(crate) struct RequestPermit {
-    _share: Share<IpAddr>,
+    _place: RequestPlace,
     client: Option<IpAddr>,
+    trace: RequestTrace,
 }
 
 impl FromRequestParts<App> for RequestPermit {
@@ -95,9 +96,11 @@ impl FromRequestParts<App> for RequestPermit {
     async fn from_request_parts(head: &mut Parts, app: &App) -> Result<Self, ApiError> {
         let proxies = &app.parsed.proxies;
         let origin = Origin::of(&head.extensions, &head.headers, proxies);
+        let trace: RequestTrace = head.extensions.get().cloned().unwrap_or_default();
         Ok(Self {
-            _share: app.enter(&origin)?,
+            _place: app.enter(&origin, trace.steps().route)?,
             client: origin.client,
+            trace,
         })
     }
 }
@@ -121,7 +124,7 @@ fn number(text: &str) -> Option<u64> {
 /// client may have seen it elsewhere.
 async fn blobs(app: &App, id: VideoId) -> Result<(BlobRef, BlobRef), ApiError> {
     for consistency in [Consistency::Local, Consistency::Session(None)] {
-        let within = app.options.read_timeout();
+        let within = app.options().read_timeout();
         let reading = app.parts.replica.read(consistency, within).await?;
         if let Some(blobs) = video::blobs(&reading.view, id)? {
             return Ok(blobs);
@@ -132,7 +135,7 @@ async fn blobs(app: &App, id: VideoId) -> Result<(BlobRef, BlobRef), ApiError> {
 
 async fn serve(
     app: &App,
-    client: Option<IpAddr>,
+    permit: &RequestPermit,
     method: &Method,
     headers: &HeaderMap,
     blob: &BlobRef,
@@ -143,14 +146,12 @@ async fn serve(
     let range = requested.range(blob.bytes);
     if !range.is_empty() && *method == Method::GET {
         let blobs = &app.parts.blobs;
-        let stream = app.players.play(client, blobs, &blob.key, range).await;
-        let stream = stream.inspect_err(|error| {
-            let is_missing = matches!(error, blob::Error::NotFound { .. });
-            if is_missing && is_new_cause("missing in the bucket") {
-                tracing::error!(key = blob.key, "a video's bytes are missing in the bucket");
-            }
-        })?;
-        let stream = stream.inspect_err(|error| {
+        let stream = app.players.play(permit.client, blobs, &blob.key, range);
+        let stream = permit.trace.time_bucket("bucket read", stream).await;
+        let bytes = blob.bytes;
+        let stream = stream.inspect_err(|error| log_if_missing(error, bytes))?;
+        let stream = stream.inspect_err(move |error| {
+            log_if_missing(error, bytes);
             if is_new_cause("broken off") {
                 tracing::warn!(%error, "a blob broke off while it was sent");
             }
@@ -158,6 +159,15 @@ async fn serve(
         *response.body_mut() = Body::from_stream(stream);
     }
     Ok(response)
+}
+
+/// Reports a blob that is not in the bucket, or not all of its `bytes` bytes.
+fn log_if_missing(error: &blob::Error, bytes: u64) {
+    if let blob::Error::NotFound { key } = error
+        && is_new_cause("missing in the bucket")
+    {
+        tracing::error!(key, bytes, "a video's bytes are missing in the bucket");
+    }
 }
 
 fn send(method: &Method, headers: &HeaderMap, picture: &Cover) -> Response {

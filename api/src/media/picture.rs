@@ -13,6 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::{fs, time};
 
 use crate::answer::error::{ApiError, Code};
+use crate::answer::repeats::is_new_cause;
 use crate::options::UploadOptions;
 use crate::request::password::parallel;
 use crate::seam::{self, BlockingExecutor};
@@ -119,7 +120,10 @@ impl Pictures {
                     tracing::debug!(%why, "a video has no picture to show");
                     return self.poster(seed, &clip).await;
                 }
-                Err(failure) => tracing::warn!(%failure, "a cover could not be made"),
+                Err(failure) if is_new_cause("covers") => {
+                    tracing::warn!(%failure, "a cover could not be made");
+                }
+                Err(_) => {}
             }
         }
         // The child did not run, or failed. This check needs no decoding.

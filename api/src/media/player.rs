@@ -26,6 +26,9 @@ const QUICK: Duration = Duration::from_secs(1);
 const SLOW: Duration = Duration::from_secs(4);
 /// All pieces in memory.
 const PIECES_BYTES_MAX: u64 = 512 << 20;
+/// The answer begins after this time even if the first piece is still missing: some players give up when they
+/// see no answer for eight seconds.
+const BEGIN_WITHIN: Duration = Duration::from_secs(5);
 /// How long a player waits for memory, or for a bucket that is down, before its video breaks off.
 const PATIENCE: Duration = Duration::from_secs(20);
 const RETRY_EVERY: Duration = Duration::from_secs(1);
@@ -92,7 +95,8 @@ impl Players {
     /// begins anyway, and its stream waits for the bucket.
     ///
     /// # Errors
-    /// When the bucket has no such blob, or refuses. If a piece cannot be fetched later, the stream fails.
+    /// When the bucket has no such blob or a shorter one, or refuses. If a piece cannot be fetched later, the
+    /// stream fails.
     pub(crate) async fn play(
         &self,
         client: Option<IpAddr>,
@@ -115,9 +119,9 @@ impl Players {
             piece_bytes: PIECE_BYTES_FIRST,
             fetched: now,
         };
-        match playing.fetch().await {
-            Ok(()) | Err(Error::Unavailable { .. }) => {}
-            Err(error) => return Err(error),
+        match time::timeout(BEGIN_WITHIN, playing.fetch()).await {
+            Err(_) | Ok(Ok(()) | Err(Error::Unavailable { .. })) => {}
+            Ok(Err(error)) => return Err(error),
         }
         self.watch(&playing.piece);
         Ok(stream::try_unfold(playing, |mut playing| async {
@@ -246,7 +250,14 @@ impl Playing {
         let end = self.range.end.min(self.range.start + self.piece_bytes);
         let wanted = end - self.range.start;
         let part = ByteRange::Bounded(self.range.start, end - 1);
-        let mut stream = self.blobs.read(&self.key, part).await?.stream;
+        let found = self.blobs.read(&self.key, part).await?;
+        if found.range.end < end {
+            // The blob was damaged after it was stored.
+            return Err(Error::NotFound {
+                key: format!("{} from byte {} on", self.key, found.range.end),
+            });
+        }
+        let mut stream = found.stream;
         let unavailable = |why: String| Error::Unavailable { why };
         let size = usize::try_from(wanted).map_err(|error| unavailable(error.to_string()))?;
         let mut bytes = MmapMut::map_anon(size).map_err(|error| unavailable(error.to_string()))?;
@@ -313,6 +324,26 @@ mod tests {
             let range = usize::try_from(range.start).unwrap()..usize::try_from(range.end).unwrap();
             assert!(sent.concat() == body[range.clone()], "{range:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_blob_that_was_cut_is_missing() {
+        let (_, blobs, body) = bucket(700_000).await;
+        let players = Players::default();
+        // It was larger when it was stored.
+        let stream = players.play(None, &blobs, "v", 0..700_001).await.unwrap();
+        let mut stream = Box::pin(stream);
+        let mut sent = 0;
+        let end = loop {
+            match stream.next().await {
+                Some(Ok(chunk)) => sent += chunk.len(),
+                end => break end,
+            }
+        };
+        assert!(sent < body.len(), "{sent}");
+        assert!(matches!(end, Some(Err(Error::NotFound { .. }))), "{end:?}");
+        let beyond = players.play(None, &blobs, "v", 700_000..700_001).await;
+        assert!(matches!(beyond.map(drop), Err(Error::NotFound { .. })));
     }
 
     #[tokio::test(start_paused = true)]

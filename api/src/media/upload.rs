@@ -26,12 +26,14 @@ use tokio_util::io::ReaderStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::answer::error::{ApiError, Code};
+use crate::answer::repeats::is_new_cause;
 use crate::media::blob_key;
 use crate::media::picture::{Container, Cover, SNIFF_BYTES, VideoLayout, sniff, wants_remux};
 use crate::media::spool::{Spool, SpoolWriter, SpooledFile};
 use crate::options::{InvalidSetting, UploadOptions};
 use crate::request::body::too_large;
 use crate::request::fair_share::{Pool, Share};
+use crate::request::trace::RequestTrace;
 use crate::server::app::App;
 use crate::server::meter::{QueueTimer, UPLOADS};
 
@@ -68,14 +70,14 @@ impl Uploads {
     pub(crate) async fn enter(&self, client: Option<IpAddr>) -> Result<Share<IpAddr>, ApiError> {
         let _waiting = QueueTimer::start(UPLOADS);
         let place = self.by_client.place_within(client, self.wait).await;
-        place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait))
+        place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
     }
 
     /// Waits until this user may upload, from any address.
     pub(crate) async fn enter_as(&self, user: UserId) -> Result<Share<UserId>, ApiError> {
         let _waiting = QueueTimer::start(UPLOADS);
         let place = self.by_user.place_within(Some(user), self.wait).await;
-        place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait))
+        place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
     }
 }
 
@@ -117,13 +119,13 @@ impl Tee {
 
     /// Takes the next bytes.
     pub(crate) async fn write(&mut self, chunk: Bytes) -> Result<(), ApiError> {
-        let bytes_max = self.app.options.upload.bytes_max;
+        let bytes_max = self.app.options().upload.bytes_max;
         let size = chunk.len() as u64;
         if self.file.bytes() + size > bytes_max {
             return Err(too_large(bytes_max));
         }
         if !self.is_proven && !self.share.grow(size) {
-            return Err(Code::Overloaded.into());
+            return Err(ApiError::from(Code::Overloaded).by(UPLOADS));
         }
         let before = self.file.bytes();
         if before / ROOM_BYTES < (before + size) / ROOM_BYTES && !(self.app.parts.room)() {
@@ -233,6 +235,7 @@ impl From<StoreError> for ApiError {
 async fn abort(unfinished: Option<UnfinishedBlob>) {
     if let Some(UnfinishedBlob { key, writer }) = unfinished
         && let Err(error) = writer.abort().await
+        && is_new_cause("unfinished blobs")
     {
         tracing::warn!(%error, key, "an unfinished blob could not be aborted");
     }
@@ -269,7 +272,11 @@ impl ReceivedVideo {
     }
 
     /// Stores the video and its cover in the bucket, or leaves nothing there.
-    pub(crate) async fn store(self, app: &App) -> Result<StoredVideo, ApiError> {
+    pub(crate) async fn store(
+        self,
+        app: &App,
+        trace: &RequestTrace,
+    ) -> Result<StoredVideo, ApiError> {
         let Self { video, unfinished } = self;
         let layout = match app.pictures.remux(&video.file.path).await {
             Ok(layout) => layout,
@@ -287,7 +294,7 @@ impl ReceivedVideo {
             }
         };
         let key = unfinished.key.clone();
-        let stored = video.finish(app, unfinished, layout).await;
+        let stored = video.finish(app, trace, unfinished, layout).await;
         if stored.is_err() {
             remove(&*app.parts.blobs, &key).await;
         }
@@ -300,6 +307,7 @@ impl SpooledVideo {
     async fn finish(
         &self,
         app: &App,
+        trace: &RequestTrace,
         unfinished: UnfinishedBlob,
         layout: Option<VideoLayout>,
     ) -> Result<StoredVideo, ApiError> {
@@ -308,20 +316,16 @@ impl SpooledVideo {
         let seed = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
         let refused = CancellationToken::new();
         let looked = async {
-            let cover = app
-                .pictures
-                .make_cover(&self.file.path, &scratch, seed)
-                .await;
+            let cover = app.pictures.make_cover(&self.file.path, &scratch, seed);
+            let cover = trace.time("cover", cover).await;
             if cover.is_err() {
                 refused.cancel();
             }
             cover
         };
         let key = unfinished.key.clone();
-        let mut safe = pin!(
-            self.send_patiently(app, unfinished, layout, &refused)
-                .fuse()
-        );
+        let sent = self.send_patiently(app, unfinished, layout, &refused);
+        let mut safe = pin!(trace.time_bucket("bucket write", sent).fuse());
         let both = async { tokio::try_join!(looked, &mut safe) }.await;
         if both.is_err() && !safe.is_terminated() {
             // The transfer must end first: otherwise the blob could appear after the caller removed it.
@@ -334,7 +338,7 @@ impl SpooledVideo {
             sha256: content.sha256,
             content_type: self.kind.content_type.to_owned(),
         };
-        let cover = put(app, &cover).await?;
+        let cover = trace.time_bucket("bucket write", put(app, &cover)).await?;
         Ok(StoredVideo { video, cover })
     }
 
@@ -351,7 +355,8 @@ impl SpooledVideo {
         let until = patience_end(app);
         loop {
             match self.send(unfinished, layout.as_ref(), refused).await {
-                Err(StoreError::Unanswered(_)) if Instant::now() < until => {}
+                Err(StoreError::Unanswered(_))
+                    if Instant::now() < until && !refused.is_cancelled() => {}
                 sent => return sent.map_err(ApiError::from),
             }
             time::sleep(RETRY_EVERY).await;
@@ -464,12 +469,14 @@ async fn put(app: &App, cover: &Cover) -> Result<BlobRef, ApiError> {
 
 /// Returns until when a bucket that does not answer is asked again.
 fn patience_end(app: &App) -> Instant {
-    Instant::now() + Duration::from_millis(app.options.upload.bucket_wait_ms)
+    Instant::now() + Duration::from_millis(app.options().upload.bucket_wait_ms)
 }
 
 /// What cannot be deleted now is swept later.
 async fn remove(blobs: &dyn Blobs, key: &str) {
-    if let Err(error) = blobs.delete(key).await {
+    if let Err(error) = blobs.delete(key).await
+        && is_new_cause("blobs that are not needed")
+    {
         tracing::warn!(%error, key, "a blob that is not needed is left to the sweeper");
     }
 }

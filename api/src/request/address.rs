@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::{Extensions, HeaderMap};
 
+use crate::request::forwarded;
 use crate::server::connections::Usage;
 
 /// The trusted proxies: only their `X-Forwarded-*` headers are used.
@@ -68,6 +69,8 @@ pub(crate) struct ConnectionInfo {
     /// The round trip to the peer, which may be a proxy. `None` if it is not known.
     pub(crate) round_trip: Option<Duration>,
     pub(crate) usage: Arc<Usage>,
+    /// The peer uses HTTPS.
+    pub(crate) is_secure: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,13 +80,15 @@ pub(crate) struct Origin {
     pub(crate) client: Option<IpAddr>,
     /// The peer is a trusted proxy.
     pub(crate) is_proxied: bool,
+    /// The peer uses HTTPS.
+    pub(crate) is_secure: bool,
 }
 
 impl Origin {
     /// Finds the client's address: the peer's, or the nearest one behind trusted proxies.
     pub(crate) fn of(extensions: &Extensions, headers: &HeaderMap, proxies: &Networks) -> Self {
-        let peer = extensions
-            .get::<ConnectionInfo>()
+        let connection = extensions.get::<ConnectionInfo>();
+        let peer = connection
             .map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |peer| peer.address.ip())
             .to_canonical();
         let is_proxied = proxies.contains(peer);
@@ -97,6 +102,7 @@ impl Origin {
             address,
             client: (!is_proxy).then(|| subnet(address)),
             is_proxied,
+            is_secure: connection.is_some_and(|peer| peer.is_secure),
         }
     }
 }
@@ -105,23 +111,22 @@ impl Origin {
 /// left of the first unknown address may be forged.
 fn nearest_untrusted(headers: &HeaderMap, proxies: &Networks) -> Option<IpAddr> {
     let mut nearest = None;
-    for value in headers.get_all("x-forwarded-for").iter().rev() {
-        for text in value.to_str().ok()?.rsplit(',') {
-            let address = forwarded(text.trim())?.to_canonical();
-            nearest = Some(address);
-            if !proxies.contains(address) {
-                return nearest;
-            }
+    for text in forwarded::addresses(headers) {
+        let address = parse(text?)?.to_canonical();
+        nearest = Some(address);
+        if !proxies.contains(address) {
+            return nearest;
         }
     }
     nearest
 }
 
-/// Some proxies append the port.
-fn forwarded(text: &str) -> Option<IpAddr> {
-    text.parse::<IpAddr>()
-        .ok()
-        .or_else(|| text.parse::<SocketAddr>().ok().map(|address| address.ip()))
+/// Some proxies append the port, and IPv6 addresses may stand in brackets.
+fn parse(text: &str) -> Option<IpAddr> {
+    let address = text.parse::<IpAddr>().ok();
+    address
+        .or_else(|| Some(text.parse::<SocketAddr>().ok()?.ip()))
+        .or_else(|| text.strip_prefix('[')?.strip_suffix(']')?.parse().ok())
 }
 
 /// Returns the key for limits: the IPv4 address, or the /64 of an IPv6 address.
@@ -157,6 +162,7 @@ mod tests {
             here: None,
             round_trip: None,
             usage: Arc::new(Usage::new(Instant::now())),
+            is_secure: false,
         });
         let headers = forwarded
             .iter()
@@ -205,6 +211,27 @@ mod tests {
             "10.0.0.1"
         );
         assert_eq!(origin("10.0.0.1", &[], &["10.0.0.0/8"]), "10.0.0.1");
+    }
+
+    #[test]
+    fn the_standard_header_counts_only_without_the_common_ones() {
+        let of = |pairs: &[(&'static str, &str)]| {
+            let pairs = pairs.iter();
+            let headers = pairs
+                .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
+                .collect();
+            nearest_untrusted(&headers, &networks(&["10.0.0.0/8"])).map(|it| it.to_string())
+        };
+        let standard = (
+            "forwarded",
+            "for=6.6.6.6, For=\"[2001:db8::1]:4711\";proto=https, for=10.0.0.2",
+        );
+        assert_eq!(of(&[standard]).unwrap(), "2001:db8::1");
+        let common = ("x-forwarded-for", "9.9.9.9");
+        assert_eq!(of(&[standard, common]).unwrap(), "9.9.9.9");
+        assert_eq!(of(&[standard, ("x-forwarded-proto", "https")]), None);
+        assert_eq!(of(&[("forwarded", "for=unknown")]), None);
+        assert_eq!(of(&[("forwarded", "for=\"[::1]\"")]).unwrap(), "::1");
     }
 
     #[test]

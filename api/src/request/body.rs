@@ -16,6 +16,7 @@ use tokio::time;
 
 use crate::answer::error::{ApiError, Code};
 use crate::request::fair_share::Share;
+use crate::request::refusals::BODIES;
 
 /// All bodies in memory together. One client address gets as much as is free.
 pub(crate) const BODIES_BYTES_MAX: u64 = 256 << 20;
@@ -102,7 +103,7 @@ impl Drain {
             }
             if !share.grow(chunk.len() as u64) {
                 self.start(Body::new(stream));
-                return Err(Code::Overloaded.into());
+                return Err(ApiError::from(Code::Overloaded).by(BODIES));
             }
             whole.extend_from_slice(&chunk);
         }

@@ -1,5 +1,6 @@
 //! One request as its handler sees it, and the three things to do with it: read, write, answer.
 use std::net::IpAddr;
+use std::time::Instant;
 
 use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
@@ -23,12 +24,15 @@ use crate::request::address::{ConnectionInfo, Origin};
 use crate::request::fair_share::Share;
 use crate::request::idempotency::idempotency_key;
 use crate::request::params::Params;
+use crate::request::rate_limit::LimitScope;
 use crate::request::session::{
     self, Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
 };
 use crate::request::trace::{RequestTrace, WriteStatus};
 use crate::seam;
-use crate::server::app::App;
+use crate::server::app::{App, RequestPlace};
+use crate::server::routes::RouteClass;
+use crate::traces::{TimedStep, WrittenEntry};
 
 pub(crate) struct Call {
     pub(crate) app: App,
@@ -44,7 +48,7 @@ pub(crate) struct Call {
     pub(crate) trace: RequestTrace,
     /// What this request takes of its address's share: memory for the body, then a place.
     body: Share<IpAddr>,
-    place: Option<Share<IpAddr>>,
+    place: Option<RequestPlace>,
 }
 
 /// The identity that a request claims.
@@ -60,13 +64,13 @@ impl Call {
     /// A request without its body.
     pub(crate) fn of_head(app: &App, head: &request::Parts) -> Result<Self, ApiError> {
         let origin = Origin::of(&head.extensions, &head.headers, &app.parsed.proxies);
-        let own = BaseUrl::of_request(&head.uri, &head.headers, origin.is_proxied);
+        let own = BaseUrl::of_request(&head.uri, &head.headers, &origin);
         // A proxy's clients cannot use the address that it reached.
         let peer = head
             .extensions
             .get::<ConnectionInfo>()
             .filter(|_| !origin.is_proxied);
-        let own = own.or_else(|| Some(BaseUrl::at(peer?.here?)));
+        let own = own.or_else(|| Some(BaseUrl::at(peer?.here?, origin.is_secure)));
         let sent = match head.headers.get(POSITION_HEADER) {
             None => None,
             Some(value) => {
@@ -76,7 +80,7 @@ impl Call {
                 Some(app.parts.replica.decode_position(text.trim())?)
             }
         };
-        Ok(Self {
+        let call = Self {
             params: Params::of_query(head.uri.query()),
             origin,
             urls: Urls(app.media_base(own)),
@@ -88,7 +92,9 @@ impl Call {
             body: app.bodies.share(origin.client),
             place: None,
             app: app.clone(),
-        })
+        };
+        call.admit()?;
+        Ok(call)
     }
 
     pub(crate) fn claimed_identity(&self) -> Result<ClaimedIdentity, ApiError> {
@@ -108,16 +114,21 @@ impl Call {
     /// Returns a view as fresh as the client asks for. Without a valid token, the reader is
     /// anonymous.
     pub(crate) async fn read(&self) -> Result<Reader, ApiError> {
-        match self.claimed_identity()? {
+        let reader = match self.claimed_identity()? {
             ClaimedIdentity::Token(token) => self.read_with(token).await,
             ClaimedIdentity::Missing | ClaimedIdentity::Malformed => self.read_anonymously().await,
+        }?;
+        if let Some(caller) = reader.caller {
+            self.limit_user(LimitScope::ReadPerUser, caller)?;
         }
+        Ok(reader)
     }
 
     /// As [`Call::read`], but fails without a valid token.
     pub(crate) async fn read_as_caller(&self) -> Result<(Reader, Caller), ApiError> {
         let reader = self.read_with(self.token()?).await?;
         let caller = reader.caller.ok_or(Code::TokenInvalid)?;
+        self.limit_user(LimitScope::ReadPerUser, caller)?;
         Ok((reader, caller))
     }
 
@@ -130,11 +141,10 @@ impl Call {
         reader.caller.ok_or_else(|| Code::TokenInvalid.into())
     }
 
-    /// As [`Call::authenticate`], and counts against the limits of writes.
+    /// As [`Call::authenticate`], and counts against the limit of the user's writes.
     pub(crate) async fn authenticate_writer(&self) -> Result<Caller, ApiError> {
-        self.app.limiter.write(self.origin.address)?;
         let caller = self.authenticate().await?;
-        self.app.limiter.write_by(caller.user)?;
+        self.limit_user(LimitScope::WritePerUser, caller)?;
         Ok(caller)
     }
 
@@ -192,11 +202,18 @@ impl Call {
             operation,
         };
         self.trace.set_write(WriteStatus::Unknown);
-        let began = parts.clock.since_boot();
-        let result = parts
-            .replica
-            .write(proposal, self.app.options.write_timeout())
-            .await;
+        let within = self.app.options().write_timeout();
+        let (started, began) = (Instant::now(), parts.clock.since_boot());
+        let route = self.trace.steps().route;
+        let replica = if route.is_some_and(|route| route.class == RouteClass::Upload) {
+            // Its client may have sent a video for minutes. So it waits for the leader, also while the breaker lets
+            // other requests fail at once.
+            parts.replica.for_node()
+        } else {
+            parts.replica.clone()
+        };
+        let result = replica.write(proposal, within).await;
+        self.trace_write(started, result.as_ref().ok());
         match result {
             Ok(written) => {
                 // What was committed before is in the log before this write.
@@ -219,6 +236,21 @@ impl Call {
                 Err(error.into())
             }
         }
+    }
+
+    fn trace_write(&self, began: Instant, written: Option<&Written>) {
+        self.trace.add(TimedStep {
+            entry: written.map(|written| WrittenEntry {
+                index: written.position.index,
+                answered_after: written.answered_after,
+            }),
+            ..self.trace.step_since("write", began, written.is_none())
+        });
+    }
+
+    /// Gives the place among the handled requests back, for a request that only waits from now on.
+    pub(crate) fn leave_place(&mut self) {
+        self.place = None;
     }
 
     pub(crate) fn write_status(&self) -> WriteStatus {
@@ -377,14 +409,20 @@ impl Call {
     }
 
     async fn reader(&self, consistency: Consistency) -> Result<Reader, ApiError> {
-        let within = self.app.options.read_timeout();
+        let within = self.app.options().read_timeout();
         let replica = &self.app.parts.replica;
+        // A local read never waits.
+        let began = (consistency != Consistency::Local).then(Instant::now);
         if let (Consistency::Bounded(_), Some(_)) = (consistency, self.sent) {
             // Later views of this node are no older, so they have the client's position, too.
             let session = Consistency::Session(self.sent);
             replica.read(session, within).await?;
         }
-        let reading = replica.read(consistency, within).await?;
+        let reading = replica.read(consistency, within).await;
+        if let Some(began) = began {
+            self.trace.read(began, reading.is_err());
+        }
+        let reading = reading?;
         Ok(self.see(reading, consistency))
     }
 
@@ -416,7 +454,7 @@ impl FromRequest<App> for Call {
                 return Err(error);
             }
         };
-        let bytes_max = app.options.body_bytes_max;
+        let bytes_max = app.options().body_bytes_max;
         let Self {
             params,
             body: share,
@@ -425,7 +463,7 @@ impl FromRequest<App> for Call {
         params
             .read_body(&head.headers, body, &app.drain, bytes_max, share)
             .await?;
-        call.place = Some(app.enter(&call.origin)?);
+        call.place = Some(app.enter(&call.origin, call.trace.steps().route)?);
         Ok(call)
     }
 }

@@ -17,12 +17,12 @@ use tokio::time;
 pub(crate) struct Pool<K: Hash + Eq>(Arc<PoolInner<K>>);
 
 struct PoolInner<K: Hash + Eq> {
-    most: u64,
     held: Mutex<PoolUsage<K>>,
     given_back: Notify,
 }
 
 struct PoolUsage<K> {
+    most: u64,
     all: u64,
     /// The amount of each client that holds something.
     by: HashMap<K, u64>,
@@ -45,8 +45,8 @@ impl<K: Hash + Eq> Clone for Pool<K> {
 impl<K: Hash + Eq + Clone> Pool<K> {
     pub(crate) fn new(most: u64) -> Self {
         Self(Arc::new(PoolInner {
-            most,
             held: Mutex::new(PoolUsage {
+                most,
                 all: 0,
                 by: HashMap::new(),
             }),
@@ -98,7 +98,14 @@ impl<K: Hash + Eq + Clone> Pool<K> {
 
     /// Returns whether at least half of the pool is free.
     pub(crate) fn has_plenty(&self) -> bool {
-        self.held().all <= self.0.most / 2
+        let held = self.held();
+        held.all <= held.most / 2
+    }
+
+    /// Changes the limit. What is held above a lower one stays until it is given back.
+    pub(crate) fn resize(&self, most: u64) {
+        self.held().most = most;
+        self.0.given_back.notify_waiters();
     }
 
     fn held(&self) -> MutexGuard<'_, PoolUsage<K>> {
@@ -111,7 +118,7 @@ impl<K: Hash + Eq + Clone> Share<K> {
     /// Takes `amount` more, if this client may have it.
     pub(crate) fn grow(&mut self, amount: u64) -> bool {
         let mut held = self.pool.held();
-        let free = self.pool.0.most - held.all;
+        let free = held.most.saturating_sub(held.all);
         let wanted = match &self.client {
             Some(client) => held.by.get(client).copied().unwrap_or(0) + amount,
             None => amount,
@@ -186,6 +193,18 @@ mod tests {
         assert!(only.is_some() && pool.place(Some(2)).is_none());
         drop(only);
         assert!(pool.place(Some(2)).is_some());
+    }
+
+    #[test]
+    fn a_limit_that_falls_takes_nothing_away() {
+        let pool = Pool::<u8>::new(8);
+        let held: Vec<_> = (0..4).filter_map(|_| pool.place(None)).collect();
+        pool.resize(2);
+        assert!(pool.place(None).is_none());
+        drop(held);
+        assert_eq!(places(&pool, 1).len(), 1);
+        pool.resize(64);
+        assert_eq!(places(&pool, 1).len(), 32);
     }
 
     #[test]

@@ -19,6 +19,7 @@ use self::throttle::LoginThrottle;
 use crate::answer::error::{ApiError, Code};
 use crate::request::address::subnet;
 use crate::request::fair_share::Pool;
+use crate::request::refusals::WRONG_PASSWORDS;
 use crate::server::app::App;
 
 /// How long a try waits for others to end before the answer is [`Verdict::Later`].
@@ -163,7 +164,7 @@ impl PendingLogin {
     pub(crate) async fn begin(app: &App, name: &str, address: IpAddr) -> Result<Self, ApiError> {
         let logins = Arc::clone(&app.parts.logins);
         let attempt = LoginAttempt::new(name, address);
-        let until = Instant::now() + Duration::from_millis(app.options.password.wait_ms);
+        let until = Instant::now() + Duration::from_millis(app.options().password.wait_ms);
         // If the client disconnects now, its try may stay open and count as wrong.
         let verdict = loop {
             match logins.begin(attempt).await {
@@ -183,8 +184,7 @@ impl PendingLogin {
             Verdict::Refused { after } => after,
             Verdict::Later => AGAIN,
         };
-        metrics::counter!("yin_http_limited_total", "scope" => "wrong_passwords").increment(1);
-        let error = ApiError::after(Code::TooOften, after);
+        let error = ApiError::after(Code::TooOften, after).by(WRONG_PASSWORDS);
         let seconds = error.retry_after_s().unwrap_or_default();
         Err(ApiError {
             message: format!("too many wrong passwords for this name: try again in {seconds} s"),

@@ -1,6 +1,6 @@
 //! Password hashes with argon2id, away from the async threads: a few at a time, and with a limit for those
 //! that wait.
-mod scheduler;
+pub(crate) mod imported;
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,9 +9,9 @@ use std::time::Duration;
 use argon2::password_hash::phc::{Output, PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Block, Params, Version, password_hash};
 
-use self::scheduler::HashScheduler;
 use crate::answer::error::{ApiError, Code};
 use crate::options::{InvalidSetting, PasswordOptions};
+use crate::request::turns::TurnScheduler;
 use crate::seam::{self, BlockingExecutor, Random};
 use crate::server::meter::{PASSWORDS, QueueTimer};
 
@@ -24,7 +24,7 @@ pub(crate) struct Hasher {
     /// A random hash that no password has, with today's parameters. It makes unknown users take as long as
     /// known ones.
     dummy: Arc<str>,
-    scheduler: HashScheduler,
+    scheduler: TurnScheduler,
     wait: Duration,
     blocking: Arc<dyn BlockingExecutor>,
 }
@@ -51,7 +51,7 @@ impl Hasher {
         Ok(Self {
             dummy: argon.dummy(random).map_err(|why| invalid(&why))?.into(),
             argon: Arc::new(argon),
-            scheduler: HashScheduler::new(parallel(options.parallel_max), options.waiting_max),
+            scheduler: TurnScheduler::new(parallel(options.parallel_max), options.waiting_max),
             wait: Duration::from_millis(options.wait_ms),
             blocking,
         })
@@ -100,7 +100,8 @@ impl Hasher {
         let waiting = QueueTimer::start(PASSWORDS);
         let turn = self.scheduler.next(address, self.wait).await;
         drop(waiting);
-        let turn = turn.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait))?;
+        let turn =
+            turn.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(PASSWORDS))?;
         // The work goes on if its client disconnects, so it keeps its turn.
         let held = move || {
             let result = work();
@@ -209,6 +210,14 @@ impl Argon {
 
     /// Compares in constant time, with the parameters of the stored hash.
     fn is_hash_of(&self, password: &str, stored: &str) -> password_hash::Result<bool> {
+        if let Some((digests, stored)) = imported::candidates(password, stored) {
+            for digest in digests {
+                if self.is_hash_of(&digest, stored)? {
+                    return Ok(true);
+                }
+            }
+            return Ok(false);
+        }
         let stored = PasswordHash::new(stored)?;
         let (Some(salt), Some(expected)) = (&stored.salt, &stored.hash) else {
             return Ok(false);
@@ -316,6 +325,25 @@ mod tests {
                 rehashed: None
             }
         );
+    }
+
+    #[tokio::test]
+    async fn a_password_from_goyin_is_right_and_gets_a_new_hash() {
+        let hasher = hasher(8, 10);
+        // printf 'geheimsalt' | md5sum
+        let old = "175cd1449e0790e6d6760a8b9d9073fa";
+        let hash = hasher.hash(HERE, old, &SystemRandom).await.unwrap();
+        let stored = imported::stored_form(&["x".to_owned(), "salt".to_owned()], &hash);
+        let verify = async |password: &str| {
+            hasher
+                .verify(HERE, password, Some(&stored), &SystemRandom)
+                .await
+                .unwrap()
+        };
+        let right = verify("geheim").await;
+        assert!(right.is_right && right.rehashed.unwrap().starts_with("$argon2id$"));
+        assert!(!verify("falsch").await.is_right);
+        assert!(!verify(old).await.is_right, "the MD5 itself is no password");
     }
 
     #[tokio::test]

@@ -1,76 +1,222 @@
-//! Rate limits on this node, per client address and per user.
-use std::hash::Hash;
+//! Rate limits: for each client address, each user and each route, and for the whole node.
+//!
+//! Each node counts by itself. With `limits.cluster_wide`, a limit holds for all nodes together, and each node
+//! allows its share: while three nodes live, a request counts three times. So no node asks another one.
+use std::fmt;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use governor::clock::{Clock, DefaultClock};
-use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use governor::clock::{Clock as _, MonotonicClock};
+use governor::middleware::StateInformationMiddleware;
+use governor::state::keyed::DefaultKeyedStateStore;
+use governor::{Quota, RateLimiter};
+use http::{HeaderName, HeaderValue};
 use model::id::UserId;
 
-use crate::answer::error::{ApiError, Code};
 use crate::options::{Rate, RateLimits};
-use crate::request::address::subnet;
 
 /// How often the limiter forgets keys that have their full burst again. Otherwise memory would grow
 /// with every client that ever came.
 const FORGET_EVERY: Duration = Duration::from_secs(30);
 
-/// All limits of this node.
+pub(crate) const POLICY_HEADER: HeaderName = HeaderName::from_static("ratelimit-policy");
+pub(crate) const ALLOWANCE_HEADER: HeaderName = HeaderName::from_static("ratelimit");
+
+/// The limits of single clients and of the node. Those of routes have the path as their name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LimitScope {
+    LoginPerAddress,
+    ReadPerAddress,
+    ReadPerUser,
+    RegisterPerAddress,
+    /// All requests to endpoints of this node.
+    Requests,
+    UploadPerAddress,
+    UploadPerUser,
+    WritePerAddress,
+    WritePerUser,
+}
+
+/// What is counted apart from others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum LimitKey {
+    /// An IPv4 address or an IPv6 /64.
+    Address(IpAddr),
+    User(UserId),
+    AllClients,
+}
+
+/// All rate limits of this node.
 pub(crate) struct Limiter {
-    register_address: KeyedLimit<IpAddr>,
-    login_address: KeyedLimit<IpAddr>,
-    upload_address: KeyedLimit<IpAddr>,
-    upload_user: KeyedLimit<UserId>,
-    write_address: KeyedLimit<IpAddr>,
-    write_user: KeyedLimit<UserId>,
+    /// In the order of [`LimitScope::ALL`].
+    scopes: Vec<KeyedLimit>,
+    /// By path.
+    routes: Vec<KeyedLimit>,
+    is_cluster_wide: bool,
     forgot: Mutex<Instant>,
+}
+
+/// One limit.
+struct KeyedLimit {
+    name: &'static str,
+    rate: Rate,
+    /// `None` when the rate is zero.
+    counts: Option<Arc<RateCounts>>,
+}
+
+/// governor's default clock can run backwards between processors, and then refuses too early.
+type RateCounts = RateLimiter<
+    LimitKey,
+    DefaultKeyedStateStore<LimitKey>,
+    MonotonicClock,
+    StateInformationMiddleware,
+>;
+
+/// What a limit still allows to a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Allowance {
+    pub(crate) limit: &'static str,
+    /// The most requests at once.
+    burst: u32,
+    /// After so many seconds without a request, all of them are allowed again.
+    window_s: u32,
+    left: u32,
+    /// How long the client has to wait for its next request.
+    pub(crate) wait: Duration,
+}
+
+impl LimitScope {
+    pub(crate) const ALL: [Self; 9] = [
+        Self::LoginPerAddress,
+        Self::ReadPerAddress,
+        Self::ReadPerUser,
+        Self::RegisterPerAddress,
+        Self::Requests,
+        Self::UploadPerAddress,
+        Self::UploadPerUser,
+        Self::WritePerAddress,
+        Self::WritePerUser,
+    ];
+
+    /// Returns the name of its setting in `api.limits`.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::LoginPerAddress => "login_per_address",
+            Self::ReadPerAddress => "read_per_address",
+            Self::ReadPerUser => "read_per_user",
+            Self::RegisterPerAddress => "register_per_address",
+            Self::Requests => "requests",
+            Self::UploadPerAddress => "upload_per_address",
+            Self::UploadPerUser => "upload_per_user",
+            Self::WritePerAddress => "write_per_address",
+            Self::WritePerUser => "write_per_user",
+        }
+    }
+
+    fn rate(self, limits: &RateLimits) -> Rate {
+        match self {
+            Self::LoginPerAddress => limits.login_per_address,
+            Self::ReadPerAddress => limits.read_per_address,
+            Self::ReadPerUser => limits.read_per_user,
+            Self::RegisterPerAddress => limits.register_per_address,
+            Self::Requests => limits.requests,
+            Self::UploadPerAddress => limits.upload_per_address,
+            Self::UploadPerUser => limits.upload_per_user,
+            Self::WritePerAddress => limits.write_per_address,
+            Self::WritePerUser => limits.write_per_user,
+        }
+    }
+}
+
+impl fmt::Display for LimitKey {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Address(address) => write!(formatter, "{address}"),
+            Self::User(user) => write!(formatter, "user {}", user.0),
+            Self::AllClients => formatter.write_str("all clients"),
+        }
+    }
 }
 
 impl Limiter {
     pub(crate) fn new(limits: &RateLimits) -> Self {
+        let scopes = LimitScope::ALL.into_iter();
+        let scopes = scopes.map(|scope| KeyedLimit::new(scope.name(), scope.rate(limits)));
+        // The options were checked before.
+        let routes = limits.routes().unwrap_or_default().into_iter();
         Self {
-            register_address: KeyedLimit::new(limits.register_per_address),
-            login_address: KeyedLimit::new(limits.login_per_address),
-            upload_address: KeyedLimit::new(limits.upload_per_address),
-            upload_user: KeyedLimit::new(limits.upload_per_user),
-            write_address: KeyedLimit::new(limits.write_per_address),
-            write_user: KeyedLimit::new(limits.write_per_user),
+            scopes: scopes.collect(),
+            routes: routes
+                .map(|(path, rate)| KeyedLimit::new(path, rate))
+                .collect(),
+            is_cluster_wide: limits.cluster_wide,
             forgot: Mutex::new(Instant::now()),
         }
     }
 
-    pub(crate) fn register(&self, address: IpAddr) -> Result<(), ApiError> {
+    /// Returns the limits of `limits`. Those that did not change keep their counts.
+    pub(crate) fn with(&self, limits: &RateLimits) -> Self {
+        let mut changed = Self::new(limits);
+        for limit in changed.scopes.iter_mut().chain(&mut changed.routes) {
+            let mut own = self.scopes.iter().chain(&self.routes);
+            let same = own.find(|own| own.name == limit.name && own.rate == limit.rate);
+            if let Some(same) = same {
+                limit.counts.clone_from(&same.counts);
+            }
+        }
+        changed
+    }
+
+    /// Counts a request. `nodes`: how many nodes of the cluster live. Returns `None` if there is no limit.
+    ///
+    /// # Errors
+    /// The allowance of a client that has used it up.
+    pub(crate) fn count(
+        &self,
+        scope: LimitScope,
+        key: LimitKey,
+        nodes: NonZeroU32,
+    ) -> Result<Option<Allowance>, Allowance> {
+        let nodes = match scope {
+            LimitScope::Requests => NonZeroU32::MIN,
+            _ => nodes,
+        };
+        self.count_in(&self.scopes[scope as usize], key, nodes)
+    }
+
+    /// Counts a request for the route with this path.
+    ///
+    /// # Errors
+    /// As [`Limiter::count`].
+    pub(crate) fn count_route(
+        &self,
+        path: &str,
+        nodes: NonZeroU32,
+    ) -> Result<Option<Allowance>, Allowance> {
+        match self.routes.iter().find(|limit| limit.name == path) {
+            Some(limit) => self.count_in(limit, LimitKey::AllClients, nodes),
+            None => Ok(None),
+        }
+    }
+
+    fn count_in(
+        &self,
+        limit: &KeyedLimit,
+        key: LimitKey,
+        nodes: NonZeroU32,
+    ) -> Result<Option<Allowance>, Allowance> {
+        let Some(counts) = &limit.counts else {
+            return Ok(None);
+        };
         self.forget();
-        self.register_address
-            .check(&subnet(address), "register_per_address")
-    }
-
-    pub(crate) fn login(&self, address: IpAddr) -> Result<(), ApiError> {
-        self.forget();
-        self.login_address
-            .check(&subnet(address), "login_per_address")
-    }
-
-    pub(crate) fn upload(&self, address: IpAddr) -> Result<(), ApiError> {
-        self.forget();
-        self.upload_address
-            .check(&subnet(address), "upload_per_address")
-    }
-
-    pub(crate) fn upload_by(&self, user: UserId) -> Result<(), ApiError> {
-        self.upload_user.check(&user, "upload_per_user")
-    }
-
-    pub(crate) fn write(&self, address: IpAddr) -> Result<(), ApiError> {
-        self.forget();
-        self.write_address
-            .check(&subnet(address), "write_per_address")
-    }
-
-    pub(crate) fn write_by(&self, user: UserId) -> Result<(), ApiError> {
-        self.write_user.check(&user, "write_per_user")
+        let nodes = if self.is_cluster_wide {
+            nodes
+        } else {
+            NonZeroU32::MIN
+        };
+        limit.count(counts, key, nodes).map(Some)
     }
 
     fn forget(&self) {
@@ -82,97 +228,199 @@ impl Limiter {
             return;
         }
         *forgot = Instant::now();
-        self.register_address.forget();
-        self.login_address.forget();
-        self.upload_address.forget();
-        self.upload_user.forget();
-        self.write_address.forget();
-        self.write_user.forget();
+        for limit in self.scopes.iter().chain(&self.routes) {
+            if let Some(counts) = &limit.counts {
+                counts.retain_recent();
+            }
+        }
     }
 }
 
-/// One limit; `None` when its rate is zero.
-struct KeyedLimit<K: Hash + Eq + Clone>(Option<DefaultKeyedRateLimiter<K>>);
-
-impl<K: Hash + Eq + Clone> KeyedLimit<K> {
-    fn new(rate: Rate) -> Self {
-        Self(NonZeroU32::new(rate.per_second).map(|per_second| {
-            let burst = NonZeroU32::new(rate.burst).unwrap_or(NonZeroU32::MIN);
-            RateLimiter::keyed(Quota::per_second(per_second).allow_burst(burst))
-        }))
+impl KeyedLimit {
+    fn new(name: &'static str, rate: Rate) -> Self {
+        let counts = NonZeroU32::new(rate.per_second).map(|per_second| {
+            let quota = Quota::per_second(per_second).allow_burst(burst(rate));
+            let store = DefaultKeyedStateStore::default();
+            Arc::new(RateLimiter::new(quota, store, MonotonicClock))
+        });
+        Self { name, rate, counts }
     }
 
-    fn check(&self, key: &K, scope: &'static str) -> Result<(), ApiError> {
-        let Some(limiter) = &self.0 else {
-            return Ok(());
+    /// Counts a request as often as `nodes` says, but not for more than the whole burst.
+    fn count(
+        &self,
+        counts: &RateCounts,
+        key: LimitKey,
+        nodes: NonZeroU32,
+    ) -> Result<Allowance, Allowance> {
+        let times = nodes.min(burst(self.rate));
+        let allowance = |left: u32, wait: Duration| Allowance {
+            limit: self.name,
+            burst: burst(self.rate).get() / times,
+            window_s: burst(self.rate).get().div_ceil(self.rate.per_second),
+            left: left / times,
+            wait,
         };
-        limiter.check_key(key).map_err(|refused| {
-            metrics::counter!("yin_http_limited_total", "scope" => scope).increment(1);
-            ApiError::after(
-                Code::TooOften,
-                refused.wait_time_from(DefaultClock::default().now()),
-            )
-        })
-    }
-
-    fn forget(&self) {
-        if let Some(limiter) = &self.0 {
-            limiter.retain_recent();
+        let counted = counts.check_key_n(&key, times);
+        match counted.expect("a burst has room for itself") {
+            Ok(state) => Ok(allowance(state.remaining_burst_capacity(), Duration::ZERO)),
+            Err(refused) => Err(allowance(0, refused.wait_time_from(MonotonicClock.now()))),
         }
     }
+}
+
+impl Allowance {
+    /// Should the client be told? Most never come near a limit, and need no further headers.
+    pub(crate) fn is_low(&self) -> bool {
+        self.left <= self.burst / 4
+    }
+
+    /// Returns the headers `RateLimit-Policy` and `RateLimit`, as draft 10 of the IETF has them. Example:
+    /// `"write_per_user";q=4000;w=20` and `"write_per_user";r=0;t=1`.
+    pub(crate) fn headers(&self) -> [(HeaderName, HeaderValue); 2] {
+        let Self {
+            limit,
+            burst,
+            window_s,
+            left,
+            wait,
+        } = self;
+        let policy = format!("\"{limit}\";q={burst};w={window_s}");
+        let mut allowance = format!("\"{limit}\";r={left}");
+        if !wait.is_zero() {
+            let wait_s = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
+            allowance.push_str(&format!(";t={wait_s}"));
+        }
+        let value = |text: String| HeaderValue::try_from(text).expect("names and numbers");
+        [
+            (POLICY_HEADER, value(policy)),
+            (ALLOWANCE_HEADER, value(allowance)),
+        ]
+    }
+}
+
+fn burst(rate: Rate) -> NonZeroU32 {
+    NonZeroU32::new(rate.burst).unwrap_or(NonZeroU32::MIN)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn tight() -> RateLimits {
-        let rate = Rate {
+    const ALONE: NonZeroU32 = NonZeroU32::MIN;
+
+    const fn rate(burst: u32) -> Rate {
+        Rate {
             per_second: 1,
-            burst: 2,
-        };
+            burst,
+        }
+    }
+
+    fn tight() -> RateLimits {
         RateLimits {
             login_per_address: Rate {
                 per_second: 0,
                 burst: 0,
             },
-            register_per_address: rate,
-            write_per_user: rate,
+            register_per_address: rate(2),
+            write_per_user: rate(2),
             ..RateLimits::default()
         }
     }
 
-    fn address(text: &str) -> IpAddr {
-        text.parse().unwrap()
+    fn register(limiter: &Limiter, address: &str) -> Result<Option<Allowance>, Allowance> {
+        let key = LimitKey::Address(address.parse().unwrap());
+        limiter.count(LimitScope::RegisterPerAddress, key, ALONE)
+    }
+
+    fn write(limiter: &Limiter, user: u64, nodes: u32) -> bool {
+        let nodes = NonZeroU32::new(nodes).unwrap();
+        let key = LimitKey::User(UserId(user));
+        limiter.count(LimitScope::WritePerUser, key, nodes).is_ok()
+    }
+
+    /// Returns how many writes pass at once.
+    fn writes(limiter: &Limiter, nodes: u32) -> usize {
+        (0..100).take_while(|_| write(limiter, 1, nodes)).count()
+    }
+
+    #[test]
+    fn scopes_stand_in_their_order() {
+        for (number, scope) in LimitScope::ALL.into_iter().enumerate() {
+            assert_eq!(scope as usize, number, "{scope:?}");
+        }
     }
 
     #[test]
     fn a_burst_is_allowed_and_then_no_more() {
         let limiter = Limiter::new(&tight());
-        let here = address("2001:db8::1");
-        limiter.register(here).unwrap();
-        limiter.register(address("2001:db8::2")).unwrap();
-        let error = limiter.register(here).unwrap_err();
-        assert_eq!(error.code, Code::TooOften);
-        assert_eq!(error.retry_after_s(), Some(1));
-        limiter.register(address("2001:db8:0:1::1")).unwrap();
+        let left = |allowance: Option<Allowance>| allowance.unwrap().left;
+        assert_eq!(left(register(&limiter, "10.0.0.1").unwrap()), 1);
+        let last = register(&limiter, "10.0.0.1").unwrap().unwrap();
+        assert!(last.is_low());
+        let refused = register(&limiter, "10.0.0.1").unwrap_err();
+        assert!(refused.wait > Duration::ZERO && refused.wait <= Duration::from_secs(1));
+        let headers = refused.headers().map(|(_, value)| value);
+        assert_eq!(headers[0], "\"register_per_address\";q=2;w=2");
+        assert_eq!(headers[1], "\"register_per_address\";r=0;t=1");
+        register(&limiter, "10.0.0.2").unwrap();
     }
 
     #[test]
     fn users_are_counted_apart() {
         let limiter = Limiter::new(&tight());
+        assert_eq!(writes(&limiter, 1), 2);
+        assert!(write(&limiter, 2, 1));
+    }
+
+    #[test]
+    fn each_node_allows_its_share_of_a_limit_for_the_cluster() {
+        let mut limits = RateLimits {
+            write_per_user: rate(6),
+            ..RateLimits::default()
+        };
+        assert_eq!(writes(&Limiter::new(&limits), 3), 6);
+        limits.cluster_wide = true;
+        assert_eq!(writes(&Limiter::new(&limits), 3), 2);
+        assert_eq!(writes(&Limiter::new(&limits), 50), 1);
+    }
+
+    #[test]
+    fn a_route_has_a_limit_for_all_clients() {
+        let limits = RateLimits {
+            per_route: "/douyin/comment/list=1/2".to_owned(),
+            ..RateLimits::default()
+        };
+        let limiter = Limiter::new(&limits);
+        let ask = |path| limiter.count_route(path, ALONE);
+        assert!(ask("/douyin/comment/list").is_ok() && ask("/douyin/comment/list").is_ok());
+        assert!(ask("/douyin/comment/list").is_err());
+        assert_eq!(ask("/douyin/feed"), Ok(None));
+    }
+
+    #[test]
+    fn a_changed_limit_begins_anew_and_the_others_go_on() {
+        let limiter = Limiter::new(&tight());
         for _ in 0..2 {
-            limiter.write_by(UserId(1)).unwrap();
+            register(&limiter, "1.1.1.1").unwrap();
         }
-        assert!(limiter.write_by(UserId(1)).is_err());
-        limiter.write_by(UserId(2)).unwrap();
+        assert_eq!(writes(&limiter, 1), 2);
+        let changed = RateLimits {
+            write_per_user: rate(3),
+            ..tight()
+        };
+        let limiter = limiter.with(&changed);
+        assert!(register(&limiter, "1.1.1.1").is_err());
+        assert_eq!(writes(&limiter, 1), 3);
     }
 
     #[test]
     fn zero_means_no_limit() {
         let limiter = Limiter::new(&tight());
+        let key = LimitKey::Address([1, 1, 1, 1].into());
         for _ in 0..5_000 {
-            limiter.login(address("1.1.1.1")).unwrap();
+            let counted = limiter.count(LimitScope::LoginPerAddress, key, ALONE);
+            assert_eq!(counted, Ok(None));
         }
     }
 }

@@ -8,7 +8,7 @@
 //! connection replaces an old one of its own. A phone still finds a free place at once.
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::request::address::{Networks, subnet};
+use crate::request::rate_limit::LimitKey;
+use crate::request::refusals::{CONNECTIONS, Refusals};
 
 /// A search for connections to close takes a while. So it closes several at once: one in this many, if they
 /// have no request.
@@ -24,9 +26,20 @@ const CLOSED_SHARE: usize = 32;
 /// How often it is logged that connections are closed.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
+/// How many connections a server may have.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionLimit {
+    /// What the system allows.
+    pub(crate) possible: usize,
+    /// What the operator wants, which may change. 0: as many as the system allows.
+    pub(crate) wanted: Arc<AtomicUsize>,
+    /// Counts the clients whose connections are closed.
+    pub(crate) refusals: Refusals,
+}
+
 /// All places of one server.
 pub(crate) struct ConnectionSlots {
-    connections_max: usize,
+    limit: ConnectionLimit,
     proxies: Networks,
     shared: Arc<SharedConnections>,
 }
@@ -127,10 +140,20 @@ impl Drop for ConnectionSlot {
     }
 }
 
+impl ConnectionLimit {
+    fn now(&self) -> usize {
+        let wanted = self.wanted.load(Ordering::Relaxed);
+        let wanted = Some(wanted).filter(|wanted| *wanted > 0);
+        wanted
+            .map_or(self.possible, |wanted| wanted.min(self.possible))
+            .max(1)
+    }
+}
+
 impl ConnectionSlots {
-    pub(crate) fn new(connections_max: usize, proxies: Networks) -> Self {
+    pub(crate) fn new(limit: ConnectionLimit, proxies: Networks) -> Self {
         Self {
-            connections_max: connections_max.max(1),
+            limit,
             proxies,
             shared: Arc::new(SharedConnections {
                 begun: Instant::now(),
@@ -156,14 +179,14 @@ impl ConnectionSlots {
 
     fn try_take(&self, client: Option<IpAddr>) -> Option<ConnectionSlot> {
         let mut open = self.shared.open();
-        let free = self.connections_max.saturating_sub(open.connections.len());
+        let free = self.limit.now().saturating_sub(open.connections.len());
         let its = client.and_then(|client| open.by_client.get(&client));
         let mut its = its.copied().unwrap_or_default();
         if its.connections >= free {
             // What was freed for this address may have gone to others.
             let is_awaited = || free > 0 || open.is_ending();
             if its.granted == 0 || !is_awaited() {
-                its.granted = open.make_room(self.connections_max);
+                its.granted = open.make_room(&self.limit);
             }
             if free > 0 {
                 its.granted = its.granted.saturating_sub(1);
@@ -213,7 +236,8 @@ impl OpenConnections {
     /// Closes connections of the clients that have the most, or of any if none has many. Returns how many.
     ///
     /// Those without a request end first. If there are none, a single other one ends.
-    fn make_room(&mut self, connections_max: usize) -> usize {
+    fn make_room(&mut self, limit: &ConnectionLimit) -> usize {
+        let connections_max = limit.now();
         let count = |connection: &Connection| {
             // A proxy's connections count as different clients.
             let its = connection.client.map(|client| self.by_client[&client]);
@@ -232,7 +256,12 @@ impl OpenConnections {
         let closed = unused.max(1).min(candidates.len());
         for connection in &candidates[..closed] {
             connection.cut.cancel();
+            let client = connection.client;
+            let client = client.map_or(LimitKey::AllClients, LimitKey::Address);
+            limit.refusals.count(CONNECTIONS, client);
         }
+        metrics::counter!("yin_http_limited_total", "scope" => CONNECTIONS)
+            .increment(closed as u64);
         let now = Instant::now();
         if self.warned.is_none_or(|warned| now - warned >= WARN_EVERY) {
             self.warned = Some(now);
@@ -292,13 +321,20 @@ impl Usage {
         self.was_asked.load(Ordering::Relaxed)
     }
 
+    /// Returns for how long there has been no request.
+    pub(crate) fn idle(&self) -> Duration {
+        if self.is_used() {
+            return Duration::ZERO;
+        }
+        let last = Duration::from_millis(self.last_ms.load(Ordering::Relaxed));
+        self.begun.elapsed().saturating_sub(last)
+    }
+
     /// May it be closed at a stop? Yes with only videos in flight: players fetch the rest elsewhere. With
     /// nothing in flight, the last request must be `rest` ago, since its answer may still be on its way.
     pub(crate) fn can_be_cut(&self, rest: Duration) -> bool {
         let videos = self.videos.load(Ordering::Relaxed);
-        let last = Duration::from_millis(self.last_ms.load(Ordering::Relaxed));
-        let is_at_rest = || self.begun.elapsed().saturating_sub(last) >= rest;
-        let is_done = || !self.was_asked() || is_at_rest();
+        let is_done = || !self.was_asked() || self.idle() >= rest;
         self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || is_done())
     }
 
@@ -332,7 +368,12 @@ mod tests {
 
     fn slots(connections_max: usize) -> ConnectionSlots {
         let proxies = Networks::parse(&["10.9.0.0/16".to_owned()]).unwrap();
-        ConnectionSlots::new(connections_max, proxies)
+        let limit = ConnectionLimit {
+            possible: connections_max,
+            wanted: Arc::default(),
+            refusals: Refusals::default(),
+        };
+        ConnectionSlots::new(limit, proxies)
     }
 
     fn is_cut(slot: &ConnectionSlot) -> bool {
@@ -397,6 +438,21 @@ mod tests {
             all.extend(slots.try_take(new));
             assert_eq!(all.len(), 4);
         }
+    }
+
+    #[test]
+    fn a_limit_that_falls_closes_connections_for_new_ones_and_counts_their_client() {
+        let slots = slots(64);
+        let mut flood = taken(&slots, "10.0.0.1", 32);
+        slots.limit.wanted.store(8, Ordering::Relaxed);
+        let phone = Some(address("10.0.0.2"));
+        while slots.try_take(phone).is_none() {
+            assert!(end(&mut flood) > 0);
+        }
+        assert_eq!(flood.len(), 7);
+        let refused = &slots.limit.refusals.most(1)[0];
+        let shown = (&*refused.limit, &*refused.client, refused.refused);
+        assert_eq!(shown, (CONNECTIONS, "10.0.0.1", 25));
     }
 
     #[test]

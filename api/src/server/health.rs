@@ -7,10 +7,12 @@ use axum::response::{IntoResponse, Response};
 use http::header::CACHE_CONTROL;
 use http::{HeaderValue, StatusCode};
 use model::id::NodeId;
-use raft::interface::{Consistency, Error, Role, Status};
+use model::setting;
+use raft::interface::{Consistency, Error, Reading, Role, Status};
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
 
 use crate::options::Options;
 use crate::request::call::json;
@@ -71,7 +73,12 @@ pub struct Health {
     node: NodeId,
     replica: Replica,
     is_bucket_usable: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// See [`NodeParts::follows`].
+    follows: Arc<dyn Fn(NodeId) -> bool + Send + Sync>,
     draining: watch::Receiver<bool>,
+    /// The revision of the cluster's settings that this node uses; `None` before it has read them. A node that
+    /// follows none has the highest number.
+    settings: watch::Sender<Option<u64>>,
     lag_entries_max: u64,
     timeout_ms: u64,
 }
@@ -99,16 +106,23 @@ pub struct Readiness {
 
 impl Health {
     /// Makes the check for the node of `parts`.
-    #[must_use]
-    pub fn new(options: &Options, parts: &NodeParts) -> Self {
+    pub(crate) fn new(options: &Options, parts: &NodeParts) -> Self {
         Self {
             node: parts.node,
-            replica: parts.replica.clone(),
+            replica: parts.replica.for_node(),
             is_bucket_usable: Arc::clone(&parts.is_bucket_usable),
+            follows: Arc::clone(&parts.follows),
             draining: parts.draining.clone(),
+            settings: watch::Sender::new(Some(u64::MAX)),
             lag_entries_max: options.ready_lag_entries_max,
             timeout_ms: options.ready_timeout_ms,
         }
+    }
+
+    /// Notes which revision of the cluster's settings this node uses. `None`: it has not read them since it
+    /// started, so it is not ready.
+    pub fn set_settings_revision(&self, revision: Option<u64>) {
+        self.settings.send_replace(revision);
     }
 
     /// Checks the node, and asks the quorum instead of trusting an old answer. Without a quorum it takes
@@ -121,10 +135,16 @@ impl Health {
     /// are gone, the last ones still show what they have.
     pub async fn check_for(&self, ReadyFor { requests }: ReadyFor) -> Readiness {
         let is_for_all = requests == Requests::All;
-        let answered = if is_for_all {
+        let deadline = Instant::now() + Duration::from_millis(self.timeout_ms);
+        let read = if is_for_all {
             self.ask_quorum().await
         } else {
             self.read_own_state().await
+        };
+        let answered = match read {
+            Ok(Some(reading)) => self.use_settings_of(&reading, deadline).await,
+            Ok(None) => Ok(()),
+            Err(why) => Err(why),
         };
         let status = self.replica.status();
         let draining = *self.draining.borrow();
@@ -141,7 +161,7 @@ impl Health {
         if status.role == Role::Outside {
             reasons.push("this node is not (or no longer) a member of the cluster".to_owned());
         }
-        if let Some(voter) = replaced(&status, self.node).filter(|_| is_for_all) {
+        if is_for_all && let Some(voter) = self.replaced(&status) {
             reasons.push(format!(
                 "this node takes the place of node {voter}, which is gone, and does not vote yet"
             ));
@@ -157,29 +177,45 @@ impl Health {
     }
 
     /// Asks for a read barrier: a quorum confirmed the leader just now, and this node has applied what was
-    /// committed then. Barriers at the same time share one round.
-    async fn ask_quorum(&self) -> Result<(), String> {
+    /// committed then. Barriers at the same time share one round. Returns `None` when the replica has stopped.
+    async fn ask_quorum(&self) -> Result<Option<Reading>, String> {
         let within = Duration::from_millis(self.timeout_ms);
         match self.replica.read(Consistency::Linearizable, within).await {
-            Ok(_) => Ok(()),
+            Ok(reading) => Ok(Some(reading)),
             Err(Error::Unavailable { why, .. } | Error::Unknown { why }) => Err(format!(
                 "no quorum confirmed the leader, or this node did not catch up, within {} ms: {why}",
                 self.timeout_ms
             )),
             // Already among the reasons.
-            Err(Error::Stopped { .. }) => Ok(()),
+            Err(Error::Stopped { .. }) => Ok(None),
             Err(error @ Error::FuturePosition) => Err(error.to_string()),
         }
     }
 
-    /// Reads what this node has applied. After a start this fails until the node has caught up.
-    async fn read_own_state(&self) -> Result<(), String> {
+    /// Reads what this node has applied. After a start this fails until the node has caught up. Returns `None`
+    /// when the replica has stopped.
+    async fn read_own_state(&self) -> Result<Option<Reading>, String> {
         let within = Duration::from_millis(self.timeout_ms);
         match self.replica.read(Consistency::Local, within).await {
-            // The second is already among the reasons.
-            Ok(_) | Err(Error::Stopped { .. }) => Ok(()),
+            Ok(reading) => Ok(Some(reading)),
+            // Already among the reasons.
+            Err(Error::Stopped { .. }) => Ok(None),
             Err(error) => Err(format!("this node's state is not ready: {error}")),
         }
+    }
+
+    /// Waits until this node uses the cluster's settings of this state. So a node that was away has the right
+    /// ones when it is ready again. Once it uses any, a later change that takes too long does not end its
+    /// readiness: otherwise one bad setting could do that on all nodes at once.
+    async fn use_settings_of(&self, reading: &Reading, deadline: Instant) -> Result<(), String> {
+        let revision = setting::revision(&reading.view).map_err(|fault| fault.to_string())?;
+        let mut used = self.settings.subscribe();
+        let in_force = used.wait_for(|used| *used >= Some(revision));
+        let is_in_force = timeout_at(deadline, in_force).await.is_ok();
+        if !is_in_force && self.settings.borrow().is_none() {
+            return Err("this node has not read the settings of the cluster yet".to_owned());
+        }
+        Ok(())
     }
 
     fn readiness(
@@ -209,13 +245,15 @@ impl Health {
             draining,
         }
     }
-}
 
-/// The voter that had this node's address before, while this node does not vote itself. Operators replace one
-/// machine after the other, so a node is ready only when it votes.
-fn replaced(status: &Status, me: NodeId) -> Option<NodeId> {
-    let address = status.addresses.get(&me)?;
-    let mut voters = status.voters.iter().copied();
-    voters
-        .find(|voter| !status.voters.contains(&me) && status.addresses.get(voter) == Some(address))
+    /// Returns the voter that had this node's address or name before, while this node does not vote itself.
+    /// Operators replace one machine after the other, so a node is ready only when it votes.
+    fn replaced(&self, status: &Status) -> Option<NodeId> {
+        let address = status.addresses.get(&self.node)?;
+        if status.voters.contains(&self.node) {
+            return None;
+        }
+        let mut voters = status.voters.iter().copied();
+        voters.find(|voter| status.addresses.get(voter) == Some(address) || (self.follows)(*voter))
+    }
 }

@@ -1,16 +1,19 @@
 //! The metrics of requests, each looked up once: finding a counter by its labels costs more than
 //! counting. And the metrics of this node's queues.
 use std::collections::HashMap;
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Instant;
 
 use metrics::{Counter, Histogram};
+
+use crate::traces::Slowest;
 
 /// The metrics of requests with the same route, method and status.
 #[derive(Clone)]
 pub(crate) struct Meter {
     pub(crate) requests: Counter,
     pub(crate) seconds: Histogram,
+    pub(crate) slowest: Arc<Slowest>,
 }
 
 /// Route, method, status. All three come from small sets, so that the table stays small.
@@ -34,6 +37,7 @@ impl Meters {
                 "route" => route, "method" => method, "status" => status.to_string()
             ),
             seconds: metrics::histogram!("yin_http_request_seconds", "route" => route),
+            slowest: Arc::default(),
         };
         let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
         known.entry(labels).or_insert(meter).clone()
@@ -41,13 +45,17 @@ impl Meters {
 }
 
 /// The queues of this node in which requests wait for their turn: values of the label `queue`.
-pub(crate) const QUEUES: [&str; 3] = [PASSWORDS, UPLOADS, COVERS];
+pub(crate) const QUEUES: [&str; 4] = [PASSWORDS, UPLOADS, COVERS, LISTS];
 /// Passwords that have to be hashed.
 pub(crate) const PASSWORDS: &str = "passwords";
 /// Uploads that have to be received.
 pub(crate) const UPLOADS: &str = "uploads";
 /// Videos that need a cover.
 pub(crate) const COVERS: &str = "covers";
+/// Long lists of which the next page has to be read.
+pub(crate) const LISTS: &str = "lists";
+/// All requests, which wait for a thread. Their number is not known.
+pub(crate) const THREADS: &str = "threads";
 
 /// Counts a request as waiting until this is dropped, and then records how long it waited.
 pub(crate) struct QueueTimer {

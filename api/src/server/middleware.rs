@@ -10,6 +10,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::header::{CACHE_CONTROL, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
+use model::id::UserId;
 use tower::timeout::error::Elapsed;
 use tracing::Level;
 
@@ -18,11 +19,13 @@ use crate::answer::wire;
 use crate::edge::hint;
 use crate::request::address::{ConnectionInfo, Origin, subnet};
 use crate::request::body::GuardedBody;
+use crate::request::rate_limit::{Allowance, LimitKey};
 use crate::request::session::POSITION_HEADER;
 use crate::request::trace::{RequestTrace, TracedSteps, WriteStatus};
 use crate::seam;
 use crate::server::app::App;
 use crate::server::routes::HttpRoute;
+use crate::traces::{self, FinishedRequest};
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");
 pub(crate) const OUTCOME_HEADER: HeaderName = HeaderName::from_static("x-yin-outcome");
@@ -43,11 +46,18 @@ pub(crate) async fn around_handler(
 ) -> Response {
     let started = Instant::now();
     let in_flight = app.parts.load.enter();
-    let trace = RequestTrace::default();
-    request.extensions_mut().insert(trace.clone());
     let matched = request.extensions().get::<MatchedPath>();
     let route = matched.and_then(|path| HttpRoute::find(path.as_str()));
     let origin = Origin::of(request.extensions(), request.headers(), &app.parsed.proxies);
+    let traced = app
+        .parts
+        .traces
+        .origin(request.headers(), origin.is_proxied);
+    let trace = RequestTrace::new(started, traced, route);
+    request.extensions_mut().insert(trace.clone());
+    if route.is_some_and(HttpRoute::is_endpoint) {
+        app.look_for_proxies(&request, &origin);
+    }
     let info = RequestInfo {
         id: request_id(&app, request.headers()),
         nearest: hint::nearer_node(&app, &request, &origin, route),
@@ -62,7 +72,7 @@ pub(crate) async fn around_handler(
     let redirect = info.redirect(&app, &request);
     let mut response = match redirect {
         Some(redirect) => redirect,
-        None => next.run(request).await,
+        None => trace.within(next.run(request)).await,
     };
     let steps = trace.steps();
     info.fill_blanks(&mut response);
@@ -72,7 +82,7 @@ pub(crate) async fn around_handler(
         let headers = response.headers_mut();
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
-    info.count_and_log(&app, &response, steps, started);
+    info.count_and_log(&app, &response, &trace, steps);
     // The request is in flight until the last byte of its answer is sent.
     response.map(|body| Body::new(GuardedBody::new(body, (in_flight, in_use))))
 }
@@ -89,7 +99,7 @@ struct RequestInfo {
 }
 
 impl RequestInfo {
-    /// The route, if it is in the client contract.
+    /// The route, if it is an endpoint for clients.
     fn endpoint(&self) -> Option<&'static HttpRoute> {
         self.route.filter(|route| route.is_endpoint())
     }
@@ -136,33 +146,81 @@ impl RequestInfo {
             };
             headers.insert(OUTCOME_HEADER, HeaderValue::from_static(outcome));
         }
+        for (name, value) in steps.allowance.iter().flat_map(Allowance::headers) {
+            headers.insert(name, value);
+        }
         if failed || self.endpoint().is_some() {
             headers.insert(CACHE_CONTROL, NO_STORE);
+        }
+    }
+
+    /// Returns what the node needs for a trace. `answer` has the HTTP status and the error code.
+    fn finished(
+        &self,
+        trace: &RequestTrace,
+        took: Duration,
+        answer: (u16, u16),
+        is_exported: bool,
+        is_shown: bool,
+    ) -> FinishedRequest {
+        FinishedRequest {
+            trace: trace.id(),
+            parent: trace.origin().parent.map(|parent| parent.span),
+            request_id: self.id.to_str().unwrap_or_default().to_owned(),
+            method: method(&self.method),
+            route: self.route.map_or("unknown", |route| route.path),
+            status: answer.0,
+            code: answer.1,
+            began: trace.began(),
+            took,
+            waited: trace.steps().waited,
+            steps: trace.take_timed(),
+            is_exported,
+            is_shown,
         }
     }
 
     /// Counts the request, and logs it if it failed or was slow, once a minute for each route and code.
     /// Others are logged only with `access=debug`, since a line costs about a tenth of a like. A line has
     /// no parameters, and of the address only the subnet.
-    fn count_and_log(&self, app: &App, response: &Response, steps: TracedSteps, started: Instant) {
-        let elapsed = started.elapsed().saturating_sub(steps.waited);
+    fn count_and_log(
+        &self,
+        app: &App,
+        response: &Response,
+        trace: &RequestTrace,
+        steps: TracedSteps,
+    ) {
+        let took = trace.began().elapsed();
+        let elapsed = took.saturating_sub(steps.waited);
         let status = response.status().as_u16();
-        let code = response
-            .extensions()
-            .get::<ApiError>()
-            .map_or(0, |error| error.code.number());
+        let error = response.extensions().get::<ApiError>();
+        let code = error.map_or(0, |error| error.code.number());
         let route = self.route.map_or("unknown", |route| route.path);
         let meter = app.meters.of(route, method(&self.method), status);
         meter.requests.increment(1);
         meter.seconds.record(elapsed);
+        let is_own_fault = traces::is_own_fault(status, code);
+        app.recent_requests
+            .count(app.parts.clock.now(), is_own_fault);
         if code != 0 {
             metrics::counter!(
                 "yin_http_failures_total", "route" => route, "code" => code.to_string()
             )
             .increment(1);
+        } else if self.method == Method::GET && self.route.is_some_and(HttpRoute::is_feed) {
+            (app.parts.on_feed)(self.origin.address);
+        }
+        if let Some(limit) = error.and_then(|error| error.limit) {
+            self.count_refusal(app, limit, code, steps.user);
         }
         let is_notable = code != 0 || status >= 400 || elapsed >= SLOW;
         let is_logged = is_notable && app.failures.is_first(route, code);
+        let is_exported = is_logged || trace.origin().is_sampled;
+        let is_shown = meter.slowest.is_exceeded(trace.began() + took, elapsed) || is_logged;
+        if is_exported || is_shown {
+            let finished = self.finished(trace, took, (status, code), is_exported, is_shown);
+            app.parts.traces.keep(finished);
+        }
         if !is_logged && !tracing::enabled!(target: "access", Level::DEBUG) {
             return;
         }
@@ -181,8 +239,25 @@ impl RequestInfo {
             user = steps.user.map(|user| user.0),
             address = %subnet(self.origin.address),
             request_id = self.id.to_str().unwrap_or_default(),
+            trace_id = format!("{:032x}", trace.id()),
             "{what}"
         );
+    }
+
+    /// Counts a request that a limit refused, and logs the first one. A line a minute says how many follow.
+    fn count_refusal(&self, app: &App, limit: &'static str, code: u16, user: Option<UserId>) {
+        let address = LimitKey::Address(subnet(self.origin.address));
+        let client = user.map_or(address, LimitKey::User);
+        app.refusals.count(limit, client);
+        metrics::counter!("yin_http_limited_total", "scope" => limit).increment(1);
+        if app.failures.is_first(limit, code) {
+            tracing::info!(
+                target: "access",
+                limit,
+                %client,
+                "a limit refuses requests: `yin limits` shows the clients that it refuses most"
+            );
+        }
     }
 }
 

@@ -82,7 +82,7 @@ static SCRIPTS: LazyLock<String> = LazyLock::new(|| {
 pub(crate) async fn page(State(app): State<App>, request: Request) -> HandlerResult {
     let headers = request.headers();
     let origin = Origin::of(request.extensions(), headers, &app.parsed.proxies);
-    let own = BaseUrl::of_request(request.uri(), headers, origin.is_proxied);
+    let own = BaseUrl::of_request(request.uri(), headers, &origin);
     let nodes = match &own {
         Some(own) => app.parts.edge.nodes().others(own.as_str()),
         None => Vec::new(),
@@ -103,15 +103,22 @@ pub(crate) async fn page(State(app): State<App>, request: Request) -> HandlerRes
 /// `GET /app/{version}/{file}`
 pub(crate) async fn file(path: Result<Path<(String, String)>, PathRejection>) -> HandlerResult {
     let Path((version, name)) = path.map_err(|_| Code::FileNotFound)?;
-    let file = FILES.iter().find(|(known, _)| *known == name);
-    let (name, bytes) = file.ok_or(Code::FileNotFound)?;
+    let bytes = app_file(&name).ok_or(Code::FileNotFound)?;
     // During an upgrade, a page of another release may ask this node.
     let keep = if version == *VERSION {
         FOR_EVER
     } else {
         ALWAYS_ASK
     };
-    Ok(sent(name, *bytes, keep))
+    Ok(sent(&name, bytes, keep))
+}
+
+/// Returns a file of the web app by its name in `api/web`, such as `vendor/preact.mjs`. The operators' page uses
+/// some, too.
+#[must_use]
+pub fn app_file(name: &str) -> Option<&'static [u8]> {
+    let file = FILES.iter().find(|(known, _)| *known == name);
+    file.map(|(_, bytes)| *bytes)
 }
 
 /// The page may run only its own scripts, and talk only to this cluster.

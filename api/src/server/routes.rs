@@ -18,12 +18,13 @@ use tower_http::compression::predicate::{NotForContentType, Predicate, SizeAbove
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 use tower_http::cors::{Any, CorsLayer};
 
-use self::RouteClass::{File, Health, Read, Upload, Write};
+use self::RouteClass::{File, Health, Login, Read, Upload, Write};
 use crate::answer::error::{ApiError, Code};
 use crate::answer::patient::SentPieceByPiece;
 use crate::contract::{comment, favorite, feed, message, publish, relation, user};
 use crate::edge::{hint, nearest, probe};
 use crate::media::files;
+use crate::request::rate_limit::{ALLOWANCE_HEADER, POLICY_HEADER};
 use crate::request::session;
 use crate::server::app::App;
 use crate::server::{health, middleware, page};
@@ -31,7 +32,7 @@ use crate::server::{health, middleware, page};
 /// A path that this node serves, and all that it needs to know of it.
 #[derive(Debug)]
 pub(crate) struct HttpRoute {
-    class: RouteClass,
+    pub(crate) class: RouteClass,
     /// Also the template for metrics and logs.
     pub(crate) path: &'static str,
     handler: fn() -> MethodRouter<App>,
@@ -40,12 +41,14 @@ pub(crate) struct HttpRoute {
 }
 
 /// What a route is for. Its limits depend on this.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RouteClass {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum RouteClass {
     /// An endpoint for clients that writes nothing to the log.
     Read,
     /// An endpoint for clients that writes. If it fails, the client is told the outcome.
     Write,
+    /// As [`RouteClass::Write`], and hashes a password, which takes long.
+    Login,
     /// As [`RouteClass::Write`], with limits of its own: it may be large and long.
     Upload,
     /// A page, a picture or a video.
@@ -58,7 +61,7 @@ const NO_COMMENT: &str = r#","comment":null"#;
 const NO_COMMENTS: &str = r#","comment_list":[]"#;
 const NO_FEED: &str = r#","video_list":[],"next_time":0"#;
 const NO_ID_NO_TOKEN: &str = r#","user_id":0,"token":"""#;
-pub(crate) const NO_MESSAGES: &str = r#","message_list":[]"#;
+const NO_MESSAGES: &str = r#","message_list":[]"#;
 const NO_NODES: &str = r#","nodes":[]"#;
 /// Strict decoders throw on `null`.
 const NO_USER: &str = concat!(
@@ -67,16 +70,18 @@ const NO_USER: &str = concat!(
 );
 const NO_USERS: &str = r#","user_list":[]"#;
 const NO_VIDEOS: &str = r#","video_list":[]"#;
+const FEED: &str = "/douyin/feed";
+const REGISTER: &str = "/douyin/user/register";
 /// A video or a cover.
 const MEDIA: &str = "/media/{kind}/{file}";
 
 /// All routes: a new endpoint needs one line here, and nothing else in this file.
 #[rustfmt::skip]
 const ROUTES: &[HttpRoute] = &[
-    route(Write,  "/douyin/user/register",          || post(user::register),     NO_ID_NO_TOKEN),
-    route(Write,  "/douyin/user/login",             || post(user::login),        NO_ID_NO_TOKEN),
+    route(Login,  REGISTER,                         || post(user::register),     NO_ID_NO_TOKEN),
+    route(Login,  "/douyin/user/login",             || post(user::login),        NO_ID_NO_TOKEN),
     route(Read,   "/douyin/user",                   || get(user::profile),       NO_USER),
-    route(Read,   "/douyin/feed",                   || get(feed::feed),          NO_FEED),
+    route(Read,   FEED,                             || get(feed::feed),          NO_FEED),
     route(Upload, "/douyin/publish/action",         || post(publish::action),    ""),
     route(Read,   "/douyin/publish/list",           || get(publish::list),       NO_VIDEOS),
     route(Write,  "/douyin/favorite/action",        || post(favorite::action),   ""),
@@ -117,11 +122,11 @@ impl HttpRoute {
 
     /// Is it an endpoint for clients? Its failures have a `status_code`.
     pub(crate) fn is_endpoint(&self) -> bool {
-        matches!(self.class, Read | Write | Upload)
+        matches!(self.class, Read | Write | Login | Upload)
     }
 
     pub(crate) fn is_write(&self) -> bool {
-        matches!(self.class, Write | Upload)
+        matches!(self.class, Write | Login | Upload)
     }
 
     /// Can its requests end with an error code? Those for health cannot.
@@ -134,6 +139,14 @@ impl HttpRoute {
         self.path == MEDIA
     }
 
+    pub(crate) fn is_feed(&self) -> bool {
+        self.path == FEED
+    }
+
+    pub(crate) fn is_registration(&self) -> bool {
+        self.path == REGISTER
+    }
+
     /// Can a browser or a player get it from another node? The files of the web app must come from where its
     /// page is.
     pub(crate) fn can_move(&self) -> bool {
@@ -143,11 +156,11 @@ impl HttpRoute {
 
 /// Returns the router for all HTTP requests of this node.
 pub(crate) fn router(app: &App) -> Router {
-    let timeout = Duration::from_millis(app.options.request_timeout_ms);
+    let timeout = Duration::from_millis(app.options().request_timeout_ms);
     let with_timeout = ServiceBuilder::new()
         .layer(HandleErrorLayer::new(middleware::layer_error))
         .layer(TimeoutLayer::new(timeout));
-    let quick = routes(&[Read, Write, File])
+    let quick = routes(&[Read, Write, Login, File])
         .fallback(nothing_here)
         .method_not_allowed_fallback(not_by_this_method)
         .layer(with_timeout);
@@ -234,6 +247,8 @@ pub(crate) fn cors() -> CorsLayer {
             middleware::REQUEST_ID_HEADER,
             middleware::STALENESS_HEADER,
             RETRY_AFTER,
+            POLICY_HEADER,
+            ALLOWANCE_HEADER,
             ETAG,
             ACCEPT_RANGES,
             CONTENT_RANGE,

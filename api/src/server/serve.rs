@@ -1,4 +1,5 @@
-//! The HTTP server: HTTP/1.1 and HTTP/2 on one port. A stop finishes the requests in flight.
+//! The HTTP server: HTTP/1.1 and HTTP/2 on one port, with or without TLS. A stop finishes the requests in
+//! flight.
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
@@ -14,17 +15,21 @@ use http::Request;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tower::{Service, ServiceExt, service_fn};
 
 use crate::edge::handshake;
 use crate::options::{InvalidSetting, Options};
 use crate::request::address::{ConnectionInfo, Networks};
-use crate::request::body::GuardedBody;
-use crate::server::connections::{ConnectionSlot, ConnectionSlots, Usage};
+use crate::request::body::{Drain, GuardedBody};
+use crate::request::refusals::Refusals;
+use crate::server::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
+use crate::server::https::{Https, Opened, PlainRequests, send_on};
+use crate::server::live_options::Tuner;
 
 /// How long a new connection may take until the head of its first request has arrived. Trusted proxies may
 /// open connections in advance.
@@ -45,18 +50,33 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const PING_EVERY: Duration = Duration::from_secs(20);
 
 /// Bounds of the HTTP server.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Bounds {
-    connections_max: usize,
+    connections: ConnectionLimit,
     grace: Duration,
     /// The longest pause between two requests, up to the end of the later one's head.
     idle_max: Duration,
     proxies: Networks,
+    https: Option<Https>,
+}
+
+/// A new connection with its place.
+struct Accepted {
+    stream: TcpStream,
+    address: SocketAddr,
+    slot: ConnectionSlot,
+}
+
+/// The longest times without a request, up to the end of the next one's head.
+#[derive(Clone, Copy)]
+struct PausesMax {
+    before_first: Duration,
+    between: Duration,
 }
 
 impl Bounds {
-    /// Allows `connections_max` connections at the same time, which the clients' addresses share. After the
-    /// stop, requests in flight may take `grace`.
+    /// Allows `connections_max` connections at the same time, or fewer if `options` says so. The clients'
+    /// addresses share them. After the stop, requests in flight may take `grace`.
     ///
     /// # Errors
     /// [`InvalidSetting`] when `options` names a trusted proxy that is no address.
@@ -66,11 +86,31 @@ impl Bounds {
         grace: Duration,
     ) -> Result<Self, InvalidSetting> {
         Ok(Self {
-            connections_max,
+            connections: ConnectionLimit {
+                possible: connections_max,
+                wanted: Arc::new(options.connections_max.into()),
+                refusals: Refusals::default(),
+            },
             grace,
             idle_max: Duration::from_millis(options.idle_timeout_ms),
             proxies: options.proxies()?,
+            https: None,
         })
+    }
+
+    /// Lets clients use HTTPS, too. Plain requests are sent on to it, except health checks and those of trusted
+    /// proxies.
+    #[must_use]
+    pub fn with_https(self, https: Option<Https>) -> Self {
+        Self { https, ..self }
+    }
+
+    /// Lets `tuner` change the number of connections later, and show the clients that have too many.
+    #[must_use]
+    pub fn tuned_by(mut self, tuner: &Tuner) -> Self {
+        self.connections.wanted = Arc::clone(&tuner.0.connections_max);
+        self.connections.refusals = tuner.refusals();
+        self
     }
 }
 
@@ -86,24 +126,37 @@ pub async fn serve(
     bounds: Bounds,
 ) -> io::Result<()> {
     let server = Arc::new(http(bounds.idle_max));
-    let slots = ConnectionSlots::new(bounds.connections_max, bounds.proxies);
+    let https = bounds.https;
+    let router = match &https {
+        Some(_) => sending_on(router, &bounds.proxies),
+        None => router,
+    };
+    let following = https
+        .clone()
+        .map(|https| tokio::spawn(https.follow_files()));
+    let _following = following.map(AbortOnDropHandle::new);
+    let slots = ConnectionSlots::new(bounds.connections, bounds.proxies);
     let (stop, connections) = (CancellationToken::new(), TaskTracker::new());
     let mut shutdown = std::pin::pin!(shutdown);
     loop {
-        let (stream, peer, slot) = tokio::select! {
+        let accepted = tokio::select! {
             biased;
             () = &mut shutdown => break,
             accepted = accept(&listener, &slots) => accepted?,
         };
         let (server, router, stop) = (Arc::clone(&server), router.clone(), stop.clone());
-        let silence_max = if slot.is_of_proxy() {
-            bounds.idle_max
-        } else {
-            FIRST_REQUEST_WITHIN.min(bounds.idle_max)
+        let https = https.clone();
+        let pauses_max = PausesMax {
+            before_first: if accepted.slot.is_of_proxy() {
+                bounds.idle_max
+            } else {
+                FIRST_REQUEST_WITHIN.min(bounds.idle_max)
+            },
+            between: bounds.idle_max,
         };
         connections.spawn(async move {
-            let served =
-                serve_connection(&server, stream, peer, router, slot, silence_max, stop).await;
+            let peer = accepted.address;
+            let served = serve_connection(&server, accepted, https, router, pauses_max, stop).await;
             if let Err(error) = served {
                 tracing::debug!(%error, %peer, "a connection ended badly");
             }
@@ -124,6 +177,15 @@ pub async fn serve(
     Ok(())
 }
 
+/// Adds that plain requests are sent on to HTTPS.
+fn sending_on(router: Router, proxies: &Networks) -> Router {
+    let plain = PlainRequests {
+        proxies: proxies.clone(),
+        drain: Drain::default(),
+    };
+    router.layer(middleware::from_fn_with_state(plain, send_on))
+}
+
 /// Tells [`serve`] which connections `router` is answering on: those are closed last when new ones need a
 /// place. [`crate::router`] does this by itself.
 pub fn track_requests(router: Router) -> Router {
@@ -138,41 +200,96 @@ async fn track_request(request: Request<Body>, next: Next) -> Response {
 }
 
 /// Serves one connection until it ends. It ends at once when another connection needs its place, or when its
-/// first request takes longer than `silence_max`. When the server stops, requests in flight are finished.
+/// first request takes too long, the handshake of HTTPS included.
 async fn serve_connection(
     server: &auto::Builder<TokioExecutor>,
-    stream: TcpStream,
-    address: SocketAddr,
+    accepted: Accepted,
+    https: Option<Https>,
     router: Router,
-    slot: ConnectionSlot,
-    silence_max: Duration,
+    pauses_max: PausesMax,
     stop: CancellationToken,
 ) -> Result<(), BoxError> {
+    let Accepted {
+        stream,
+        address,
+        slot,
+    } = accepted;
     let usage = slot.usage();
     let peer = ConnectionInfo {
         address,
         here: stream.local_addr().ok(),
         round_trip: handshake::round_trip(&stream),
         usage: Arc::clone(&usage),
+        is_secure: false,
     };
+    let idle_max = pauses_max.between;
+    let served = async {
+        match open(stream, https.as_ref(), &stop).await? {
+            None => Ok(()),
+            Some(Opened::Plain(stream)) => {
+                answer(server, stream, router, peer, idle_max, stop).await
+            }
+            Some(Opened::Secure(stream)) => {
+                let peer = ConnectionInfo {
+                    is_secure: true,
+                    ..peer
+                };
+                answer(server, stream, router, peer, idle_max, stop).await
+            }
+        }
+    };
+    tokio::select! {
+        ended = served => ended,
+        () = slot.cut() => Ok(()),
+        () = stays_silent(&usage, pauses_max.before_first) => Ok(()),
+    }
+}
+
+/// Does the handshake, if the connection has one. Returns `None` if the server stops before its end: the client
+/// has not asked yet, and can ask another node.
+async fn open(
+    stream: TcpStream,
+    https: Option<&Https>,
+    stop: &CancellationToken,
+) -> io::Result<Option<Opened>> {
+    let Some(https) = https else {
+        return Ok(Some(Opened::Plain(stream)));
+    };
+    tokio::select! {
+        biased;
+        opened = https.begin(stream) => opened.map(Some),
+        () = stop.cancelled() => Ok(None),
+    }
+}
+
+/// Answers the requests of a connection. When the server stops, or the connection is idle for too long, it takes
+/// no more of them, and finishes those in flight.
+async fn answer(
+    server: &auto::Builder<TokioExecutor>,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    router: Router,
+    peer: ConnectionInfo,
+    idle_max: Duration,
+    stop: CancellationToken,
+) -> Result<(), BoxError> {
+    let usage = Arc::clone(&peer.usage);
     let service = TowerToHyperService::new(with_peer(router, peer));
     let connection = server.serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
-    let mut cut = std::pin::pin!(async {
-        tokio::select! {
-            () = slot.cut() => {}
-            () = stays_silent(&usage, silence_max) => {}
-        }
-    });
     tokio::select! {
+        biased;
         ended = connection.as_mut() => return ended,
-        () = cut.as_mut() => return Ok(()),
-        () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
+        () = stop.cancelled() => {}
+        () = stays_idle(&usage, idle_max) => {}
     }
+    connection.as_mut().graceful_shutdown();
+    let cut_off = async {
+        stop.cancelled().await;
+        has_only_videos(&usage).await;
+    };
     tokio::select! {
         ended = connection => ended,
-        () = cut => Ok(()),
-        () = has_only_videos(&usage) => Ok(()),
+        () = cut_off => Ok(()),
     }
 }
 
@@ -181,6 +298,17 @@ async fn stays_silent(usage: &Usage, silence_max: Duration) {
     time::sleep(silence_max).await;
     if usage.was_asked() {
         std::future::pending::<()>().await;
+    }
+}
+
+/// Returns when there has been no request for `idle_max`. hyper itself has such a limit only for HTTP/1.
+async fn stays_idle(usage: &Usage, idle_max: Duration) {
+    loop {
+        let left = idle_max.saturating_sub(usage.idle());
+        if left.is_zero() {
+            return;
+        }
+        time::sleep(left).await;
     }
 }
 
@@ -209,13 +337,10 @@ fn http(idle_max: Duration) -> auto::Builder<TokioExecutor> {
 }
 
 /// Accepts the next connection and takes a place for it.
-async fn accept(
-    listener: &TcpListener,
-    slots: &ConnectionSlots,
-) -> io::Result<(TcpStream, SocketAddr, ConnectionSlot)> {
+async fn accept(listener: &TcpListener, slots: &ConnectionSlots) -> io::Result<Accepted> {
     loop {
         match listener.accept().await {
-            Ok((stream, peer)) => {
+            Ok((stream, address)) => {
                 // Small answers are sent at once. For long ones, the kernel must not buffer megabytes.
                 let set = stream.set_nodelay(true).and_then(|()| {
                     socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES)
@@ -223,8 +348,12 @@ async fn accept(
                 if let Err(error) = set {
                     tracing::debug!(%error, "a socket without its options");
                 }
-                let slot = slots.take(peer.ip()).await;
-                return Ok((stream, peer, slot));
+                let slot = slots.take(address.ip()).await;
+                return Ok(Accepted {
+                    stream,
+                    address,
+                    slot,
+                });
             }
             Err(error) if is_of_the_peer(&error) => {}
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => return Err(error),

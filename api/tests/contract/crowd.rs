@@ -16,7 +16,8 @@ const fn from(last: u8) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(127, 0, 0, last))
 }
 
-const SOON: Duration = Duration::from_secs(5);
+/// Enough for a busy machine, and less than the node waits for a silent connection.
+const SOON: Duration = Duration::from_secs(9);
 
 async fn connect(to: SocketAddr, from: IpAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();

@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::edge::nodes::{Availability, EdgeNode, NodeMap};
+use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource};
 use model::id::NodeId;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -15,12 +15,18 @@ const THIRD: &str = "http://third.example";
 
 /// Tells the only node that there are two others, so many milliseconds away.
 fn add_nodes(cluster: &Cluster, apart_ms: u64) {
+    add_nodes_with(cluster, apart_ms, UrlSource::Listening);
+}
+
+/// Does the same. `third` says where the address of the third node comes from.
+fn add_nodes_with(cluster: &Cluster, apart_ms: u64, third: UrlSource) {
     let first = cluster.first().url("");
     let nodes = [(1, first.as_str()), (2, SECOND), (3, THIRD)].map(|(id, url)| {
         let others = (1..=3).filter(|other| *other != id);
         let round_trips = others.map(|other| (NodeId(other), Duration::from_millis(apart_ms)));
         let node = EdgeNode {
             url: url.to_owned(),
+            url_source: if id == 3 { third } else { UrlSource::Listening },
             zone: format!("zone {id}"),
             availability: Availability::Serving,
             applied: 10 * id,
@@ -29,11 +35,8 @@ fn add_nodes(cluster: &Cluster, apart_ms: u64) {
         };
         (NodeId(id), node)
     });
-    let map = NodeMap {
-        nodes: BTreeMap::from(nodes),
-        has_public_urls: false,
-    };
-    cluster.first().edge.set_nodes(NodeId(1), map);
+    let nodes = BTreeMap::from(nodes);
+    cluster.first().edge.set_nodes(NodeId(1), NodeMap { nodes });
 }
 
 async fn report(client: &Client, times: &str) -> Got {
@@ -142,6 +145,17 @@ async fn behind_a_balancer_the_nodes_addresses_stay_private() {
     assert_eq!(answer["nodes"][0]["url"], "http://balancer.example");
     assert_eq!(answer["nodes"].as_array().unwrap().len(), 1);
     assert_eq!(get("/douyin/feed/").await.header("x-yin-nearest"), None);
+
+    // The operator has set an address at one node so far. A nearer one without it is no reason to stay.
+    add_nodes_with(&cluster, 80, UrlSource::Advertised);
+    report(&client, r#"{"1": 90, "2": 1, "3": 5}"#).await.ok();
+    let answer = get("/edge/nearest").await.ok();
+    let nodes = answer["nodes"].as_array().unwrap();
+    assert_eq!(ids(nodes), [3, 1]);
+    assert_eq!(nodes[0]["url"], THIRD);
+    assert_eq!(nodes[1]["url"], "http://balancer.example");
+    let hint = get("/douyin/feed/").await;
+    assert_eq!(hint.header("x-yin-nearest"), Some(THIRD));
 }
 
 #[tokio::test]

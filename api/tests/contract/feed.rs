@@ -118,7 +118,7 @@ async fn pages_in_seconds_repeat_a_second_at_most_and_end() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(5), paging)
+    tokio::time::timeout(crate::support::node::WITHIN, paging)
         .await
         .expect("the pages end");
     assert_eq!(seen, BTreeSet::from([first, second]));

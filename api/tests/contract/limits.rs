@@ -1,17 +1,28 @@
 //! Rate limits, and limits of parallel work.
-use std::time::Duration;
-
 use api::{Rate, RateLimits};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 
+use crate::support::client::{Client, Got, User};
 use crate::support::clip::H264;
-use crate::support::node::{Cluster, options};
+use crate::support::node::{Cluster, WITHIN, options};
 
 const TIGHT: Rate = Rate {
     per_second: 1,
     burst: 2,
 };
+
+/// Asks until the answer is that this is too often. One more is allowed each second, and a request may take that
+/// long on a busy machine.
+async fn refused_soon(ask: impl AsyncFn(usize) -> Got) -> Got {
+    for number in 0..10 {
+        let got = ask(number).await;
+        if got.status == 429 {
+            return got.failed(429, 4004);
+        }
+    }
+    panic!("ten more are allowed");
+}
 
 #[tokio::test]
 async fn too_many_registrations_logins_writes_and_uploads_are_refused() {
@@ -31,10 +42,11 @@ async fn too_many_registrations_logins_writes_and_uploads_are_refused() {
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
     client.register("carla").await;
-    let refused = client
-        .post("/douyin/user/register/?username=dora&password=x")
-        .await
-        .failed(429, 4004);
+    let refused = refused_soon(async |number| {
+        let path = format!("/douyin/user/register/?username=dora{number}&password=x");
+        client.post(&path).await
+    });
+    let refused = refused.await;
     assert_eq!(refused.header("x-yin-outcome"), Some("not_applied"));
     let refused = refused.json();
     assert_eq!(
@@ -43,20 +55,12 @@ async fn too_many_registrations_logins_writes_and_uploads_are_refused() {
     );
 
     let login = "/douyin/user/login/?username=anna&password=secret-anna";
-    // One more is allowed each second, and a login may take that long on a busy machine.
-    let mut answer = client.post(login).await;
-    for _ in 0..10 {
-        if answer.status == 429 {
-            break;
-        }
-        answer = client.post(login).await;
-    }
-    answer.failed(429, 4004);
+    refused_soon(async |_| client.post(login).await).await;
 
     for _ in 0..2 {
         client.follow(&anna, berta.id, 1).await.ok();
     }
-    client.tell(&anna, berta.id, "x").await.failed(429, 4004);
+    refused_soon(async |_| client.tell(&anna, berta.id, "x").await).await;
     client.follow(&berta, anna.id, 1).await.ok();
     // Reads have no limit.
     client
@@ -73,8 +77,85 @@ async fn too_many_registrations_logins_writes_and_uploads_are_refused() {
     for _ in 0..2 {
         client.upload(form()).await.ok();
     }
-    client.upload(form()).await.failed(429, 4004);
+    refused_soon(async |_| client.upload(form()).await).await;
     assert_eq!(cluster.first().spooled(), 0);
+}
+
+/// Asks until a limit refuses. One more request is allowed each second, so that takes a few on a busy machine.
+async fn until_refused(client: &Client, path: &str) -> Got {
+    for _ in 0..100 {
+        let got = client.get(path).await;
+        if got.status != 200 {
+            return got;
+        }
+    }
+    panic!("{path} has no limit");
+}
+
+#[tokio::test]
+async fn reads_routes_and_the_whole_node_can_be_limited() {
+    let mut options = options();
+    options.limits.read_per_user = TIGHT;
+    options.limits.per_route = "/douyin/comment/list=1/1".to_owned();
+    let cluster = Cluster::with(1, options).await;
+    let client = cluster.client();
+    let anna = client.register("anna").await;
+    let berta = client.register("berta").await;
+    let profile = |user: &User| format!("/douyin/user/?token={}", user.token);
+    client.get(&profile(&anna)).await.ok();
+    let refused = until_refused(&client, &profile(&anna)).await;
+    let refused = refused.failed(429, 4004);
+    let policy = refused.header("ratelimit-policy");
+    assert_eq!(policy, Some("\"read_per_user\";q=2;w=2"));
+    let rest = refused.header("ratelimit");
+    assert_eq!(rest, Some("\"read_per_user\";r=0;t=1"));
+    client.get(&profile(&berta)).await.ok();
+
+    let carla = client.register("carla").await;
+    let video = client.publish(&carla, "one").await;
+    let comments = format!("/douyin/comment/list/?video_id={video}");
+    let last = client.get(&comments).await;
+    let rest = last.header("ratelimit");
+    assert_eq!(rest, Some("\"/douyin/comment/list\";r=0"));
+    let refused = until_refused(&client, &comments).await;
+    // The client is not the cause, and may ask another node.
+    refused.failed(503, 5004);
+    client.get("/douyin/feed/").await.ok();
+}
+
+#[tokio::test]
+async fn a_node_takes_no_more_requests_a_second_than_it_should() {
+    let mut options = options();
+    options.limits.requests = TIGHT;
+    let cluster = Cluster::with(1, options).await;
+    let client = cluster.client();
+    let refused = until_refused(&client, "/douyin/feed/").await;
+    refused.failed(503, 5004);
+    assert_eq!(client.get("/healthz").await.status, 200);
+}
+
+#[tokio::test]
+async fn a_client_over_its_own_limit_uses_up_nothing_of_others() {
+    let mut options = options();
+    options.limits.read_per_address = TIGHT;
+    options.limits.login_per_address = TIGHT;
+    options.limits.requests = Rate {
+        per_second: 4,
+        burst: 20,
+    };
+    let cluster = Cluster::with(1, options).await;
+    let node = cluster.first();
+    let flood = node.client_from([127, 0, 0, 9].into());
+    let mut refused = 0;
+    for _ in 0..100 {
+        let login = flood.post("/douyin/user/login/?username=a&password=b");
+        for got in [login.await, flood.get("/douyin/feed/").await] {
+            assert_ne!(got.status, 503, "{}", got.text);
+            refused += usize::from(got.status == 429);
+        }
+    }
+    assert!(refused > 0);
+    cluster.client().get("/douyin/feed/").await.ok();
 }
 
 #[tokio::test]
@@ -93,7 +174,7 @@ async fn addresses_behind_a_trusted_proxy_are_told_apart() {
     };
     register("a", "1.1.1.1").await.ok();
     register("b", "1.1.1.1").await.ok();
-    register("c", "1.1.1.1").await.failed(429, 4004);
+    refused_soon(async |number| register(&format!("c{number}"), "1.1.1.1").await).await;
     register("d", "1.1.1.1, 2.2.2.2").await.ok();
 }
 
@@ -106,22 +187,31 @@ async fn a_node_that_is_full_says_so_and_still_tells_how_it_is() {
     options.password.passes = 20;
     let cluster = Cluster::with(1, options).await;
     let client = cluster.client();
-    let slow = client.clone();
-    let slow = tokio::spawn(async move { slow.register("anna").await });
     let load = cluster.first().load.clone();
-    while load.in_flight() == 0 {
-        tokio::task::yield_now().await;
+    let mut refused = None;
+    // On a busy machine, the slow request may end before another one begins.
+    for number in 0..5 {
+        let slow = client.clone();
+        let slow = tokio::spawn(async move { slow.register(&format!("anna{number}")).await });
+        while load.in_flight() == 0 && !slow.is_finished() {
+            tokio::task::yield_now().await;
+        }
+        // Others may succeed until this one has its place.
+        while refused.is_none() && !slow.is_finished() {
+            let got = client.get("/douyin/feed/").await;
+            refused = Some(got).filter(|got| got.status != 200);
+        }
+        if refused.is_some() {
+            assert_eq!(client.get("/healthz").await.status, 200);
+        }
+        slow.await.unwrap();
+        if refused.is_some() {
+            break;
+        }
     }
-    // Others may succeed until this one has its place.
-    let mut refused = client.get("/douyin/feed/").await;
-    while refused.status == 200 {
-        refused = client.get("/douyin/feed/").await;
-    }
-    refused.failed(503, 5004);
-    assert_eq!(client.get("/healthz").await.status, 200);
-    slow.await.unwrap();
+    refused.expect("one is refused").failed(503, 5004);
     client.get("/douyin/feed/").await.ok();
-    tokio::time::timeout(Duration::from_secs(5), async {
+    tokio::time::timeout(WITHIN, async {
         while load.in_flight() > 0 {
             tokio::task::yield_now().await;
         }

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use crate::support::client::{Client, Got};
-use crate::support::node::Cluster;
+use crate::support::node::{Cluster, WITHIN};
 
 /// An address that the node takes for another machine.
 const fn from(last: u8) -> IpAddr {
@@ -55,7 +55,7 @@ async fn wrong_passwords_make_strangers_wait_and_not_the_owner() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(10), gets_in)
+    timeout(WITHIN, gets_in)
         .await
         .expect("after the pause the right password lets in from everywhere");
     login(&stranger, "anna", "secret-anna").await.ok();

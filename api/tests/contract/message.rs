@@ -77,6 +77,7 @@ async fn a_poll_in_seconds_brings_each_message_once() {
     let sending = async {
         for number in 0..COUNT {
             client.tell(&anna, berta.id, &number.to_string()).await.ok();
+            // So the messages are spread over some seconds.
             tokio::time::sleep(Duration::from_millis(70)).await;
         }
     };
@@ -331,8 +332,7 @@ async fn only_so_many_polls_wait_and_who_goes_away_makes_room() {
 #[tokio::test]
 async fn a_poll_waits_no_longer_than_a_request_may_take() {
     let mut options = options();
-    options.request_timeout_ms = 300;
-    options.read_timeout_ms = 200;
+    options.request_timeout_ms = options.read_timeout_ms + 100;
     let cluster = Cluster::with(1, options).await;
     let anna = cluster.client().register("anna").await;
     let berta = cluster.client().register("berta").await;

@@ -1,13 +1,15 @@
 //! Uploads: any order of fields, real covers, and nothing left behind.
 use std::time::{Duration, Instant};
 
+use raft::interface::Role;
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
+use storage::breaker::BreakerRules;
 use tokio::sync::mpsc;
 
 use crate::support::client::{Client, Got, User};
 use crate::support::clip::{H264, MOV, RECORDED, SOUND, WEBM};
-use crate::support::node::{Cluster, WITHIN, options};
+use crate::support::node::{Cluster, Node, WITHIN, options};
 
 fn data(bytes: &'static [u8]) -> Part {
     Part::bytes(bytes)
@@ -445,8 +447,44 @@ async fn unknown_senders_share_a_small_budget() {
 }
 
 #[tokio::test]
+async fn a_finished_upload_waits_for_a_leader_that_is_too_slow_for_others() {
+    let cluster = Cluster::with(2, options()).await;
+    // Both nodes have applied this.
+    let client = cluster.nodes[1].client();
+    let (anna, berta) = (
+        client.register("anna").await,
+        client.register("berta").await,
+    );
+    let rules = BreakerRules {
+        recovery_ms: 600_000,
+        ..BreakerRules::new(1_000, 1)
+    };
+    // A new leader closes the breaker, and has none itself.
+    let refused = async {
+        loop {
+            let is_follower = |node: &&Node| node.replica.status().role != Role::Leader;
+            let node = cluster.nodes.iter().find(is_follower);
+            let node = node.expect("one of two does not lead");
+            let breaker = node.replica.breaker();
+            breaker.set_rules(rules);
+            if let Ok(mut call) = breaker.admit() {
+                call.failed();
+            }
+            if node.client().follow(&anna, berta.id, 1).await.status == 503 {
+                return node.client();
+            }
+        }
+    };
+    let refused = tokio::time::timeout(WITHIN, refused).await;
+    let client = refused.expect("the breaker is open");
+    client.publish(&anna, "patient").await;
+}
+
+#[tokio::test]
 async fn a_sender_that_falls_silent_is_let_go() {
-    let cluster = Cluster::one().await;
+    let mut options = options();
+    options.upload.stall_ms = 1_000;
+    let cluster = Cluster::with(1, options).await;
     let client = cluster.client();
     let user = client.register("anna").await;
     let start = futures_util::stream::iter([Ok::<_, std::io::Error>(H264[..9_000].to_vec())]);

@@ -1,6 +1,9 @@
 //! Readiness: clients learn only yes or no, operators also the reasons.
 use std::sync::atomic::Ordering;
 
+use model::command::Operation;
+use model::level;
+use model::setting::{ChangeSettings, SettingEdit};
 use serde_json::{Value, json};
 
 use crate::support::node::{Cluster, Node, options};
@@ -64,10 +67,48 @@ async fn a_node_without_a_bucket_is_ready_and_says_so() {
     }
 }
 
+/// So a node that was away has the right limits before clients are sent there.
+#[tokio::test]
+async fn a_node_is_ready_when_it_uses_the_settings_of_the_cluster() {
+    let mut options = options();
+    options.ready_timeout_ms = 1_000;
+    let cluster = Cluster::with(1, options).await;
+    let node = cluster.first();
+    node.health.set_settings_revision(None);
+    let ready = told_operators(node).await;
+    assert_eq!(ready["ready"], false);
+    let why = ready["reasons"][0].as_str().unwrap();
+    assert!(why.contains("settings of the cluster"), "{why}");
+    assert_eq!(cluster.client().get("/readyz").await.status, 503);
+
+    // The check waits for them.
+    let (ready, ()) = tokio::join!(told_operators(node), async {
+        node.health.set_settings_revision(Some(0));
+    });
+    assert_eq!(ready["ready"], true, "{ready:#}");
+
+    // A change that no node can use yet does not end the readiness of all.
+    cluster.propose(level::raise(level::LATEST)).await;
+    let edit = SettingEdit {
+        name: "api.friends_max".to_owned(),
+        value: "7".to_owned(),
+        seen: 0,
+    };
+    let change = ChangeSettings {
+        edits: vec![edit],
+        author: String::new(),
+        reason: String::new(),
+    };
+    cluster.propose(Operation::ChangeSettings(change)).await;
+    assert_eq!(told_operators(node).await["ready"], true);
+}
+
 /// When most nodes are gone, a balancer must still find the last ones for clients that only read.
 #[tokio::test]
 async fn without_a_quorum_a_node_is_ready_for_reads_only() {
-    let cluster = Cluster::with(2, options()).await;
+    let mut options = options();
+    options.ready_timeout_ms = 1_000;
+    let cluster = Cluster::with(2, options).await;
     let client = cluster.client();
     assert_eq!(client.get("/readyz?for=reads").await.status, 200);
     cluster.cut(1, 2);

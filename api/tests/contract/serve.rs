@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 
 use crate::support::clip::H264;
-use crate::support::node::{CONNECTIONS_MAX, Cluster, options};
+use crate::support::node::{CONNECTIONS_MAX, Cluster, WITHIN, options};
 
 /// The stop comes during an upload, which is then finished and answered.
 #[tokio::test]
@@ -40,14 +40,12 @@ async fn a_stop_finishes_what_is_in_flight() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(5), refused)
-        .await
-        .unwrap();
+    tokio::time::timeout(WITHIN, refused).await.unwrap();
     assert!(!server.is_finished());
     chunks.send(Ok(rest.to_vec())).await.unwrap();
     drop(chunks);
     upload.await.unwrap().ok();
-    tokio::time::timeout(Duration::from_secs(10), server)
+    tokio::time::timeout(WITHIN, server)
         .await
         .unwrap()
         .unwrap()
@@ -77,6 +75,48 @@ async fn a_connection_may_be_idle_for_a_time_that_can_be_set() {
         .expect("the server closes it")
         .unwrap();
     assert!(answer.starts_with(b"HTTP/1.1 200"));
+    assert!(begun.elapsed() >= Duration::from_millis(700));
+}
+
+/// Browsers use HTTP/2 for HTTPS.
+#[tokio::test]
+async fn an_idle_connection_with_http_2_is_closed_as_well() {
+    let mut options = options();
+    options.idle_timeout_ms = 700;
+    let cluster = Cluster::with(1, options).await;
+    let begun = Instant::now();
+    let mut stream = tokio::net::TcpStream::connect(cluster.first().address)
+        .await
+        .unwrap();
+    // The preface, no settings, and `GET /healthz` as stream 1.
+    let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    bytes.extend([0, 0, 0, 4, 0, 0, 0, 0, 0]);
+    bytes.extend([0, 0, 12, 1, 5, 0, 0, 0, 1]);
+    bytes.extend(b"\x82\x86\x04\x08/healthz");
+    stream.write_all(&bytes).await.unwrap();
+    let mut kinds = Vec::new();
+    let until_closed = async {
+        let mut head = [0; 9];
+        while stream.read_exact(&mut head).await.is_ok() {
+            let length = u16::from_be_bytes([head[1], head[2]]);
+            let mut payload = vec![0; length.into()];
+            stream.read_exact(&mut payload).await.unwrap();
+            kinds.push(head[3]);
+            // The server asks for an answer to its ping before it closes.
+            if head[3] == 6 && head[4] == 0 {
+                let mut answer = vec![0, 0, 8, 6, 1, 0, 0, 0, 0];
+                answer.extend(payload);
+                stream.write_all(&answer).await.unwrap();
+            }
+        }
+    };
+    let closed = tokio::time::timeout(Duration::from_secs(10), until_closed);
+    closed.await.expect("the server closes it");
+    let (headers, go_away) = (1, 7);
+    assert!(
+        kinds.contains(&headers) && kinds.contains(&go_away),
+        "{kinds:?}"
+    );
     assert!(begun.elapsed() >= Duration::from_millis(700));
 }
 

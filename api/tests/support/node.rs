@@ -34,18 +34,20 @@ pub(crate) const WITHIN: Duration = Duration::from_secs(20);
 pub(crate) const CONNECTIONS_MAX: usize = 256;
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Settings for tests: cheap hashes, and short timeouts where tests wait for them.
+/// Settings for tests: cheap hashes, and timeouts that a machine which stands still for some seconds does not use
+/// up. Tests that wait for a timeout set a shorter one.
 pub(crate) fn options() -> api::Options {
     api::Options {
         password: api::PasswordOptions {
             memory_kib: 8,
             passes: 1,
+            wait_ms: 20_000,
             ..api::PasswordOptions::default()
         },
-        read_timeout_ms: 2_000,
-        write_timeout_ms: 3_000,
+        read_timeout_ms: 10_000,
+        write_timeout_ms: 10_000,
+        ready_timeout_ms: 10_000,
         upload: api::UploadOptions {
-            stall_ms: 1_000,
             bucket_wait_ms: 300,
             ..api::UploadOptions::default()
         },
@@ -173,7 +175,7 @@ impl Node {
         let parts = api::NodeParts {
             node: NodeId(id),
             cluster: CLUSTER.to_owned(),
-            replica: replica.clone(),
+            replica: replica.for_clients(),
             blobs: Arc::new(blobs.clone()),
             clock: Arc::new(SystemClock),
             random: Arc::new(SystemRandom),
@@ -185,11 +187,13 @@ impl Node {
             room: Arc::new(move || room.load(Ordering::Relaxed)),
             is_bucket_usable: Arc::new(move || is_usable.load(Ordering::Relaxed)),
             edge: edge.clone(),
+            on_feed: Arc::new(|_| {}),
+            follows: Arc::new(|_| false),
             draining: is_draining,
             load: load.clone(),
+            traces: api::traces::Traces::default(),
         };
-        let health = api::Health::new(&options, &parts);
-        let router = api::router(options, parts).unwrap();
+        let (router, tuner) = api::tunable_router(options, parts).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (stop, stopped) = oneshot::channel();
@@ -206,7 +210,7 @@ impl Node {
             spool,
             load,
             edge,
-            health,
+            health: tuner.health(),
             draining,
             has_room,
             has_bucket,

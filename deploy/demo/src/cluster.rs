@@ -339,7 +339,11 @@ impl Cluster {
         command
             .args(serve(&self.layout.data_of(part), http, &cluster, s3))
             .args(["--zone", &format!("zone{}", node + 1)])
-            .args(["--s3-bucket", BUCKET]);
+            .args(["--s3-bucket", BUCKET])
+            .args([
+                "--admin-listen",
+                &self.layout.admin_address(node).to_string(),
+            ]);
         if let Some(token) = join_token {
             command.args(["--join", &loopback(ports.cluster[0]).to_string()]);
             command.env("YIN_TOKEN", token);

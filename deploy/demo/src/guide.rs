@@ -27,6 +27,8 @@ Three nodes and an S3 run on this machine. {ending}
 
   people     {people}; all have the password {PASSWORD}
   logs       {data}/logs
+  operators  http://{page}/ shows the whole cluster. Use any user name, and the password
+             in {node1}/admin.token
 
 Try, in another terminal:
 
@@ -48,6 +50,7 @@ Try, in another terminal:
 
 Open {first}/ to watch, and log in as {user} to take part. ({second}/ and {third}/ show the same.)"#,
         people = PEOPLE.join(", "),
+        page = layout.admin_address(0),
         node1 = node1.display(),
     ));
 }

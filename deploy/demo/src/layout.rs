@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 /// Number of nodes. Three is the smallest number that survives the loss of one.
 pub(crate) const NODES: usize = 3;
 
+/// So the first node has port 9180 for operators, as in the examples.
+const ADMIN_PORT_AFTER_HTTP: u16 = 1_100;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ports {
     pub(crate) http: [u16; NODES],
@@ -62,6 +65,14 @@ impl Layout {
 
     pub(crate) fn http_url(&self, node: usize) -> String {
         format!("http://{}", loopback(self.ports.http[node]))
+    }
+
+    /// Returns where the node's page for operators is. If another program uses that port, the node runs without
+    /// the page.
+    pub(crate) fn admin_address(&self, node: usize) -> SocketAddr {
+        let port = self.ports.http[node].checked_add(ADMIN_PORT_AFTER_HTTP);
+        // 0 is any free one.
+        loopback(port.unwrap_or(0))
     }
 
     /// Fails if another program uses one of the ports of `part`. The error names the port and its

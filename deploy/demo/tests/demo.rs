@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use harness::client::provide_tls;
 use harness::ports::free_address;
@@ -97,6 +97,20 @@ impl Demo {
             .collect()
     }
 
+    /// Waits until a node shows `count` videos, and returns them. Without a login, a node answers with what it
+    /// has applied.
+    fn shows(&self, node: usize, count: usize) -> Vec<(u64, String)> {
+        let end = Instant::now() + PATIENCE;
+        loop {
+            let shown = self.feed(node);
+            if shown.len() == count {
+                return shown;
+            }
+            assert!(Instant::now() < end, "{shown:?}");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
     fn pid_files(&self) -> usize {
         let folder = self.folder.path().join("data/demo/pids");
         std::fs::read_dir(folder).map_or(0, Iterator::count)
@@ -140,8 +154,7 @@ fn a_demo_starts_survives_and_stops() {
     let printed = demo.succeeds(&["up", "--detach"]);
     assert!(printed.contains("sample data: all in"), "{printed}");
     assert_eq!(demo.pid_files(), 4);
-    let shown = demo.feed(0);
-    assert_eq!(shown.len(), 8);
+    let shown = demo.shows(0, 8);
 
     // A second `up` has nothing to do.
     let printed = demo.succeeds(&["up", "--detach"]);
@@ -152,12 +165,12 @@ fn a_demo_starts_survives_and_stops() {
 
     // One node dies. The others give the same answers, and it returns.
     demo.succeeds(&["kill", "1"]);
-    assert_eq!(demo.feed(1), shown);
-    assert_eq!(demo.feed(2), shown);
+    assert_eq!(demo.shows(1, 8), shown);
+    assert_eq!(demo.shows(2, 8), shown);
     let twice = demo.run(&["kill", "1"]);
     assert!(String::from_utf8_lossy(&twice.stderr).contains("node1 does not run"));
     demo.succeeds(&["start", "1"]);
-    assert_eq!(demo.feed(0), shown);
+    assert_eq!(demo.shows(0, 8), shown);
 
     let printed = demo.succeeds(&["stop"]);
     assert_eq!(
@@ -183,7 +196,7 @@ fn a_demo_starts_survives_and_stops() {
         ready.into_iter().all(|line| !line.contains("sample data")),
         "it was there already"
     );
-    assert_eq!(demo.feed(1), shown);
+    assert_eq!(demo.shows(1, 8), shown);
     let pid = Pid::from_raw(i32::try_from(foreground.id()).unwrap()).unwrap();
     kill_process(pid, Signal::INT).unwrap();
     // Keep reading, so that the demo can print its last lines.
@@ -223,6 +236,8 @@ fn the_example_configuration_is_understood() {
     let serve = |config: &Path| {
         let mut command = Command::new(yin());
         command.arg("serve").arg("--config").arg(config);
+        // The port in the example may be in use.
+        command.args(["--http-listen", "127.0.0.1:0"]);
         let output = command
             .arg("--data")
             .arg(folder.path().join("data"))

@@ -24,6 +24,7 @@ const LETTERS: usize = 500;
 const FLAP: Duration = Duration::from_millis(1_500);
 /// A node that is behind by more than what was written in this time does not keep up.
 const BEHIND_MAX: Duration = Duration::from_secs(2);
+/// Between two looks at the nodes.
 const EVERY: Duration = Duration::from_millis(500);
 
 /// Writes over lines that lose packets for `time`, then lets a node come and go for as long.
@@ -50,18 +51,20 @@ pub(crate) async fn check(region: &Region, time: Duration) -> Result<Vec<Finding
     flap(region, time).await?;
     region.connect(0.0, None);
     let flapping = term(region).await?;
+    let kept_up = format!("more than 2 s behind in {late} of {looked} checks");
     Ok(vec![
-        Finding::new(
+        Finding::of_time(
             "no election while one packet in a hundred gets lost",
             format!("term {before}, then {lossy}"),
             before == lossy,
         ),
-        Finding::new(
+        Finding::of_time(
             "the node that is furthest from the leader keeps up over such lines",
-            format!("more than 2 s behind in {late} of {looked} checks"),
-            looked > 0 && late * 10 <= looked,
-        ),
-        Finding::new(
+            kept_up,
+            late * 10 <= looked,
+        )
+        .with_data(looked > 0),
+        Finding::of_time(
             "no election while a follower comes and goes",
             format!("term {lossy}, then {flapping}"),
             lossy == flapping,

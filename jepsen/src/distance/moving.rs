@@ -13,9 +13,10 @@ use crate::distance::region::Region;
 use crate::distance::zones::ZONES;
 use crate::target::Request;
 
-/// Clients that like videos all the time, by whether they are in the busy zone.
+/// Clients in the busy zone, and in each other one. They like a video and take that back, again and again.
 const BUSY: usize = 12;
 const QUIET: usize = 1;
+/// Between two likes of a client.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Likes that are measured before and after.
 const MEASURED: usize = 40;
@@ -54,7 +55,7 @@ pub(crate) async fn check(region: &Region, time: Duration) -> Result<Vec<Finding
         time.as_secs(),
         ZONES[leader.zone],
     );
-    Ok(vec![Finding::new(
+    Ok(vec![Finding::of_time(
         promise,
         measured,
         after * 3 <= before * 2,

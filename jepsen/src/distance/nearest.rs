@@ -65,12 +65,10 @@ async fn ask_all(region: &Region, when: &str) -> Result<Finding> {
         }
     }
     let promise = format!("/edge/nearest names the best node {when}, in 95 of 100 cases");
-    let is_kept = asked > 0 && right * 100 >= asked * RIGHT_PERCENT_MIN;
-    Ok(Finding::new(
-        promise,
-        format!("{right} of {asked}{example}"),
-        is_kept,
-    ))
+    let measured = format!("{right} of {asked}{example}");
+    let is_kept = right * 100 >= asked * RIGHT_PERCENT_MIN;
+    // On a busy machine, a living node may seem dead.
+    Ok(Finding::of_time(promise, measured, is_kept).with_data(asked > 0))
 }
 
 /// Returns the URL of the node that is named first.

@@ -19,10 +19,11 @@ use crate::distance::region::Region;
 use crate::distance::zones::ZONES;
 use crate::target::Request;
 
-/// A leader reigns this long, unless its zone is cut off.
-const REIGN: Duration = Duration::from_secs(8);
-/// In one of so many reigns, a zone is cut off, for half of the reign.
+/// After this time, leadership moves to the next zone, or a zone is cut off.
+const ROUND: Duration = Duration::from_secs(8);
+/// In one of so many rounds, a zone is cut off, for half of the round.
 const CUT_ONE_IN: usize = 4;
+/// Before a request that failed is sent again.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The pairs take at most [`START_MAX`] and [`PAIR_MAX`] for each pair of a client.
 const START_MAX: Duration = Duration::from_secs(600);
@@ -33,7 +34,7 @@ const PAIR_MAX: Duration = Duration::from_secs(5);
 struct Tally {
     begun: AtomicU64,
     stale: AtomicU64,
-    /// Answers that were no answers: the client tried again at another node.
+    /// Requests that failed. The client sent them again, to another node.
     failed: AtomicU64,
 }
 
@@ -90,22 +91,22 @@ pub(crate) async fn check(region: &Region, pairs: u64, seed: u64) -> Result<Vec<
 
 /// Moves leadership from zone to zone, and cuts a zone off now and then. Never ends.
 async fn disturb(region: &Region) {
-    let mut reign = 0;
+    let mut round = 0;
     loop {
-        reign += 1;
-        let zone = reign % ZONES.len();
-        if reign % CUT_ONE_IN == 0 {
+        round += 1;
+        let zone = round % ZONES.len();
+        if round % CUT_ONE_IN == 0 {
             region.connect(0.0, Some(zone));
-            sleep(REIGN / 2).await;
+            sleep(ROUND / 2).await;
             region.connect(0.0, None);
-            sleep(REIGN / 2).await;
+            sleep(ROUND / 2).await;
             continue;
         }
         // Without a leader it fails, and then there is a new one soon anyway.
         if let Err(error) = region.lead_from(zone).await {
             println!("leadership stays for now: {error:#}");
         }
-        sleep(REIGN).await;
+        sleep(ROUND).await;
     }
 }
 

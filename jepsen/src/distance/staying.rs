@@ -85,7 +85,7 @@ async fn compare(region: &Region, what: &str, ends: [(&Seen, Request); 2]) -> Re
     let zone = ZONES[ends[1].0.zone];
     let measured = format!("{} in {zone}, {} at the leader", millis(far), millis(near));
     let is_kept = far * 100 <= near * FAR_PERCENT_MAX;
-    Ok(Finding::new(promise, measured, is_kept))
+    Ok(Finding::of_time(promise, measured, is_kept))
 }
 
 /// Counts the reads of a client at one node, and the requests that the node sends to others meanwhile.
@@ -118,10 +118,10 @@ async fn count(
 fn judge_counts(few: (u64, u64), many: (u64, u64)) -> Finding {
     let reads = many.0.saturating_sub(few.0);
     let requests = many.1.saturating_sub(few.1);
-    let is_kept = reads > 0 && requests * 1_000 <= reads * REQUESTS_PER_1000;
+    let is_kept = requests * 1_000 <= reads * REQUESTS_PER_1000;
     let promise = "reads of a client that stays send no message to another node";
     let measured = format!("{reads} more reads, {requests} more requests between nodes");
-    Finding::new(promise, measured, is_kept)
+    Finding::new(promise, measured, is_kept).with_data(reads > 0)
 }
 
 /// Measures the first read of clients that come from another node. It may take a round trip to the leader, and
@@ -154,7 +154,7 @@ async fn first_read(region: &Region, leader: &Seen, all: &[Seen]) -> Result<Find
     let [more, much_more] = [50, 95].map(|percent| millis(quantile(&excess, percent)));
     let measured = format!("p50 {usual}, p95 {late}; beyond the promise {more} and {much_more}");
     let is_kept = quantile(&excess, 50).is_zero();
-    Ok(Finding::new(promise, measured, is_kept))
+    Ok(Finding::of_time(promise, measured, is_kept))
 }
 
 /// Returns the round trip from the leader to the nearest majority.
@@ -174,14 +174,13 @@ fn to_a_majority(leader: &Seen, all: &[Seen]) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::distance::finding::Outcome;
 
     #[test]
     fn a_request_for_each_read_is_noticed() {
-        assert!(judge_counts((100, 50), (10_100, 60)).is_kept);
-        assert!(!judge_counts((100, 50), (10_100, 10_050)).is_kept);
-        assert!(
-            !judge_counts((100, 50), (100, 50)).is_kept,
-            "nothing was compared"
-        );
+        let outcome = |few, many| judge_counts(few, many).outcome;
+        assert_eq!(outcome((100, 50), (10_100, 60)), Outcome::Kept);
+        assert_eq!(outcome((100, 50), (10_100, 10_050)), Outcome::Broken);
+        assert_eq!(outcome((100, 50), (100, 50)), Outcome::Unmeasured);
     }
 }

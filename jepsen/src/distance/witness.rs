@@ -203,17 +203,19 @@ fn judge(
         Finding::new(
             "each answer says how old it can be",
             format!("{silent} of {answers} answers did not; p50 {usual} while connected"),
-            answered && silent == 0,
-        ),
+            silent == 0,
+        )
+        .with_data(answers > 0),
         Finding::new(
             "no answer is older than it says",
             format!(
                 "{} of {answers} were, with {written} writes{example}",
                 too_old.len()
             ),
-            answered && silent < answers && too_old.is_empty(),
-        ),
-        Finding::new(
+            silent < answers && too_old.is_empty(),
+        )
+        .with_data(answered || !too_old.is_empty()),
+        Finding::of_time(
             "while a zone is cut off, its answers say that they get older",
             format!(
                 "up to {} there, cut off for {}",
@@ -222,7 +224,8 @@ fn judge(
             ),
             // The last answer came some time before the end.
             oldest >= cut / 2,
-        ),
+        )
+        .with_data(answered),
     ]
 }
 

@@ -228,6 +228,8 @@ impl Pipe {
 
 #[cfg(test)]
 mod tests {
+    use harness::wait::{PATIENCE, until};
+
     use super::*;
 
     /// Starts an echo server behind the proxy.
@@ -275,50 +277,47 @@ mod tests {
     #[tokio::test]
     async fn each_mood_bites_and_passes() {
         let (proxy, address, _tasks) = proxied().await;
-        assert_eq!(echoed(address).await.unwrap(), 64 << 10);
+        let all = || async { (echoed(address).await.ok()? == 64 << 10).then_some(()) };
+        until("all to come back", PATIENCE, all).await;
         for (mood, most) in [
             (Mood::Hang, 0),
             (Mood::CutAnswers(1_000), 1_000),
             (Mood::CutRequests(2_000), 2_000),
         ] {
-            let before = proxy.spoilt();
+            // The mood takes effect a little later.
             proxy.set(mood);
-            let echoed = wait_connected(address).await;
-            assert!(echoed <= most, "{mood:?}: {echoed}");
-            assert!(proxy.spoilt() > before, "{mood:?} was not counted");
+            until(&format!("{mood:?} to bite"), PATIENCE, || async {
+                let before = proxy.spoilt();
+                let echoed = echoed(address).await.unwrap_or(0);
+                (echoed <= most && proxy.spoilt() > before).then_some(())
+            })
+            .await;
         }
         proxy.set(Mood::Down);
-        let refused = harness::wait::within(Duration::from_secs(2), || async {
-            TcpStream::connect(address).await.err()
-        });
-        assert!(refused.await.is_some());
+        let refused = || async { TcpStream::connect(address).await.err() };
+        until("connections to be refused", PATIENCE, refused).await;
         proxy.set(Mood::Up);
-        let healed = harness::wait::within(Duration::from_secs(2), || async {
-            (echoed(address).await.ok()? == 64 << 10).then_some(())
-        });
-        assert!(healed.await.is_some());
-    }
-
-    /// Waits until the new mood is in effect.
-    async fn wait_connected(address: SocketAddr) -> usize {
-        tokio::task::yield_now().await;
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        echoed(address).await.unwrap_or(0)
+        until("all to come back again", PATIENCE, all).await;
     }
 
     #[tokio::test]
     async fn a_busy_bucket_says_so() {
         let (proxy, address, _tasks) = proxied().await;
         proxy.set(Mood::Busy);
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        let mut client = TcpStream::connect(address).await.unwrap();
-        client
-            .write_all(b"PUT /yin/x HTTP/1.1\r\n\r\n")
-            .await
-            .unwrap();
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
-        assert!(answer.contains("SlowDown"), "{answer}");
+        // The mood takes effect a little later. Until then, the server sends the request back, and waits.
+        until("the answer of a busy bucket", PATIENCE, || async {
+            let mut client = TcpStream::connect(address).await.ok()?;
+            let request = b"PUT /yin/x HTTP/1.1\r\n\r\n";
+            client.write_all(request).await.ok()?;
+            let mut answer = String::new();
+            let read = client.read_to_string(&mut answer);
+            tokio::time::timeout(Duration::from_secs(1), read)
+                .await
+                .ok()?
+                .ok()?;
+            let is_busy = answer.starts_with("HTTP/1.1 503") && answer.contains("SlowDown");
+            is_busy.then_some(())
+        })
+        .await;
     }
 }

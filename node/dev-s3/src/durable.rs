@@ -8,6 +8,8 @@
 //! | answers the completion of an upload after copying all of it | meanwhile sends blanks to keep the connection alive, like AWS |
 //! | creates the bucket at a put; accepts parts for an aborted upload | refuses both |
 //! | keeps an object with a wrong digest | removes it |
+//! | fails (500) if a body is not that of its signature | refuses it (400) |
+//! | lists no unfinished uploads | lists them |
 //! | fails if a suffix is longer than the object; no 304; no `Accept-Ranges` | behaves like S3 |
 //! | reads 4 KiB at a time | reads 256 KiB at a time |
 //!
@@ -29,6 +31,7 @@ use tokio_util::task::TaskTracker;
 use crate::clean::{remove, remove_upload};
 use crate::disk::Disk;
 use crate::object_paths::{ObjectPaths, upload_info, upload_part};
+use crate::unfinished::list_uploads;
 
 /// How many completed uploads are remembered, for clients that repeat the completion.
 const COMPLETIONS_MAX: usize = 1024;
@@ -245,7 +248,7 @@ impl S3 for DurableStore {
                 if *error.code() == S3ErrorCode::BadDigest {
                     self.forget(paths).await?;
                 }
-                Err(error)
+                Err(blame_sender(error))
             }
         }
     }
@@ -383,7 +386,7 @@ impl S3 for DurableStore {
         if number < 1 {
             return Err(s3_error!(InvalidArgument, "parts are counted from 1"));
         }
-        let done = self.files.upload_part(req).await?;
+        let done = self.files.upload_part(req).await.map_err(blame_sender)?;
         // The upload may have been aborted meanwhile.
         if let Err(error) = self.upload_must_exist(&upload).await {
             let part = upload_part(&self.root, &upload, number);
@@ -391,6 +394,21 @@ impl S3 for DurableStore {
             return Err(error);
         }
         Ok(done)
+    }
+
+    async fn list_multipart_uploads(
+        &self,
+        req: S3Request<ListMultipartUploadsInput>,
+    ) -> ResponseResult<ListMultipartUploadsOutput> {
+        if !is_dir(&self.root.join(&req.input.bucket)).await? {
+            return Err(s3_error!(NoSuchBucket));
+        }
+        let root = self.root.clone();
+        let listing = self
+            .tasks
+            .spawn_blocking(move || list_uploads(&root, req.input));
+        let listed = listing.await.map_err(S3Error::internal_error)?;
+        Ok(S3Response::new(listed.map_err(S3Error::internal_error)?))
     }
 
     async fn list_parts(&self, req: S3Request<ListPartsInput>) -> ResponseResult<ListPartsOutput> {
@@ -444,6 +462,16 @@ impl S3 for DurableStore {
         .await?;
         Ok(S3Response::new(AbortMultipartUploadOutput::default()))
     }
+}
+
+/// s3s-fs calls every fault of a body an internal error, and clients repeat requests after those.
+fn blame_sender(error: S3Error) -> S3Error {
+    // The type of the source is private.
+    let why = error.source().map(ToString::to_string);
+    if why.is_some_and(|why| why.contains("Sha256Mismatch")) {
+        return s3_error!(BadDigest, "the body is not the one that was signed");
+    }
+    error
 }
 
 async fn exists(path: &Path) -> S3Result<bool> {

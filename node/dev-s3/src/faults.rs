@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use http::{Method, Uri};
+use http::{Method, StatusCode, Uri};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use s3s::{Body, HttpError, HttpResponse, s3_error};
 use tokio::sync::Notify;
@@ -31,6 +31,10 @@ pub enum InjectedFault {
     Stall(usize),
     /// The request waits this long, then runs normally.
     Delay(Duration),
+    /// The answer to a range has status 200 instead of 206.
+    CallWhole,
+    /// The answer comes without its headers, so that no client understands it.
+    Bare,
 }
 
 /// The planned faults. Clones share them.
@@ -152,6 +156,18 @@ impl FaultInjector {
             InjectedFault::Delay(time) => {
                 tokio::time::sleep(time).await;
                 request.await
+            }
+            InjectedFault::CallWhole => {
+                let mut answer = request.await?;
+                if answer.status() == StatusCode::PARTIAL_CONTENT {
+                    *answer.status_mut() = StatusCode::OK;
+                }
+                Ok(answer)
+            }
+            InjectedFault::Bare => {
+                let mut answer = request.await?;
+                answer.headers_mut().clear();
+                Ok(answer)
             }
         }
     }

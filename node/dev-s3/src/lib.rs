@@ -13,6 +13,7 @@ mod durable;
 mod faults;
 mod object_paths;
 mod server;
+mod unfinished;
 
 pub use disk::{Disk, SystemDisk};
 pub use faults::{FaultInjector, InjectedFault};

@@ -90,6 +90,14 @@ fn part_prefix(upload: &str) -> String {
     format!(".upload_id-{upload}.part-")
 }
 
+/// Returns bucket, key and id of an upload from the name of the file with its attributes.
+pub(crate) fn upload_target(name: &str) -> Option<(String, String, String)> {
+    let (object, id) = name.strip_prefix(".bucket-")?.split_once(".upload-")?;
+    let (bucket, key) = object.split_once(".object-")?;
+    let id = id.strip_suffix(".metadata.json")?;
+    Some((decode(bucket)?, decode(key)?, id.into()))
+}
+
 /// A file in the root directory, beside the buckets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RootFile {
@@ -152,7 +160,7 @@ fn decode(text: &str) -> Option<String> {
 mod tests {
     use std::path::{Path, PathBuf};
 
-    use super::{ObjectPaths, RootFile, upload_info, upload_part};
+    use super::{ObjectPaths, RootFile, upload_info, upload_part, upload_target};
 
     fn name(path: &Path) -> &str {
         path.file_name().unwrap().to_str().unwrap()
@@ -216,6 +224,8 @@ mod tests {
             RootFile::of(".bucket-YQ.object-Yg.upload-77.metadata.json"),
             upload
         );
+        let target = upload_target(".bucket-YQ.object-Yg.upload-77.metadata.json");
+        assert_eq!(target, Some(("a".into(), "b".into(), "77".into())));
         for other in [
             "bucket",
             ".tmp.3.internal.part",

@@ -1,6 +1,7 @@
 //! The members' clocks for operators: shows their errors, and accepts them as right.
 use std::time::Duration;
 
+use anyhow::Result;
 use axum::Json;
 use axum::response::Response;
 use raft::interface::Consistency;
@@ -9,7 +10,9 @@ use raft::options::Timing;
 use raft::wrong_clock::LAG_MS_MAX;
 use serde::{Deserialize, Serialize};
 
+use crate::admin::client;
 use crate::admin::server::{AdminContext, ReadyNode, unavailable};
+use crate::config::cli::ClockArgs;
 
 const WITHIN: Duration = Duration::from_secs(10);
 
@@ -73,7 +76,8 @@ pub(crate) fn warnings(survey: &Survey) -> Vec<String> {
     let mut warnings: Vec<String> = wrong
         .map(|(node, member)| {
             format!(
-                "the clock of node {node} is {} the other voters': set it right (NTP)",
+                "the clock of node {node} is {} the other voters'. `sudo timedatectl set-ntp true` there sets \
+                 it right",
                 beside(member.off_ms)
             )
         })
@@ -93,8 +97,21 @@ pub(crate) fn warnings(survey: &Survey) -> Vec<String> {
     warnings
 }
 
-/// `yin clock`.
-pub(crate) fn table(clocks: &ClocksShape) -> String {
+/// Runs `yin clock`.
+///
+/// # Errors
+/// When the node does not answer, or cannot accept the clocks.
+pub(crate) async fn run(flags: &ClockArgs) -> Result<()> {
+    let data = &flags.admin.data;
+    if flags.accept {
+        let accepted = client::request(data, "/clock", Some(&())).await?;
+        return crate::print(&flags.admin, &accepted, accepted_text);
+    }
+    let clocks: ClocksShape = client::request(data, "/clock", None::<&()>).await?;
+    crate::print(&flags.admin, &clocks, table)
+}
+
+fn table(clocks: &ClocksShape) -> String {
     let mut lines: Vec<String> = clocks
         .members
         .iter()
@@ -121,8 +138,7 @@ pub(crate) fn table(clocks: &ClocksShape) -> String {
     lines.join("\n")
 }
 
-/// `yin clock --accept`.
-pub(crate) fn accepted(accepted: &AcceptedShape) -> String {
+fn accepted_text(accepted: &AcceptedShape) -> String {
     format!(
         "the cluster's own time leapt by {} and follows the clocks again",
         span(accepted.leapt_ms)
@@ -174,8 +190,8 @@ mod tests {
     fn a_wrong_clock_is_named_with_what_to_do() {
         assert_eq!(warnings(&survey(&[0, 40, -4_900], 30_000)), [""; 0]);
         let wrong = warnings(&survey(&[0, 0, -28_800_000], 0));
-        let node_3 =
-            "the clock of node 3 is 8 h 0 min behind the other voters': set it right (NTP)";
+        let node_3 = "the clock of node 3 is 8 h 0 min behind the other voters'. \
+                      `sudo timedatectl set-ntp true` there sets it right";
         assert_eq!(wrong, [node_3]);
         let far = warnings(&survey(&[0], 2_600_000_000));
         assert!(

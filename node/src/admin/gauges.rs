@@ -1,6 +1,7 @@
 //! The gauges about the cluster as this node sees it. They are only updated when an operator asks for the
 //! metrics.
 use metrics::gauge;
+use model::id::NodeId;
 use transport::network::PeerId;
 
 use crate::admin::server::AdminContext;
@@ -25,7 +26,16 @@ impl AdminContext {
             // "Not a number" for a dead node: the last time would look as if it still answered.
             let time = member.round_trip.filter(|_| member.is_alive);
             let time = time.map_or(f64::NAN, |time| time.as_secs_f64());
-            gauge!("yin_peer_round_trip_seconds", "peer" => member.peer.to_string()).set(time);
+            let peer = member.peer.to_string();
+            gauge!("yin_peer_round_trip_seconds", "peer" => peer.clone()).set(time);
+            let both = [self.me, NodeId(member.peer.0)];
+            let do_vote = both.iter().all(|node| status.voters.contains(node));
+            gauge!("yin_peer_is_fellow_voter", "peer" => peer).set(u8::from(do_vote));
+        }
+        let settings = self.settings.used().revision.unwrap_or(0);
+        gauge!("yin_settings_revision").set(settings as f64);
+        for breaker in self.breakers() {
+            breaker.report();
         }
         let has_bucket = self.bucket.problem().is_none();
         gauge!("yin_bucket_usable").set(u8::from(has_bucket));

@@ -3,32 +3,44 @@
 //! Only the node's own user and root may use the socket; the kernel tells which user connects. On a file
 //! system without sockets, the node runs without it. The admin port, if there is one, offers the read-only
 //! parts to clients with its token.
+pub(crate) mod backups;
 pub(crate) mod blobs;
 pub(crate) mod client;
 pub(crate) mod clocks;
+pub(crate) mod cluster_config;
 pub(crate) mod drain;
 pub(crate) mod gauges;
 pub(crate) mod health;
+pub(crate) mod imports;
+pub(crate) mod limits;
+pub(crate) mod logs;
+pub(crate) mod page;
 pub(crate) mod port;
 pub(crate) mod retire;
 pub(crate) mod revoke;
 pub(crate) mod server;
+pub(crate) mod settings;
 pub(crate) mod shapes;
+pub(crate) mod show;
 pub(crate) mod socket;
+pub(crate) mod status;
 pub(crate) mod table;
 pub(crate) mod tokens;
+pub(crate) mod traces;
+pub(crate) mod traffic;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::admin::port::AdminPort;
+use crate::admin::port::OperatorPort;
 use crate::admin::server::AdminState;
 use crate::config::settings::Config;
 use crate::data::directory::DataDirectory;
+use crate::pprof;
 use crate::serve::startup::Startup;
 
-/// Opens the admin socket of a starting node, and the admin port if one is configured. They answer until
+/// Opens the admin socket of a starting node, and the configured ports for operators. They answer until
 /// `stop`. If one cannot be opened, the node logs this and runs without it.
 pub(crate) async fn open(
     config: &Config,
@@ -38,7 +50,7 @@ pub(crate) async fn open(
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) -> AdminState {
-    let state = AdminState::new(startup.progress(), metrics);
+    let state = AdminState::new(startup.progress(), metrics, &config.api.time_zone);
     match socket::bind(&config.data, config.admin.socket.as_deref()) {
         Ok(socket) => {
             tasks.spawn(server::serve(socket, state.clone(), stop.clone()));
@@ -49,16 +61,28 @@ pub(crate) async fn open(
              name a place that can have one in `admin.socket`"
         ),
     }
-    if let Some(listen) = &config.admin.listen {
-        match AdminPort::open(listen, config, directory, startup).await {
+    let admin = config
+        .admin
+        .port()
+        .map(|it| (it, server::port_router(state.clone())));
+    let pprof = config
+        .pprof
+        .port()
+        .map(|it| (it, pprof::router(state.metrics.clone())));
+    for (settings, router) in admin.into_iter().chain(pprof) {
+        let table = settings.table;
+        match OperatorPort::open(settings, directory, startup).await {
             Ok(port) => {
-                drop(tasks.spawn(port.serve(state.clone(), config.api.clone(), stop.clone())));
+                if table == "admin" {
+                    state.set_port(port.address, port.token_file.clone());
+                }
+                drop(tasks.spawn(port.serve(router, config.api.clone(), stop.clone())));
             }
-            // The start continues: a missing voter would be worse than a missing admin port.
+            // The start continues: a missing voter would be worse than a missing port for operators.
             Err(error) => tracing::error!(
                 error = format!("{error:#}"),
-                "this node runs without its admin port: put `admin` right in the configuration, then start it \
-                 again"
+                "this node runs without its {table} port: put `{table}` right in the configuration, then start \
+                 it again"
             ),
         }
     }

@@ -1,11 +1,14 @@
-//! The admin port, at which operators, browsers and Prometheus read the state of a node over TCP.
+//! The ports for operators: the admin port, at which browsers and Prometheus read the state of a node, and
+//! the one for profiles.
 //!
-//! It is read-only, and each request needs the admin token. It has its own connections, so it answers even
-//! when the clients' port is full.
+//! They are read-only, and each request needs the port's token. They have their own connections, so they
+//! answer even when the clients' port is full.
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -17,79 +20,91 @@ use ring::hmac;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin::server::{self, AdminState};
 use crate::config::host_port::HostPort;
-use crate::config::settings::{self, Config};
+use crate::config::settings;
 use crate::data::directory::{DataDirectory, is_there};
 use crate::random;
 use crate::serve::startup::Startup;
 
-/// Connections at the same time. A browser opens six, Prometheus one or two.
+/// Connections at the same time to each port. A browser opens six, Prometheus one or two.
 pub(crate) const CONNECTIONS_MAX: usize = 16;
 /// Time limit for running answers after the node has stopped.
 const GRACE: Duration = Duration::from_secs(1);
-/// The token's file in the data directory, if the configuration names no other file.
-const TOKEN: &str = "admin.token";
 /// The port does not slow down an attacker that guesses tokens, so a short token is refused.
 const TOKEN_CHARACTERS_MIN: usize = 16;
 
-const WHO_ARE_YOU: &str = "this port is for the node's operators: send the admin token as `Authorization: \
-                           Bearer TOKEN`, or as the password of any user name\n";
-const NOTHING_HERE: &str =
-    "there is nothing under this path: /metrics, /readyz, /status and /members are\n";
-
-/// The open port, before it answers.
-pub(crate) struct AdminPort {
-    listener: TcpListener,
-    token: AdminToken,
+/// The settings of a port for operators.
+pub(crate) struct PortSettings {
+    /// Their table in the configuration file, `admin` or `pprof`. It also names the port.
+    pub(crate) table: &'static str,
+    pub(crate) listen: HostPort,
+    /// If there is none, the node makes `TABLE.token` in its data directory.
+    pub(crate) token_file: Option<PathBuf>,
 }
 
-impl AdminPort {
-    /// Opens the port at `listen` and reads its token.
+/// An open port, before it answers.
+pub(crate) struct OperatorPort {
+    pub(crate) address: SocketAddr,
+    pub(crate) token_file: PathBuf,
+    listener: TcpListener,
+    token: PortToken,
+}
+
+impl OperatorPort {
+    /// Opens the port and reads its token.
     ///
     /// # Errors
     /// When another program uses the port, the address is not one of this machine, or there is no token.
     pub(crate) async fn open(
-        listen: &HostPort,
-        config: &Config,
+        settings: PortSettings,
         directory: &DataDirectory,
         startup: &Startup,
     ) -> Result<Self> {
+        let PortSettings {
+            table,
+            listen,
+            token_file,
+        } = settings;
         let listener = TcpListener::bind(listen.address)
             .await
-            .with_context(|| format!("listening for operators on {listen} (admin.listen)"))?;
-        let address = listener.local_addr().context("the admin port")?;
-        let file = match &config.admin.token_file {
-            Some(file) => file.clone(),
-            None => own_file(directory, startup).await?,
+            .with_context(|| format!("listening for operators on {listen} ({table}.listen)"))?;
+        let address = listener.local_addr().context("the port for operators")?;
+        let file = match token_file {
+            Some(file) => file,
+            None => own_file(table, directory, startup).await?,
         };
-        let token = read(&file)?;
+        let token = read(table, &file)?;
         tracing::info!(
             %address,
             token_file = %file.display(),
-            "the admin port is open to those who show the token in this file"
+            "the {table} port is open to clients that show the token in this file"
         );
         if !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
-                "the admin token crosses the network in clear, unless a TLS proxy or a private network \
+                "the {table} token crosses the network in clear, unless a TLS proxy or a private network \
                  is in between"
             );
         }
-        Ok(Self { listener, token })
+        Ok(Self {
+            address,
+            token_file: file,
+            listener,
+            token,
+        })
     }
 
-    /// Answers operators until `stop`.
+    /// Answers operators with `router` until `stop`.
     pub(crate) async fn serve(
         self,
-        state: AdminState,
+        router: Router,
         options: api::Options,
         stop: CancellationToken,
     ) {
-        let Self { listener, token } = self;
-        let router = server::readable()
-            .fallback(|| async { (StatusCode::NOT_FOUND, NOTHING_HERE) })
-            .with_state(state);
+        let Self {
+            listener, token, ..
+        } = self;
+        let table = token.table;
         let router =
             api::track_requests(router).layer(middleware::from_fn_with_state(token, admit));
         let served = async {
@@ -100,47 +115,50 @@ impl AdminPort {
         if let Err(error) = served.await {
             tracing::error!(
                 error = format!("{error:#}"),
-                "the admin port is gone: the admin socket still tells the same"
+                "the {table} port is gone until this node starts again"
             );
         }
     }
 }
 
-fn read(file: &Path) -> Result<AdminToken> {
+fn read(table: &'static str, file: &Path) -> Result<PortToken> {
     let token = settings::secret(None, Some(file))?.unwrap_or_default();
     if token.len() < TOKEN_CHARACTERS_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         bail!(
-            "{} holds no admin token: write at least {TOKEN_CHARACTERS_MIN} letters and digits there, for \
+            "{} holds no {table} token: write at least {TOKEN_CHARACTERS_MIN} letters and digits there, for \
              example those of `openssl rand -hex 32`",
             file.display()
         );
     }
-    Ok(AdminToken::new(&token))
+    Ok(PortToken::new(table, &token))
 }
 
 /// Returns the token's file in the data directory. The first call creates it.
-async fn own_file(directory: &DataDirectory, startup: &Startup) -> Result<PathBuf> {
-    let file = directory.path().join(TOKEN);
+async fn own_file(table: &str, directory: &DataDirectory, startup: &Startup) -> Result<PathBuf> {
+    let name = format!("{table}.token");
+    let file = directory.path().join(&name);
     if !is_there(&file)? {
         let token = URL_SAFE_NO_PAD.encode(random::bytes::<32>());
-        let write = || directory.write(TOKEN, format!("{token}\n").as_bytes());
+        let write = || directory.write(&name, format!("{token}\n").as_bytes());
         startup.when_disk_has_space(directory.path(), write).await?;
     }
     Ok(file)
 }
 
-/// Checks the admin token. The comparison takes the same time for every input.
+/// Checks the token of a port. The comparison takes the same time for every input.
 #[derive(Clone)]
-struct AdminToken {
+struct PortToken {
+    /// The name of the port.
+    table: &'static str,
     key: hmac::Key,
     code: hmac::Tag,
 }
 
-impl AdminToken {
-    fn new(token: &str) -> Self {
+impl PortToken {
+    fn new(table: &'static str, token: &str) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &random::bytes::<32>());
         let code = hmac::sign(&key, token.as_bytes());
-        Self { key, code }
+        Self { table, key, code }
     }
 
     fn is_shown(&self, headers: &HeaderMap) -> bool {
@@ -163,10 +181,15 @@ fn shown(headers: &HeaderMap) -> Option<Vec<u8>> {
     Some(pair[colon + 1..].to_vec())
 }
 
-async fn admit(State(token): State<AdminToken>, request: Request, next: Next) -> Response {
+async fn admit(State(token): State<PortToken>, request: Request, next: Next) -> Response {
     if !token.is_shown(request.headers()) {
         let how = [(WWW_AUTHENTICATE, "Basic realm=\"yin\"")];
-        return (StatusCode::UNAUTHORIZED, how, WHO_ARE_YOU).into_response();
+        let why = format!(
+            "this port is for the node's operators: send the {} token as `Authorization: Bearer TOKEN`, or as \
+             the password of any user name\n",
+            token.table
+        );
+        return (StatusCode::UNAUTHORIZED, how, why).into_response();
     }
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
@@ -188,13 +211,13 @@ mod tests {
             ("0123456789abcdef\n", true),
         ] {
             std::fs::write(file.path(), text).unwrap();
-            assert_eq!(read(file.path()).is_ok(), is_one, "{text:?}");
+            assert_eq!(read("admin", file.path()).is_ok(), is_one, "{text:?}");
         }
     }
 
     #[test]
     fn the_token_is_known_in_both_forms_and_nothing_else_is() {
-        let token = AdminToken::new("0123456789abcdef");
+        let token = PortToken::new("admin", "0123456789abcdef");
         let is_known = |value: &str| {
             let headers = [(AUTHORIZATION, value.parse().unwrap())];
             token.is_shown(&headers.into_iter().collect())

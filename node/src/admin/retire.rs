@@ -43,6 +43,12 @@ pub(crate) struct QuorumShape {
 pub(crate) struct RetireShape {
     pub(crate) before: QuorumShape,
     pub(crate) after: QuorumShape,
+    /// The log already says that the node is retired, for example because two operators did it at once.
+    #[serde(default)]
+    pub(crate) is_repeated: bool,
+    /// The node that answers.
+    #[serde(default)]
+    pub(crate) asked_node: u64,
 }
 
 impl QuorumShape {
@@ -59,12 +65,15 @@ impl QuorumShape {
 }
 
 /// Returns the state of the cluster after the membership plan has done everything that follows from
-/// retiring `node`.
+/// retiring `node`. Nothing follows if it was retired before and is gone.
 ///
 /// # Errors
 /// Why the node cannot leave now, and what would help.
 fn without(mut standing: Standing, node: NodeId) -> Result<Standing, String> {
     if !standing.voters.contains(&node) && !standing.learners.contains(&node) {
+        if standing.retired.contains(&node) {
+            return Ok(standing);
+        }
         return Err(format!(
             "node {node} is no member: `yin status` lists those that are"
         ));
@@ -109,14 +118,20 @@ pub(crate) async fn retire(
     let node = NodeId(request.node);
     let standing = admin.observer.standing().await.map_err(unavailable)?;
     let before = QuorumShape::of(&standing);
+    let is_repeated = standing.retired.contains(&node);
     let after = without(standing, node).map_err(|why| failure(StatusCode::CONFLICT, why))?;
     let after = QuorumShape::of(&after);
-    if !request.is_dry_run {
+    if !request.is_dry_run && !is_repeated {
         let retiring = Operation::RetireNode(RetireNode { node });
         admin.propose(retiring).await?;
-        tracing::info!(target: "audit", node = node.0, "a node was retired");
+        tracing::info!(target: "audit", peer = node.0, "a node was retired");
     }
-    Ok(Json(RetireShape { before, after }))
+    Ok(Json(RetireShape {
+        before,
+        after,
+        is_repeated,
+        asked_node: admin.me.0,
+    }))
 }
 
 /// Retires a node, or shows what that would change.
@@ -133,27 +148,28 @@ pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
     if flags.dry_run {
         return Ok(());
     }
-    until_gone(&flags.admin, flags.node).await
+    until_gone(&flags.admin, flags.node, shape.asked_node == flags.node).await
 }
 
-/// Waits until the node is no longer a member.
+/// Waits until the node is no longer a member. `is_asked_node`: the node that is asked is the one that leaves.
 ///
 /// # Errors
 /// When it is still a member after a minute.
-async fn until_gone(args: &AdminArgs, node: u64) -> Result<()> {
+async fn until_gone(args: &AdminArgs, node: u64, mut is_asked_node: bool) -> Result<()> {
+    let is_member =
+        |status: &StatusShape| status.voters.contains(&node) || status.learners.contains(&node);
     let gone = async {
-        let mut is_asked_node = false;
         loop {
-            let status = match client::request::<(), StatusShape>(&args.data, "/status", None).await
-            {
-                Ok(status) => status,
+            match client::request::<(), StatusShape>(&args.data, "/status", None).await {
+                Ok(status) if is_member(&status) => is_asked_node |= status.node == node,
+                Ok(_) => break,
                 // A retired node ends on its own.
-                Err(_) if is_asked_node && socket::connect(&args.data).await.is_err() => break,
+                Err(_) if is_asked_node => {
+                    if socket::connect(&args.data).await.is_err() {
+                        break;
+                    }
+                }
                 Err(error) => return Err(error),
-            };
-            is_asked_node = status.node == node;
-            if !status.voters.contains(&node) && !status.learners.contains(&node) {
-                break;
             }
             tokio::time::sleep(CHECK_EVERY).await;
         }
@@ -181,8 +197,13 @@ fn table(shape: &RetireShape) -> String {
             quorum.failures_left
         )
     };
+    let repeated = if shape.is_repeated {
+        "\nit was already retired"
+    } else {
+        ""
+    };
     format!(
-        "{}\n{}",
+        "{}\n{}{repeated}",
         line("before", &shape.before),
         line("after", &shape.after)
     )
@@ -214,6 +235,20 @@ mod tests {
         assert_eq!(after.voters, ids(&[1, 2, 4]));
         let after = without(standing(&[1, 2, 3], &[], &[1, 2]), NodeId(3)).unwrap();
         assert_eq!((after.voters, after.learners), (ids(&[1, 2]), ids(&[])));
+    }
+
+    #[test]
+    fn a_node_that_was_retired_can_be_retired_again() {
+        let mut leaving = standing(&[1, 2, 3], &[], &[1, 2, 3]);
+        leaving.retired = ids(&[3]);
+        let after = without(leaving, NodeId(3)).unwrap();
+        assert_eq!(after.voters, ids(&[1, 2]));
+        let mut gone = standing(&[1, 2], &[], &[1, 2]);
+        let unknown = without(gone.clone(), NodeId(3)).unwrap_err();
+        assert!(unknown.contains("no member"), "{unknown}");
+        gone.retired = ids(&[3]);
+        let after = without(gone, NodeId(3)).unwrap();
+        assert_eq!(after.voters, ids(&[1, 2]));
     }
 
     #[test]

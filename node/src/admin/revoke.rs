@@ -56,7 +56,7 @@ pub(crate) async fn revoke(
             ))
         })?;
     }
-    tracing::warn!(target: "audit", node = node.0, "a node was revoked");
+    tracing::warn!(target: "audit", peer = node.0, "a node was revoked");
     let reading = admin.replica.read(Consistency::Local, WITHIN).await;
     let nodes = model::cluster::nodes(&reading.map_err(unavailable)?.view);
     let revoked = nodes.map_err(unavailable)?.remove(&node);

@@ -1,11 +1,13 @@
 //! The node's side of the admin socket, and what the admin port shares with it.
-use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use api::import::Importer;
 use api::sweeper::Sweeper;
 use axum::extract::connect_info::{ConnectInfo, Connected};
-use axum::extract::{FromRequestParts, Request};
+use axum::extract::{FromRequestParts, Request, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::middleware::{self, Next};
@@ -13,31 +15,38 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::serve::IncomingStream;
 use axum::{Json, Router};
-use gossip::members::{MemberList, MemberView, NodeReport};
+use gossip::members::MemberList;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::command::{Operation, Reply, RequestId};
 use model::id::NodeId;
 use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
-use raft::role_reason;
+use storage::breaker::CircuitBreaker;
 use storage::free_space::Reserve;
 use tokio::net::UnixListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use transport::network::PeerId;
+use transport::network::{Network, PeerId};
 
-use crate::admin::shapes::{
-    DifferenceShape, ErrorShape, MemberShape, StatusShape, TransferRequest, VerifyShape,
+use crate::admin::page::overview::PageState;
+use crate::admin::shapes::{DifferenceShape, ErrorShape, PageShape, TransferRequest, VerifyShape};
+use crate::admin::{
+    backups, blobs, clocks, drain, health, imports, limits, logs, page, retire, revoke, settings,
+    show, status, tokens, traces, traffic,
 };
-use crate::admin::{blobs, clocks, drain, health, retire, revoke, tokens};
+use crate::backup::job::Backups;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::DataDirectory;
-use crate::data::disk_space;
 use crate::membership::observer::Observer;
 use crate::random;
-use crate::serve::gossip_reporter::role_name;
+use crate::serve::settings::ClusterSettings;
+use crate::traces::cluster::ClusterTraces;
 
 const WITHIN: Duration = Duration::from_secs(10);
+/// How long a stopping node still works for commands.
+const GRACE: Duration = Duration::from_secs(2);
+const NOTHING_HERE: &str =
+    "there is nothing under this path: /, /metrics, /readyz, /status, /members and /traffic are\n";
 
 /// The parts of the node that administration uses.
 #[derive(Clone)]
@@ -46,6 +55,7 @@ pub(crate) struct AdminContext {
     pub(crate) me: NodeId,
     pub(crate) directory: Arc<DataDirectory>,
     pub(crate) replica: Replica,
+    pub(crate) network: Arc<dyn Network>,
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) bucket: MonitoredBucket,
     pub(crate) sweeper: Sweeper,
@@ -54,10 +64,14 @@ pub(crate) struct AdminContext {
     pub(crate) address: String,
     pub(crate) draining: watch::Receiver<bool>,
     pub(crate) observer: Observer,
+    pub(crate) settings: ClusterSettings,
+    pub(crate) backups: Backups,
     /// Set when the node has to end: how long load balancers have to notice.
     pub(crate) leave: watch::Sender<Option<Duration>>,
     /// Why the cluster does not accept this node at its address.
     pub(crate) misplaced: watch::Receiver<Option<String>>,
+    pub(crate) traces: ClusterTraces,
+    pub(crate) https: Option<api::Https>,
 }
 
 impl AdminContext {
@@ -67,8 +81,19 @@ impl AdminContext {
         node == self.me || member.is_some_and(|member| member.is_alive)
     }
 
+    /// Returns this node's circuit breakers.
+    pub(crate) fn breakers(&self) -> impl Iterator<Item = &CircuitBreaker> {
+        let bucket = self.bucket.breaker().into_iter();
+        bucket.chain([self.replica.breaker()])
+    }
+
     /// Writes an operator's command to the log. The error response gives the reason of a refusal.
     pub(crate) async fn propose(&self, operation: Operation) -> Result<(), Response> {
+        self.write(operation).await.map(drop)
+    }
+
+    /// As [`AdminContext::propose`], with the reply.
+    pub(crate) async fn write(&self, operation: Operation) -> Result<Reply, Response> {
         let proposal = Proposal {
             request: RequestId(random::bytes()),
             issued: None,
@@ -78,7 +103,7 @@ impl AdminContext {
         let written = self.replica.write(proposal, WITHIN).await;
         match written.map_err(unavailable)?.reply {
             Reply::Rejected(rejection) => Err(failure(StatusCode::CONFLICT, rejection)),
-            _ => Ok(()),
+            reply => Ok(reply),
         }
     }
 }
@@ -112,6 +137,22 @@ async fn owner_only(
     )
 }
 
+/// Gives a request up that still runs when the node stops. A recount or the import of a video may take minutes.
+async fn end_with_node(
+    State(stop): State<CancellationToken>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let over = async {
+        stop.cancelled().await;
+        tokio::time::sleep(GRACE).await;
+    };
+    tokio::select! {
+        answer = next.run(request) => answer,
+        () = over => unavailable("this node is stopping"),
+    }
+}
+
 pub(crate) fn failure(status: StatusCode, error: impl std::fmt::Display) -> Response {
     let shape = ErrorShape {
         error: error.to_string(),
@@ -123,13 +164,26 @@ pub(crate) fn unavailable(error: impl std::fmt::Display) -> Response {
     failure(StatusCode::SERVICE_UNAVAILABLE, error)
 }
 
+/// What the API gives operators while it serves clients.
+struct ServingApi {
+    health: api::Health,
+    refusals: api::Refusals,
+    recent_requests: api::RecentRequests,
+    importer: Importer,
+}
+
 /// The shared state of the handlers: the progress of the start, later the running node.
 #[derive(Clone)]
 pub(crate) struct AdminState {
     startup_progress: watch::Receiver<String>,
     running: Arc<OnceLock<AdminContext>>,
-    serving: Arc<OnceLock<api::Health>>,
+    serving: Arc<OnceLock<ServingApi>>,
     pub(crate) metrics: PrometheusHandle,
+    /// IANA name of the time zone in which operators read hours.
+    pub(crate) time_zone: Arc<str>,
+    pub(crate) page: Arc<PageState>,
+    /// The address of the admin port and the file with its token, once it is open.
+    port: Arc<OnceLock<(SocketAddr, PathBuf)>>,
 }
 
 impl AdminState {
@@ -137,12 +191,16 @@ impl AdminState {
     pub(crate) fn new(
         startup_progress: watch::Receiver<String>,
         metrics: PrometheusHandle,
+        time_zone: &str,
     ) -> Self {
         Self {
             startup_progress,
             running: Arc::default(),
             serving: Arc::default(),
             metrics,
+            time_zone: time_zone.into(),
+            page: Arc::default(),
+            port: Arc::default(),
         }
     }
 
@@ -153,9 +211,35 @@ impl AdminState {
     }
 
     /// Notes that clients are served from now on.
-    pub(crate) fn set_serving(&self, health: api::Health) {
+    pub(crate) fn set_serving(&self, tuner: &api::Tuner) {
         // This happens only once, too.
-        let _ = self.serving.set(health);
+        let _ = self.serving.set(ServingApi {
+            health: tuner.health(),
+            refusals: tuner.refusals(),
+            recent_requests: tuner.recent_requests(),
+            importer: tuner.importer(),
+        });
+    }
+
+    /// Notes where the admin port answers.
+    pub(crate) fn set_port(&self, address: SocketAddr, token_file: PathBuf) {
+        // It is opened only once.
+        let _ = self.port.set((address, token_file));
+    }
+
+    /// Returns where the page for operators is; `None` if the admin port is closed. A wildcard is replaced by
+    /// the address in `cluster`, at which the other nodes reach this one.
+    pub(crate) fn page_address(&self, cluster: &str) -> Option<PageShape> {
+        let (mut address, token_file) = self.port.get().cloned()?;
+        if address.ip().is_unspecified()
+            && let Ok(cluster) = cluster.parse::<SocketAddr>()
+        {
+            address.set_ip(cluster.ip());
+        }
+        Some(PageShape {
+            url: format!("http://{address}/"),
+            token_file: token_file.display().to_string(),
+        })
     }
 
     /// Returns the running node; `None` during the start.
@@ -165,7 +249,22 @@ impl AdminState {
 
     /// Returns the health checks; `None` while clients are not served yet.
     pub(crate) fn serving(&self) -> Option<&api::Health> {
-        self.serving.get()
+        self.serving.get().map(|it| &it.health)
+    }
+
+    /// Returns the count of refused requests; `None` while clients are not served yet.
+    pub(crate) fn refusals(&self) -> Option<&api::Refusals> {
+        self.serving.get().map(|it| &it.refusals)
+    }
+
+    /// Returns the counts of all requests; `None` while clients are not served yet.
+    pub(crate) fn recent_requests(&self) -> Option<&api::RecentRequests> {
+        self.serving.get().map(|it| &it.recent_requests)
+    }
+
+    /// Returns what takes videos and passwords over; `None` while clients are not served yet.
+    pub(crate) fn importer(&self) -> Option<&Importer> {
+        self.serving.get().map(|it| &it.importer)
     }
 
     /// Returns what a starting node is doing or waiting for.
@@ -186,13 +285,11 @@ impl FromRequestParts<AdminState> for ReadyNode {
     }
 }
 
-/// Routes that are read-only and cheap.
-pub(crate) fn readable() -> Router<AdminState> {
-    Router::new()
-        .route("/status", get(status))
-        .route("/members", get(members))
-        .route("/readyz", get(health::readyz))
-        .route("/metrics", get(health::metrics))
+/// Returns the answers of the admin port.
+pub(crate) fn port_router(state: AdminState) -> Router {
+    readable()
+        .fallback(|| async { (StatusCode::NOT_FOUND, NOTHING_HERE) })
+        .with_state(state)
 }
 
 /// Serves the admin socket until `stop`.
@@ -200,14 +297,27 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
     let router = readable()
         .route("/verify", get(verify))
         .route("/verify/blobs", get(blobs::verify))
+        .route("/show", post(show::show))
         .route("/bucket/claim", post(blobs::claim))
+        .route("/backup", get(backups::progress).post(backups::make))
+        .route("/backups", get(backups::list))
         .route("/token", get(tokens::list).post(tokens::make))
         .route("/token/withdraw", post(tokens::withdraw))
         .route("/transfer", post(transfer))
         .route("/drain", post(drain::begin))
         .route("/retire", post(retire::retire))
         .route("/revoke", post(revoke::revoke))
+        .route("/config", get(settings::list).post(settings::change))
+        .route("/config/history", post(settings::history))
+        .route("/config/as-of", post(settings::as_of))
+        .route("/config/status", get(settings::status))
+        .route("/limits", get(limits::show).post(limits::tighten))
         .route("/clock", get(clocks::show).post(clocks::accept))
+        .route("/logs", post(logs::show))
+        .route("/log-level", get(logs::level).post(logs::set_level))
+        .route("/trace", get(traces::show))
+        .merge(imports::routes())
+        .layer(middleware::from_fn_with_state(stop.clone(), end_with_node))
         .layer(middleware::from_fn(owner_only))
         .with_state(state);
     let served = axum::serve(
@@ -221,159 +331,15 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
     }
 }
 
-/// Returns the members and the nodes in gossip, except `retired` ones that are silent. Gossip forgets a dead
-/// node after 15 minutes, but its vote still counts.
-fn present(admin: &AdminContext, retired: &BTreeSet<NodeId>) -> MemberList {
-    let mut members = MemberList::clone(&admin.members.borrow());
-    for (node, address) in admin.replica.status().addresses {
-        let peer = PeerId(node.0);
-        members.entry(peer).or_insert_with(|| MemberView {
-            peer,
-            address,
-            is_alive: node == admin.me,
-            report: NodeReport::default(),
-            round_trip: None,
-        });
-    }
-    members.retain(|peer, member| member.is_alive || !retired.contains(&NodeId(peer.0)));
-    members
-}
-
-/// Returns what this node reads in its state; nothing while it cannot read it.
-async fn if_readable<T: Default>(reading: impl Future<Output = anyhow::Result<T>>) -> T {
-    reading.await.unwrap_or_else(|error| {
-        tracing::debug!(
-            error = format!("{error:#}"),
-            "reading the state of the cluster"
-        );
-        T::default()
-    })
-}
-
-async fn status(ReadyNode(admin): ReadyNode) -> Json<StatusShape> {
-    let status = admin.replica.status();
-    let standing = if_readable(admin.observer.standing()).await;
-    let members = present(&admin, &standing.retired);
-    let voters = status.voters.iter();
-    let voters_alive = voters.filter(|it| admin.is_alive(**it, &members)).count();
-    let majority = status.voters.len() / 2 + 1;
-    let failures_left =
-        i64::try_from(voters_alive).unwrap_or(0) - i64::try_from(majority).unwrap_or(0);
-    let disk = disk_space::check(&admin.reserve);
-    let survey = admin.replica.survey();
-    let mut shape = StatusShape {
-        cluster_id: admin.cluster_id.clone(),
-        node: admin.me.0,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        role: role_name(status.role, *admin.draining.borrow()).to_owned(),
-        leader: status.leader.map(|id| id.0),
-        term: status.term,
-        last_log_index: status.last_log_index,
-        committed_index: status.committed_index,
-        applied_index: status.applied_index,
-        snapshot_index: status.snapshot_index,
-        purged_index: status.purged_index,
-        voters: status.voters.iter().map(|id| id.0).collect(),
-        learners: status.learners.iter().map(|id| id.0).collect(),
-        roles: role_reason::explain(&standing)
-            .into_iter()
-            .map(|(node, why)| (node.0, why))
-            .collect(),
-        voters_alive,
-        failures_left,
-        disk_free_bytes: disk.free_bytes,
-        is_disk_low: disk.is_low,
-        bucket_problem: admin.bucket.problem(),
-        stopped: status.stopped.clone(),
-        warnings: Vec::new(),
-        level: survey.level,
-        level_waits_for: survey.waits_for().iter().map(|id| id.0).collect(),
-    };
-    shape.warnings = warnings(&shape, &members);
-    shape.warnings.extend(admin.misplaced.borrow().clone());
-    let refused = status.refused.iter();
-    shape
-        .warnings
-        .extend(refused.map(|what| format!("this node's disk refuses reads: {what}")));
-    shape.warnings.extend(of_kept_damage(&admin.directory));
-    shape.warnings.extend(blobs::warnings(&admin));
-    shape.warnings.extend(clocks::warnings(&survey));
-    Json(shape)
-}
-
-/// Returns warnings for the operator, most urgent first.
-fn warnings(status: &StatusShape, members: &MemberList) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if let Some(why) = &status.stopped {
-        warnings.push(format!("this replica has stopped: {why}"));
-    }
-    if status.leader.is_none() {
-        warnings.push("no leader is known: writes wait".to_owned());
-    }
-    match status.failures_left {
-        ..0 => warnings.push(
-            "no quorum of voters is alive: writes wait. Start the others again, or, if they are gone for \
-             good, go on from this node with `yin recover`"
-                .to_owned(),
-        ),
-        // A cluster of one or two voters is like that when all is well.
-        0 if status.voters_alive < status.voters.len() => {
-            warnings.push("one more failed voter stops all writes".to_owned());
-        }
-        0.. => {}
-    }
-    if status.is_disk_low {
-        warnings.push("little room on this node's disk: it refuses writes".to_owned());
-    }
-    for member in members.values().filter(|member| !member.is_alive) {
-        let peer = member.peer;
-        warnings.push(format!(
-            "node {peer} is not alive: start it again, or, if it is gone for good, add a node and run \
-             `yin retire {peer}`"
-        ));
-    }
-    warnings
-}
-
-/// Warns about damaged data that was kept. It takes space until an operator deletes it.
-fn of_kept_damage(directory: &DataDirectory) -> Vec<String> {
-    match directory.kept_damage() {
-        Ok(kept) => kept
-            .iter()
-            .map(|path| {
-                let path = path.display();
-                format!("damaged data is kept in {path}: delete it to have the room back")
-            })
-            .collect(),
-        Err(error) => vec![format!("{error:#}")],
-    }
-}
-
-async fn members(ReadyNode(admin): ReadyNode) -> Json<Vec<MemberShape>> {
-    let retired = if_readable(admin.observer.retired()).await;
-    let members = present(&admin, &retired);
-    let survey = admin.replica.survey();
-    let shapes = members
-        .values()
-        .map(|member| MemberShape {
-            node: member.peer.0,
-            is_alive: member.is_alive,
-            role: member.report.role.clone(),
-            cluster_address: member.address.to_string(),
-            http_url: member.report.http_url.clone(),
-            zone: member.report.zone.clone(),
-            version: member.report.version.clone(),
-            applied: member.report.applied,
-            load: member.report.load,
-            disk_free_bytes: member.report.disk_free_bytes,
-            round_trip_ms: member.round_trip.map(|rtt| rtt.as_secs_f64() * 1_000.0),
-            clock_offset_ms: survey
-                .members
-                .get(&NodeId(member.peer.0))
-                .map(|seen| seen.ahead_ms),
-        })
-        .collect();
-    Json(shapes)
+/// Routes that are read-only and cheap.
+fn readable() -> Router<AdminState> {
+    Router::new()
+        .route("/status", get(status::show))
+        .route("/members", get(status::members))
+        .route("/traffic", get(traffic::show))
+        .route("/readyz", get(health::readyz))
+        .route("/metrics", get(health::metrics))
+        .merge(page::routes())
 }
 
 async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyShape>, Response> {

@@ -3,6 +3,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::backup::safety::BackupRecord;
+
 /// The state of a node and its cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StatusShape {
@@ -31,6 +33,10 @@ pub(crate) struct StatusShape {
     pub(crate) is_disk_low: bool,
     /// Why this node cannot store or fetch videos, and which setting to change.
     pub(crate) bucket_problem: Option<String>,
+    /// The state of each circuit breaker: `closed`, `half-open` or `open`. Requests through an open one fail
+    /// at once.
+    #[serde(default)]
+    pub(crate) breakers: BTreeMap<String, String>,
     /// Why this replica stopped, if it did.
     pub(crate) stopped: Option<String>,
     /// Problems for the operator to solve; empty when all is well.
@@ -41,6 +47,20 @@ pub(crate) struct StatusShape {
     /// The members that block the next level: they run an older build, or are silent.
     #[serde(default)]
     pub(crate) level_waits_for: Vec<u64>,
+    /// The latest complete backup that any node made.
+    #[serde(default)]
+    pub(crate) backup: Option<BackupRecord>,
+    /// Where the page for operators is. `None` if the admin port is closed.
+    #[serde(default)]
+    pub(crate) page: Option<PageShape>,
+}
+
+/// How an operator opens the page.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PageShape {
+    pub(crate) url: String,
+    /// The file with the password. Any user name will do.
+    pub(crate) token_file: String,
 }
 
 /// Whether clients may be sent to a node.

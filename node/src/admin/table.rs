@@ -1,6 +1,7 @@
 //! Prints answers as tables: columns two spaces apart, without lines.
 use comfy_table::{Row, Table, presets};
 
+use crate::admin::backups;
 use crate::admin::shapes::{MemberShape, ReadinessShape, StatusShape, VerifyShape};
 
 pub(crate) fn table(rows: impl IntoIterator<Item = impl Into<Row>>) -> String {
@@ -54,7 +55,10 @@ pub(crate) fn status(status: &StatusShape) -> String {
             ),
         ),
         ("free disk", gib(status.disk_free_bytes)),
+        ("circuit breakers", breakers(status)),
         ("feature level", level(status)),
+        ("latest backup", backups::describe(status.backup.as_ref())),
+        ("operators' page", page(status)),
     ];
     let rows = rows.map(|(name, value)| [name.to_owned(), value]);
     let roles = status.roles.iter();
@@ -90,6 +94,23 @@ fn level(status: &StatusShape) -> String {
         status.level,
         ids(&status.level_waits_for)
     )
+}
+
+/// Says how to open the page, or how to make that possible.
+fn page(status: &StatusShape) -> String {
+    match &status.page {
+        Some(page) => format!(
+            "{} (any user name; the password is in {})",
+            page.url, page.token_file
+        ),
+        None => "closed: set admin.listen, for example to 127.0.0.1:9180".to_owned(),
+    }
+}
+
+fn breakers(status: &StatusShape) -> String {
+    let breakers = status.breakers.iter();
+    let breakers = breakers.map(|(name, state)| format!("{name} {state}"));
+    breakers.collect::<Vec<_>>().join(", ")
 }
 
 fn ids(ids: &[u64]) -> String {

@@ -1,9 +1,15 @@
 //! The command line: commands, flags and their help texts.
+pub(crate) mod config;
+pub(crate) mod show;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use crate::backup::cli::{BackupArgs, RestoreArgs};
+use crate::config::cli::config::ConfigCommand;
+use crate::config::cli::show::ShowCommand;
 use crate::config::host_port::HostPort;
 use crate::config::profile::Profile;
 
@@ -29,8 +35,19 @@ pub(crate) enum CliCommand {
     Status(StatusArgs),
     /// Lists the members as this node sees them.
     Members(AdminArgs),
+    /// Shows what all nodes logged, by time.
+    Logs(LogsArgs),
+    /// Shows or changes what this node logs, until it ends.
+    LogLevel(LogLevelArgs),
+    /// Shows where the time of slow and failed requests went, on all nodes, in the last ten minutes.
+    Trace(AdminArgs),
+    /// Shows when and where clients get feeds, summed over all nodes.
+    Traffic(TrafficArgs),
     /// Recounts every counter and index on this node and prints the differences; exit 1 if any.
     Verify(VerifyArgs),
+    /// Shows what is stored: a user, a video, a conversation, or records by their key.
+    #[command(subcommand)]
+    Show(ShowCommand),
     /// Commands for the bucket that holds the videos.
     #[command(subcommand)]
     Bucket(BucketCommand),
@@ -42,10 +59,22 @@ pub(crate) enum CliCommand {
     Retire(RetireArgs),
     /// Shuts out a node at once, because its key or disk may be stolen: every node refuses its certificate.
     Revoke(RevokeArgs),
+    /// Makes a backup of the running cluster, without stopping writes; `yin backup list` shows all.
+    Backup(BackupArgs),
+    /// Founds a new cluster from a backup, or from the data directory of one stopped node.
+    Restore(Box<RestoreArgs>),
     /// Continues from one stopped node when most voters are lost for good: it becomes the only voter.
     Recover(RecoverArgs),
     /// Shows how wrong the members' clocks are, and whether the cluster's own time follows them.
     Clock(ClockArgs),
+    /// Shows which clients this node's limits have refused most, lately. Can also limit this node alone.
+    Limits(LimitsArgs),
+    /// Shows and changes the settings of the whole cluster. They are in force within 2 s, without a restart.
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    /// Brings the data of another system into this cluster.
+    #[command(subcommand)]
+    Import(ImportCommand),
     /// Measures any cluster through its public API: rates and latencies. It writes data there.
     Bench(BenchArgs),
     /// Helpers for development.
@@ -83,6 +112,13 @@ pub(crate) struct ServeArgs {
     /// Address for clients (HTTP).
     #[arg(long, env = "YIN_HTTP_LISTEN")]
     pub(crate) http_listen: Option<HostPort>,
+    /// A file with the certificate for HTTPS (PEM), and those that signed it. Clients then use HTTPS at the same
+    /// address.
+    #[arg(long, env = "YIN_HTTPS_CERTIFICATE_FILE")]
+    pub(crate) https_certificate_file: Option<PathBuf>,
+    /// A file with the key of that certificate (PEM). Default: the certificate's file has it, too.
+    #[arg(long, env = "YIN_HTTPS_KEY_FILE")]
+    pub(crate) https_key_file: Option<PathBuf>,
     /// How many seconds a stopping node still serves, so that load balancers notice that it leaves.
     #[arg(long, env = "YIN_DRAIN_S")]
     pub(crate) drain_s: Option<u64>,
@@ -136,6 +172,15 @@ pub(crate) struct ServeArgs {
     /// A file with the admin token; default: `admin.token` in the data directory, which the node makes.
     #[arg(long, env = "YIN_ADMIN_TOKEN_FILE")]
     pub(crate) admin_token_file: Option<PathBuf>,
+    /// A collector for traces, e.g. `http://127.0.0.1:4318` (OTLP over HTTP).
+    #[arg(long, env = "YIN_TRACE_ENDPOINT")]
+    pub(crate) trace_endpoint: Option<String>,
+    /// Address for `go tool pprof`, which gets profiles of this node there with the pprof token.
+    #[arg(long, env = "YIN_PPROF_LISTEN")]
+    pub(crate) pprof_listen: Option<HostPort>,
+    /// A file with the pprof token; default: `pprof.token` in the data directory, which the node makes.
+    #[arg(long, env = "YIN_PPROF_TOKEN_FILE")]
+    pub(crate) pprof_token_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -166,6 +211,48 @@ pub(crate) struct StatusArgs {
     /// Only asks whether clients may be sent to this node, as health checks do; exit 3 if not.
     #[arg(long)]
     pub(crate) ready: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LogsArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// Only lines of this level and more severe ones: error, warn, info, debug or trace.
+    #[arg(long)]
+    pub(crate) level: Option<tracing::Level>,
+    /// Only lines since then: a duration before now (30m, 1h, 2d) or a time in UTC (2026-12-22T07:00:00Z).
+    /// Default: 1h, or 1d with --summary.
+    #[arg(long)]
+    pub(crate) since: Option<String>,
+    /// Only this many lines, the last ones.
+    #[arg(long, short = 'n', conflicts_with = "summary")]
+    pub(crate) lines: Option<usize>,
+    /// Then waits for new lines, until it is interrupted.
+    #[arg(long, short, conflicts_with = "summary")]
+    pub(crate) follow: bool,
+    /// Instead counts errors, warnings and failed requests, by hour and kind.
+    #[arg(long)]
+    pub(crate) summary: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LogLevelArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// As in YIN_LOG: `debug`, or `info,access=debug` for one part. Without it, shows the present filter.
+    pub(crate) filter: Option<String>,
+    /// Returns to the cluster's setting `log.filter` or, if there is none, to the filter of the start.
+    #[arg(long, conflicts_with = "filter")]
+    pub(crate) reset: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TrafficArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// How many days are summed, today included; at most 30.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=30))]
+    pub(crate) days: u64,
 }
 
 #[derive(Debug, Args)]
@@ -230,10 +317,12 @@ pub(crate) struct RevokeArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// The stopped node's data directory. If there are several, choose the node with the highest log index in
-    /// its last `yin status`.
+    /// The stopped node's data directory. If several nodes are left, compare what `--dry-run` says on each.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: PathBuf,
+    /// Only says what this node has, and from which log entry on writes may be missing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
 }
 
 #[derive(Debug, Args)]
@@ -247,6 +336,39 @@ pub(crate) struct ClockArgs {
     pub(crate) accept: bool,
 }
 
+#[derive(Debug, Subcommand)]
+pub(crate) enum ImportCommand {
+    /// GoYin's users, videos, comments, likes, follows and messages. It can run again at any time, and then
+    /// takes only what is new.
+    Goyin(GoyinArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GoyinArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// GoYin's MySQL: a file of `mysqldump`, `-` for standard input, or `mysql://USER@HOST:PORT/DATABASE` with
+    /// the password in MYSQL_PWD. May be given several times.
+    #[arg(long, required = true)]
+    pub(crate) mysql: Vec<String>,
+    /// GoYin's Redis, which has the right follows: its `dump.rdb`, `-`, or `redis://HOST:PORT` with the
+    /// password in REDISCLI_AUTH. May be given several times.
+    #[arg(long)]
+    pub(crate) redis: Vec<String>,
+    /// GoYin's videos: a copy of its bucket in a directory, or `http://HOST:PORT/BUCKET` with the keys in
+    /// GOYIN_S3_ACCESS_KEY and GOYIN_S3_SECRET_KEY.
+    #[arg(long)]
+    pub(crate) videos: String,
+    /// The salt of GoYin's passwords: `mysql.salt` of its user service, in Nacos. If it was changed once, give
+    /// the old one too, in a second `--salt`.
+    #[arg(long, required = true)]
+    pub(crate) salt: Vec<String>,
+    /// A user of GoYin with a known password, to check the salt before anything is written. The password is in
+    /// GOYIN_LOGIN_PASSWORD.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) try_login: Option<String>,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct AdminArgs {
     /// Data directory of the running node, which holds its admin socket.
@@ -254,6 +376,19 @@ pub(crate) struct AdminArgs {
     pub(crate) data: PathBuf,
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub(crate) output: Output,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LimitsArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// Makes limits of this node stricter until it ends, for example `requests=100/200`. That needs no majority,
+    /// and replaces earlier ones.
+    #[arg(long, value_name = "NAME=RATE/BURST")]
+    pub(crate) set: Vec<String>,
+    /// Ends what `--set` began.
+    #[arg(long, conflicts_with = "set")]
+    pub(crate) reset: bool,
 }
 
 #[derive(Debug, Args)]

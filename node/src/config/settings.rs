@@ -8,7 +8,9 @@ use serde::Deserialize;
 
 use crate::config::cli::ServeArgs;
 use crate::config::host_port::HostPort;
+use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
+use crate::logs::disk::{self, DiskOptions};
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;
@@ -20,12 +22,16 @@ pub(crate) struct Config {
     /// Data directory: identity, log, state, snapshots, upload spool, admin socket.
     pub(crate) data: PathBuf,
     pub(crate) http: HttpConfig,
+    /// The certificate with which the address for clients speaks HTTPS, too.
+    pub(crate) https: api::HttpsFiles,
     pub(crate) cluster: ClusterConfig,
     pub(crate) s3: S3Config,
     pub(crate) raft: RaftConfig,
     pub(crate) storage: StorageConfig,
     pub(crate) media: MediaConfig,
     pub(crate) admin: AdminConfig,
+    pub(crate) trace: TraceConfig,
+    pub(crate) pprof: PprofConfig,
     /// Limits of the HTTP API; see `api::Options`.
     pub(crate) api: api::Options,
 }
@@ -35,8 +41,8 @@ pub(crate) struct Config {
 pub(crate) struct HttpConfig {
     /// Address for clients. Port 0 picks a free port.
     pub(crate) listen: HostPort,
-    /// This node's URL in gossip and `yin members`. Default: `api.public_url`, or `http://` and the address
-    /// for clients.
+    /// This node's URL in gossip and `yin members`. Default: `api.public_url`, or the address for clients with
+    /// `http://` or, with a certificate, `https://`.
     pub(crate) advertise_url: Option<String>,
     /// How long a node that was told to stop reports "not ready" and still serves clients. Load balancers need
     /// this time to notice.
@@ -76,6 +82,10 @@ pub(crate) struct S3Config {
     pub(crate) path_style: bool,
     pub(crate) access_key_file: Option<PathBuf>,
     pub(crate) secret_key_file: Option<PathBuf>,
+    /// Only for temporary keys.
+    pub(crate) session_token_file: Option<PathBuf>,
+    /// How long the server may take to begin an answer. Then the node asks again, up to four times.
+    pub(crate) answer_timeout_ms: u64,
 }
 
 /// Timing of elections, and how much of the log is kept. A failover takes about `election_max_ms` plus a
@@ -106,6 +116,8 @@ pub(crate) struct StorageConfig {
     pub(crate) block_cache_bytes: u64,
     /// The cache of single values in front of RocksDB; 0 turns it off.
     pub(crate) value_cache_bytes: u64,
+    /// Size of the folder `logs`, which has what this node logged; 0: it keeps nothing there.
+    pub(crate) logs_bytes_max: u64,
 }
 
 /// What reads uploaded videos besides the built-in decoder.
@@ -115,19 +127,6 @@ pub(crate) struct MediaConfig {
     /// Absolute path of ffmpeg, which makes covers for videos that are not H.264. Without it, they get a
     /// generated poster.
     pub(crate) ffmpeg: Option<PathBuf>,
-}
-
-/// How operators reach this node.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct AdminConfig {
-    /// Path of the Unix socket; default: `admin.sock` in the data directory.
-    pub(crate) socket: Option<PathBuf>,
-    /// Address at which operators and Prometheus read this node's state over HTTP; default: none.
-    pub(crate) listen: Option<HostPort>,
-    /// File with the token for that address; default: `admin.token` in the data directory, which the node
-    /// makes.
-    pub(crate) token_file: Option<PathBuf>,
 }
 
 impl Default for HttpConfig {
@@ -166,6 +165,8 @@ impl Default for S3Config {
             path_style: false,
             access_key_file: None,
             secret_key_file: None,
+            session_token_file: None,
+            answer_timeout_ms: 4_000,
         }
     }
 }
@@ -191,7 +192,19 @@ impl Default for StorageConfig {
             log_segment_bytes: 64 << 20,
             block_cache_bytes: 64 << 20,
             value_cache_bytes: 64 << 20,
+            logs_bytes_max: 64 << 20,
         }
+    }
+}
+
+impl StorageConfig {
+    /// Returns where the node in `data` keeps its log, if it does.
+    pub(crate) fn disk_log(&self, data: &Path) -> Option<DiskOptions> {
+        (self.logs_bytes_max > 0).then(|| DiskOptions {
+            folder: data.join(disk::FOLDER),
+            bytes_max: self.logs_bytes_max,
+            reserve_bytes: self.disk_reserve_bytes,
+        })
     }
 }
 
@@ -199,6 +212,11 @@ impl ClusterConfig {
     /// Returns the address at which other nodes reach this one.
     pub(crate) fn advertised(&self) -> &HostPort {
         self.advertise.as_ref().unwrap_or(&self.listen)
+    }
+
+    /// Returns the host name and port at which other nodes reach this one; empty if it only has an IP address.
+    pub(crate) fn own_name(&self) -> String {
+        self.advertised().name().unwrap_or_default().to_owned()
     }
 
     /// Returns this node's zone: the configured one or, if there is none, `joined`, which it had when it
@@ -248,7 +266,7 @@ impl Config {
         }
     }
 
-    fn read(path: &Path) -> Result<Self> {
+    pub(crate) fn read(path: &Path) -> Result<Self> {
         let text = std::fs::read_to_string(path)
             .with_context(|| format!("reading the configuration {}", path.display()))?;
         toml::from_str(&text).with_context(|| format!("understanding {}", path.display()))
@@ -282,6 +300,7 @@ impl Config {
         some(&mut self.api.public_url, &flags.public_url);
         some(&mut self.s3.endpoint, &flags.s3_endpoint);
         some(&mut self.cluster.token, &flags.token);
+        some(&mut self.trace.endpoint, &flags.trace_endpoint);
         if flags.token_file.is_some() {
             self.cluster.token_file.clone_from(&flags.token_file);
         }
@@ -293,6 +312,19 @@ impl Config {
         }
         if flags.admin_token_file.is_some() {
             self.admin.token_file.clone_from(&flags.admin_token_file);
+        }
+        if flags.pprof_listen.is_some() {
+            self.pprof.listen.clone_from(&flags.pprof_listen);
+        }
+        if flags.pprof_token_file.is_some() {
+            self.pprof.token_file.clone_from(&flags.pprof_token_file);
+        }
+        if flags.https_certificate_file.is_some() {
+            let file = &flags.https_certificate_file;
+            self.https.certificate_file.clone_from(file);
+        }
+        if flags.https_key_file.is_some() {
+            self.https.key_file.clone_from(&flags.https_key_file);
         }
         if flags.cluster_advertise.is_some() {
             self.cluster.advertise.clone_from(&flags.cluster_advertise);
@@ -309,13 +341,20 @@ impl Config {
         if self.http.drain_s > DRAIN_S_MAX {
             bail!("http.drain_s is too long: {DRAIN_S_MAX} s is the most");
         }
-        if let Some(url) = &self.http.advertise_url
-            && let Err(why) = api::edge::nodes::check_url(url)
-        {
-            bail!("http.advertise_url: {why}");
+        if let Some(url) = &self.http.advertise_url {
+            if let Err(why) = api::edge::nodes::check_url(url) {
+                bail!("http.advertise_url: {why}");
+            }
+            // Pages with HTTPS may not ask such an address.
+            if self.https.is_set() && url.starts_with("http://") {
+                bail!(
+                    "http.advertise_url: begin it with https://, because https.certificate_file is set"
+                );
+            }
         }
         // All that can be wrong is found here. A node that joined first would become a useless member.
         self.api.check()?;
+        self.trace.collector()?;
         let timing = self.timing();
         if timing.heartbeat_ms == 0
             || timing.election_min_ms < 2 * timing.heartbeat_ms
@@ -437,6 +476,29 @@ mod tests {
         assert!(parse("data = \"x\"\n[http]\ndrain_s = 3601").is_err());
         let error = parse("data = \"x\"\n[http]\nadvertise_url = \"tokyo.example\"").unwrap_err();
         assert!(error.to_string().contains("https://host"), "{error}");
+        let https = "data = \"x\"\n[https]\ncertificate_file = \"tls.pem\"\n[http]\nadvertise_url";
+        assert!(parse(&format!("{https} = \"https://a.example\"")).is_ok());
+        let error = parse(&format!("{https} = \"http://a.example\"")).unwrap_err();
+        assert!(error.to_string().contains("begin it with https://"));
+    }
+
+    #[test]
+    fn the_collector_has_a_url() {
+        let collector = |endpoint: &str| {
+            let config = parse(&format!("data = \"x\"\n[trace]\nendpoint = \"{endpoint}\""));
+            let url = config.and_then(|config| config.trace.collector());
+            url.map(|url| url.map_or_else(String::new, |url| url.to_string()))
+        };
+        let usual = "http://jaeger:4318/v1/traces";
+        assert_eq!(collector("http://jaeger:4318").unwrap(), usual);
+        assert_eq!(collector("http://jaeger:4318/").unwrap(), usual);
+        let own = "https://example.org/otlp/traces";
+        assert_eq!(collector(own).unwrap(), own);
+        assert_eq!(collector("").unwrap(), "");
+        for wrong in ["jaeger:4318", "grpc://jaeger:4317", "jaeger"] {
+            let error = collector(wrong).unwrap_err().to_string();
+            assert!(error.contains("trace.endpoint"), "{error}");
+        }
     }
 
     #[test]
@@ -444,6 +506,18 @@ mod tests {
         assert!(parse("data = \"x\"\n[raft]\nsnapshot_entries = 0").is_err());
         let config = parse("data = \"x\"\n[raft]\nsnapshot_entries = 300").unwrap();
         assert_eq!(config.raft.snapshot_entries, 300);
+    }
+
+    #[test]
+    fn profiles_are_off_until_a_setting_is_there_and_stay_on_this_machine() {
+        let port = |lines: &str| {
+            let config = parse(&format!("data = \"x\"\n[pprof]\n{lines}")).unwrap();
+            config.pprof.port().map(|port| port.listen.to_string())
+        };
+        assert_eq!(port(""), None);
+        let usual = Some("127.0.0.1:6060".to_owned());
+        assert_eq!(port("token_file = \"/etc/yin/pprof-token\""), usual);
+        assert_eq!(port("listen = \":6061\""), Some(":6061".to_owned()));
     }
 
     #[test]

@@ -6,25 +6,27 @@
 //! bucket serves everything except media. Then the line appears in the log and in `yin status` until the
 //! bucket works. A bucket that is only down never ends a start.
 mod advice;
+mod keys;
 
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use api::seam::SystemRandom;
 use api::sweeper::Sweeper;
 use raft::replica::Replica;
 use storage::blob::Blobs;
 use storage::blob::bucket::S3Bucket;
 use storage::blob::config::BucketConfig;
+use storage::blob::credentials::KeySource;
 use storage::blob::problem::Problem;
 use storage::blob::unusable::UnusableBucket;
+use storage::breaker::CircuitBreaker;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::settings::{S3Config, environment_secret};
+use crate::config::settings::S3Config;
 use crate::random;
 
 /// Pause after a failed check. It doubles up to the maximum.
@@ -32,6 +34,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Shortest time between a successful check and the next one.
 const REST: Duration = Duration::from_secs(5);
+/// Longest time for a request with all its attempts.
+const ALL_ATTEMPTS_MAX: Duration = Duration::from_secs(600);
 /// How long a stopping node waits for a running check to delete its test object.
 const LAST_CHECK: Duration = Duration::from_secs(2);
 
@@ -96,6 +100,11 @@ impl MonitoredBucket {
         Ok(monitored)
     }
 
+    /// Returns the settings of the bucket.
+    pub(crate) fn s3(&self) -> &S3Config {
+        &self.s3
+    }
+
     /// Returns what deletes the blobs of this cluster without a video, when they are older than `age_min`.
     pub(crate) fn sweeper(&self, cluster: &str, replica: &Replica, age_min: Duration) -> Sweeper {
         Sweeper {
@@ -113,6 +122,11 @@ impl MonitoredBucket {
             BucketStatus::Unusable(why) => Some(why.clone()),
             BucketStatus::NotChecked | BucketStatus::Usable => None,
         }
+    }
+
+    /// Returns the circuit breaker in front of the bucket; `None` if the settings are unusable.
+    pub(crate) fn breaker(&self) -> Option<&CircuitBreaker> {
+        self.bucket.as_ref().map(S3Bucket::breaker)
     }
 
     /// Returns whether another cluster uses this bucket, one that was started from a copy of this cluster's
@@ -202,12 +216,11 @@ async fn check(bucket: &S3Bucket) -> Result<(), Problem> {
     bucket.check(&format!("{name:016x}")).await
 }
 
-fn build(s3: &S3Config) -> Result<S3Bucket> {
-    let key = |name: &str, file: Option<&Path>| -> Result<String> {
-        environment_secret(name, file)?.with_context(|| {
-            format!("no S3 key: set {name} or {name}_FILE, or name a file in [s3]")
-        })
-    };
+/// Makes the client of a bucket, without a request.
+///
+/// # Errors
+/// When a setting or a key cannot work.
+pub(crate) fn build(s3: &S3Config) -> Result<S3Bucket> {
     let endpoint = s3.endpoint.clone().unwrap_or_default();
     let is_plain = endpoint.starts_with("http://");
     if is_plain && !is_loopback(&endpoint) {
@@ -216,15 +229,27 @@ fn build(s3: &S3Config) -> Result<S3Bucket> {
             "videos travel unencrypted to this blob store: use https"
         );
     }
+    let (keys, key_source) = match keys::read(s3)? {
+        Some(keys) => (keys, keys::again(s3)),
+        None if keys::is_aws(&endpoint) => (keys::NONE, KeySource::Aws),
+        None => bail!(
+            "no S3 key: set YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY (or …_FILE), or name their files \
+             in [s3]"
+        ),
+    };
+    let answer = Duration::from_millis(s3.answer_timeout_ms);
     let bucket = S3Bucket::new(BucketConfig {
         is_path_style: s3.path_style,
         allow_http: is_plain,
+        key_source,
+        attempt_timeout: answer,
+        answer_timeout: (answer * 5 / 2).min(ALL_ATTEMPTS_MAX),
         ..BucketConfig::new(
             endpoint,
             &s3.region,
             &s3.bucket,
-            key("YIN_S3_ACCESS_KEY", s3.access_key_file.as_deref())?,
-            key("YIN_S3_SECRET_KEY", s3.secret_key_file.as_deref())?,
+            keys.access_key,
+            keys.secret_key,
         )
     });
     bucket.map_err(|invalid| anyhow::anyhow!(advice::of_invalid(&invalid)))

@@ -20,6 +20,7 @@ use storage::metadata::MetadataStore;
 use transport::identity::{NodeIdentity, SealKey};
 use transport::network::PeerId;
 
+use crate::backup::safety::BackupRecord;
 use crate::data::permissions;
 use crate::membership::certificates::PendingRenewal;
 
@@ -292,6 +293,24 @@ impl DataDirectory {
 
     pub(crate) fn save_former_voters(&self, former_voters: &[u64]) -> Result<()> {
         self.save("former.json", &former_voters)
+    }
+
+    /// Returns the latest backup that this node made.
+    pub(crate) fn last_backup(&self) -> Result<Option<BackupRecord>> {
+        self.load("backup.json")
+    }
+
+    pub(crate) fn save_last_backup(&self, backup: &BackupRecord) -> Result<()> {
+        self.save("backup.json", backup)
+    }
+
+    /// Returns how many runs of this node failed, with the present one.
+    pub(crate) fn failures(&self) -> Result<Option<u64>> {
+        self.load("failures.json")
+    }
+
+    pub(crate) fn save_failures(&self, failures: u64) -> Result<()> {
+        self.save("failures.json", &failures)
     }
 
     /// Returns the key that encrypts the CA's key. Only voters have it.

@@ -1,4 +1,4 @@
-//! Opens the log and the state of this node. They are created once; later their absence is an
+//! Opens and closes the log and the state of this node. They are created once; later their absence is an
 //! error.
 use std::sync::Arc;
 
@@ -23,6 +23,26 @@ impl LogAndState {
     /// Returns what was found damaged since the stores were opened.
     pub(crate) fn damage(&self) -> Option<String> {
         self.state.damage().or_else(|| self.log.damage())
+    }
+
+    /// Writes both to the disk and closes them. Errors only go to the log, because the node ends anyway.
+    pub(crate) async fn close(self) {
+        let Self { log, state } = self;
+        let closed = tokio::task::spawn_blocking(move || {
+            // Then the next start, perhaps with another version, has no entries to apply again.
+            if state.damage().is_none()
+                && let Err(error) = state.make_durable()
+            {
+                tracing::error!(%error, "writing the state; the next start applies its end again");
+            }
+            drop(state);
+            log.close()
+        });
+        match closed.await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::error!(%error, "closing the log"),
+            Err(error) => tracing::error!(%error, "closing the stores"),
+        }
     }
 }
 

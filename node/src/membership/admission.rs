@@ -203,7 +203,7 @@ impl ClusterAdmission {
         let certificate = certificate.map_err(refuse)?;
         tracing::info!(
             target: "audit",
-            node = node.0,
+            peer = node.0,
             replaces = applicant.replaces.map(|node| node.0),
             "a node was admitted"
         );

@@ -27,7 +27,7 @@ pub(crate) fn run(flags: &InitArgs) -> Result<()> {
             flags.data.display()
         );
     }
-    let cluster_id = hex(&random::bytes::<16>());
+    let cluster_id = new_cluster_id();
     let authority = Authority::generate(&cluster_id).context("making the cluster's CA")?;
     let seal_key = SealKey::generate();
     let node = CertificateRequest::generate().context("making the node's key")?;
@@ -74,6 +74,8 @@ pub(crate) fn run(flags: &InitArgs) -> Result<()> {
     Ok(())
 }
 
-fn hex(bytes: &[u8]) -> String {
+/// Returns a random id: 32 hexadecimal digits.
+pub(crate) fn new_cluster_id() -> String {
+    let bytes = random::bytes::<16>();
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -13,6 +13,7 @@ use transport::token::PlainJoinToken;
 
 use crate::config::settings::Config;
 use crate::data::directory::{Base64, DataDirectory, PendingJoin, StoredIdentity, array};
+use crate::logs::line;
 use crate::membership::admission::{ADMIT, AdmissionRequest, ReplaceRequest};
 use crate::random;
 
@@ -69,11 +70,8 @@ pub(crate) async fn join(
     let identity = accept(grant, &pending, config);
     directory.save_identity(&identity)?;
     directory.remove("joining.json")?;
-    tracing::info!(
-        node = identity.node,
-        cluster = identity.cluster_id,
-        "joined the cluster"
-    );
+    line::set_node(identity.node);
+    tracing::info!(cluster = identity.cluster_id, "joined the cluster");
     Ok(identity)
 }
 
@@ -88,7 +86,6 @@ pub(crate) async fn replace(
     why: &str,
 ) -> Result<StoredIdentity> {
     tracing::error!(
-        node = old.node,
         why,
         "this node's data is damaged: it will not vote again, and comes back as a new learner"
     );

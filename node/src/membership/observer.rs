@@ -8,7 +8,7 @@ use gossip::Gossip;
 use gossip::members::MemberList;
 use model::id::NodeId;
 use raft::interface::Consistency;
-use raft::plan::{MemberLiveness, Standing};
+use raft::plan::{self, MemberLiveness, Standing};
 use raft::replica::Replica;
 use raft::round_trips::RoundTrips;
 use tokio::sync::watch;
@@ -139,6 +139,7 @@ impl Observer {
             zones: zones
                 .map(|(node, report)| (node, report.zone.clone()))
                 .collect(),
+            names: names(&members),
             applied: reports()
                 .map(|(node, report)| (node, report.applied))
                 .collect(),
@@ -150,6 +151,22 @@ impl Observer {
             liveness,
         )?)
     }
+}
+
+/// Returns the host name and port of each node that has one.
+fn names(members: &MemberList) -> BTreeMap<NodeId, String> {
+    let reports = members.values().map(|it| (NodeId(it.peer.0), &it.report));
+    let named = reports.filter(|(_, report)| !report.cluster_name.is_empty());
+    named
+        .map(|(node, report)| (node, report.cluster_name.clone()))
+        .collect()
+}
+
+/// Returns whether `me` is a newer node with the name of `node`, which is dead.
+pub(crate) fn is_namesake(members: &MemberList, me: NodeId, node: NodeId) -> bool {
+    let alive = members.values().filter(|member| member.is_alive);
+    let alive: BTreeSet<NodeId> = alive.map(|member| NodeId(member.peer.0)).collect();
+    !alive.contains(&node) && plan::namesake(&names(members), &alive, node) == Some(me)
 }
 
 /// Notes that exactly these `nodes` are in a state now. Returns those that were in it for at least `time`,
@@ -174,4 +191,42 @@ fn round_trips(members: &MemberList) -> RoundTrips {
         }
     }
     round_trips
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip::members::{MemberView, NodeReport};
+    use transport::network::PeerId;
+
+    use super::*;
+
+    #[test]
+    fn a_node_is_recognised_by_its_name() {
+        let member = |id, name: &str, is_alive| {
+            let view = MemberView {
+                peer: PeerId(id),
+                address: ([10, 0, 0, 1], 7001).into(),
+                is_alive,
+                report: NodeReport {
+                    cluster_name: name.to_owned(),
+                    ..NodeReport::default()
+                },
+                round_trip: None,
+            };
+            (view.peer, view)
+        };
+        let mut members = MemberList::from([
+            member(1, "", false),
+            member(2, "", true),
+            member(3, "yin-2:7001", false),
+            member(4, "yin-2:7001", true),
+        ]);
+        let follows =
+            |members: &MemberList, me, node| is_namesake(members, NodeId(me), NodeId(node));
+        assert!(follows(&members, 4, 3));
+        assert!(!follows(&members, 3, 4));
+        assert!(!follows(&members, 2, 1), "neither has a name");
+        members.extend([member(3, "yin-2:7001", true)]);
+        assert!(!follows(&members, 4, 3), "both live");
+    }
 }

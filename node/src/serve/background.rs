@@ -17,6 +17,7 @@ use model::sweep::Sweep;
 use raft::interface::{Proposal, Role, Status};
 use raft::plan::{self, Step};
 use raft::replica::Replica;
+use storage::free_space::Reserve;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use transport::endpoint::Endpoint;
@@ -58,6 +59,7 @@ pub(crate) struct BackgroundTasks {
     pub(crate) replica: Replica,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) directory: Arc<DataDirectory>,
+    pub(crate) reserve: Arc<Reserve>,
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) stop: CancellationToken,
     pub(crate) observer: Observer,
@@ -249,18 +251,16 @@ impl BackgroundTasks {
     pub(crate) async fn store_level(self) {
         let mut noted = 0;
         self.every(PLAN_EVERY, "noting the feature level", move |node| {
-            let level = node.replica.survey().level;
-            let noting = if level > noted {
-                node.directory
-                    .change_identity(|identity| identity.level = level)
-                    .map(drop)
-            } else {
+            let mut note = || {
+                let level = node.replica.level()?;
+                if level > noted {
+                    node.directory
+                        .change_identity(|identity| identity.level = level)?;
+                    noted = level;
+                }
                 Ok(())
             };
-            if noting.is_ok() {
-                noted = level;
-            }
-            std::future::ready(noting)
+            std::future::ready(note())
         })
         .await;
     }
@@ -300,7 +300,7 @@ impl BackgroundTasks {
         match plan::next(&standing) {
             None => Ok(()),
             Some(Step::Remove(node)) => {
-                tracing::info!(node = node.0, "a node that is gone is no member any more");
+                tracing::info!(peer = node.0, "a node that is gone is no member any more");
                 Ok(self.replica.remove(node).await?)
             }
             Some(Step::SetVoters { voters, promoted }) => {
@@ -385,7 +385,7 @@ impl BackgroundTasks {
             let (sweeper, bucket, last) = (sweeper.clone(), bucket.clone(), last.clone());
             async move {
                 let Status { role, term, .. } = node.replica.status();
-                let level = node.replica.survey().level;
+                let level = node.replica.level()?;
                 if role != Role::Leader || level < level::BUCKET_MARKS || !is_due(&last, term) {
                     return Ok(());
                 }

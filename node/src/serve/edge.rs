@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::edge::Edge;
 use api::edge::measurements::Measurement;
-use api::edge::nodes::{Availability, EdgeNode, NodeMap};
+use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -50,11 +50,10 @@ impl ClusterEdge {
         }
     }
 
-    /// Follows the members until the node stops. `has_public_urls`: see [`NodeMap`].
+    /// Follows the members until the node stops.
     pub(crate) async fn run(
         self,
         mut members: watch::Receiver<Arc<MemberList>>,
-        has_public_urls: bool,
         stop: CancellationToken,
     ) {
         let me = NodeId(self.network.me().0);
@@ -63,7 +62,7 @@ impl ClusterEdge {
         let mut greeted = BTreeSet::new();
         loop {
             let known = members.borrow_and_update().clone();
-            self.edge.set_nodes(me, node_map(&known, has_public_urls));
+            self.edge.set_nodes(me, node_map(&known));
             tokio::select! {
                 () = stop.cancelled() => return,
                 changed = members.changed() => if changed.is_err() { return },
@@ -121,13 +120,30 @@ impl Handler for ClusterEdge {
     }
 }
 
-fn node_map(members: &MemberList, has_public_urls: bool) -> NodeMap {
+fn node_map(members: &MemberList) -> NodeMap {
     let nodes = members.values();
     NodeMap {
         nodes: nodes
             .map(|member| (NodeId(member.peer.0), edge_node(member)))
             .collect(),
-        has_public_urls,
+    }
+}
+
+/// Returns the word for the source of a node's address in gossip.
+pub(crate) fn url_source_name(source: UrlSource) -> &'static str {
+    match source {
+        UrlSource::Advertised => "advertised",
+        UrlSource::Shared => "shared",
+        UrlSource::Listening => "listening",
+    }
+}
+
+/// Older builds do not say it. Then the address counts as private.
+fn url_source(name: &str) -> UrlSource {
+    match name {
+        "advertised" => UrlSource::Advertised,
+        "shared" => UrlSource::Shared,
+        _ => UrlSource::Listening,
     }
 }
 
@@ -136,6 +152,7 @@ fn edge_node(member: &MemberView) -> EdgeNode {
     let round_trips = report.round_trips.iter();
     EdgeNode {
         url: report.http_url.trim_end_matches('/').to_owned(),
+        url_source: url_source(&report.http_url_source),
         zone: report.zone.clone(),
         availability: match report.role.as_str() {
             _ if !member.is_alive => Availability::Gone,
@@ -153,8 +170,10 @@ fn edge_node(member: &MemberView) -> EdgeNode {
 #[cfg(test)]
 mod tests {
     use gossip::members::NodeReport;
+    use raft::interface::Role;
 
     use super::*;
+    use crate::serve::gossip_reporter::{DRAINING, role_name};
 
     fn availability(role: &str, is_alive: bool) -> Availability {
         let member = MemberView {
@@ -168,7 +187,7 @@ mod tests {
             },
             round_trip: None,
         };
-        let map = node_map(&MemberList::from([(member.peer, member)]), true);
+        let map = node_map(&MemberList::from([(member.peer, member)]));
         let node = &map.nodes[&NodeId(2)];
         assert_eq!(node.url, "https://two.example");
         node.availability
@@ -176,13 +195,26 @@ mod tests {
 
     #[test]
     fn clients_are_sent_to_members_that_live() {
-        for role in ["leader", "voter", "learner"] {
+        for role in [Role::Leader, Role::Voter, Role::Learner] {
+            let role = role_name(role, false);
             assert_eq!(availability(role, true), Availability::Serving, "{role}");
             assert_eq!(availability(role, false), Availability::Gone, "{role}");
         }
-        for role in ["joining", "draining", "damaged", ""] {
+        for role in [role_name(Role::Outside, false), DRAINING, ""] {
             assert_eq!(availability(role, true), Availability::Unready, "{role}");
         }
+    }
+
+    #[test]
+    fn the_source_of_an_address_is_understood_by_other_nodes() {
+        for source in [
+            UrlSource::Advertised,
+            UrlSource::Shared,
+            UrlSource::Listening,
+        ] {
+            assert_eq!(url_source(url_source_name(source)), source);
+        }
+        assert_eq!(url_source(""), UrlSource::Listening, "an older build");
     }
 
     #[test]

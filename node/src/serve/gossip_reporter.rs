@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::edge::nodes::UrlSource;
 use gossip::members::NodeReport;
 use raft::clock::Clock;
 use raft::interface::Role;
@@ -13,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use transport::network::PeerId;
 
 use crate::data::disk_space;
+use crate::serve::edge::url_source_name;
 
 /// How often a node reports its state by gossip.
 const REPORT_EVERY: Duration = Duration::from_millis(500);
@@ -27,6 +29,9 @@ pub(crate) struct GossipReporter {
     pub(crate) load: api::Load,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) http_url: String,
+    pub(crate) url_source: UrlSource,
+    /// See [`NodeReport::cluster_name`].
+    pub(crate) cluster_name: String,
     pub(crate) zone: String,
     pub(crate) is_voteless: bool,
     pub(crate) draining: watch::Receiver<bool>,
@@ -51,6 +56,8 @@ impl GossipReporter {
         metrics::gauge!("yin_http_in_flight").set(load);
         NodeReport {
             http_url: self.http_url.clone(),
+            http_url_source: url_source_name(self.url_source).to_owned(),
+            cluster_name: self.cluster_name.clone(),
             zone: self.zone.clone(),
             role: role_name(status.role, *self.draining.borrow()).to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

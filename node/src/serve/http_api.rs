@@ -5,11 +5,15 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use api::edge::Edge;
+use api::edge::nodes::UrlSource;
 use api::seam::{LowPriorityThreads, SystemRandom, ThreadPool};
-use api::{Health, Load};
+use api::traces::Traces;
+use api::{Health, Load, Tuner};
 use axum::Router;
+use gossip::members::MemberList;
 use media::worker::CoverWorker;
 use model::id::NodeId;
+use model::traffic::hour_of;
 use raft::clock::Clock;
 use raft::replica::Replica;
 use storage::free_space::Reserve;
@@ -18,7 +22,10 @@ use tokio::sync::watch;
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::disk_space;
+use crate::membership::observer;
 use crate::serve::logins::ClusterLogins;
+use crate::traffic::cities::CityData;
+use crate::traffic::counter::FeedCounter;
 
 /// The parts of the node that the API needs.
 pub(crate) struct ApiDependencies {
@@ -31,7 +38,9 @@ pub(crate) struct ApiDependencies {
     pub(crate) logins: ClusterLogins,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) edge: Edge,
+    pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) draining: watch::Receiver<bool>,
+    pub(crate) traces: Traces,
 }
 
 /// The API, ready to serve.
@@ -39,6 +48,9 @@ pub(crate) struct HttpApi {
     pub(crate) router: Router,
     pub(crate) load: Load,
     pub(crate) health: Health,
+    pub(crate) feeds: Arc<FeedCounter>,
+    /// Replaces the options that requests read.
+    pub(crate) tuner: Tuner,
 }
 
 /// Connects the API with this node's parts.
@@ -53,6 +65,11 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
     ));
     let own = std::env::current_exe().context("finding this program's own path")?;
     let options = parts.config.api.clone();
+    let cities = CityData::find(parts.config.admin.city_data.as_deref());
+    let feeds = Arc::new(FeedCounter::new(cities, hour_of(parts.clock.now())));
+    let counter = Arc::clone(&feeds);
+    let (me, members) = (parts.node, parts.members);
+    let may_vote = parts.config.cluster.may_vote;
     let parts = api::NodeParts {
         node: parts.node,
         cluster: parts.cluster_id,
@@ -68,28 +85,51 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         room: Arc::new(move || !disk_space::check(&spool_reserve).is_low),
         is_bucket_usable: Arc::new(move || parts.bucket.problem().is_none()),
         edge: parts.edge,
+        on_feed: Arc::new(move |client| counter.count(client)),
+        follows: Arc::new(move |node| {
+            may_vote && observer::is_namesake(&members.borrow(), me, node)
+        }),
         draining: parts.draining,
         load: load.clone(),
+        traces: parts.traces,
     };
-    let health = Health::new(&options, &parts);
-    let router = api::router(options, parts)?;
+    let (router, tuner) = api::tunable_router(options, parts)?;
+    let health = tuner.health();
+    // Until it has read them, clients are not sent here.
+    health.set_settings_revision(None);
+    // It ends with the API.
+    tokio::spawn(tuner.measure_waits());
     Ok(HttpApi {
         router,
         load,
         health,
+        feeds,
+        tuner,
     })
 }
 
-/// Returns the URL at which clients reach this node, which listens at `http`. For a wildcard, it has the IP
-/// address of the cluster endpoint.
-pub(crate) fn own_url(config: &Config, http: SocketAddr, cluster: SocketAddr) -> String {
-    let configured = config.http.advertise_url.as_ref();
-    let configured = configured.or(config.api.public_url.as_ref());
-    configured.cloned().unwrap_or_else(|| {
-        let is_any = http.ip().is_unspecified();
-        let address = if is_any { cluster.ip() } else { http.ip() };
-        format!("http://{}", SocketAddr::new(address, http.port()))
-    })
+/// Returns the URL at which clients reach this node, which listens at `http`, and where the URL comes from.
+/// For a wildcard, it has the IP address of the cluster endpoint.
+pub(crate) fn own_url(
+    config: &Config,
+    http: SocketAddr,
+    cluster: SocketAddr,
+) -> (String, UrlSource) {
+    if let Some(url) = &config.http.advertise_url {
+        return (url.clone(), UrlSource::Advertised);
+    }
+    if let Some(url) = &config.api.public_url {
+        return (url.clone(), UrlSource::Shared);
+    }
+    let is_any = http.ip().is_unspecified();
+    let address = if is_any { cluster.ip() } else { http.ip() };
+    let scheme = if config.https.is_set() {
+        "https"
+    } else {
+        "http"
+    };
+    let url = format!("{scheme}://{}", SocketAddr::new(address, http.port()));
+    (url, UrlSource::Listening)
 }
 
 /// Returns the worker that reads uploaded videos: this program again, as a sandboxed process.

@@ -1,15 +1,33 @@
-//! Moves leadership to the zone where most writes enter. [`raft::leader_placement`] decides when.
+//! Moves leadership to the zone where most writes enter, and away from a node that stops.
+//! [`raft::leader_placement`] decides on the zone.
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use raft::interface::Role;
 use raft::leader_placement::{LeaderMove, LeaderPlacement};
+use raft::replica::Replica;
 
 use crate::serve::background::BackgroundTasks;
 
 /// [`LeaderPlacement`] counts in seconds.
 const OBSERVE_EVERY: Duration = Duration::from_secs(1);
+/// How long a stopping node tries to hand leadership over.
+const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
+
+/// Hands leadership to another voter, if this node leads and there is one.
+pub(crate) async fn hand_over(replica: &Replica) {
+    let status = replica.status();
+    if status.role != Role::Leader || status.voters.len() < 2 {
+        return;
+    }
+    let handed_over = tokio::time::timeout(HAND_OVER_WITHIN, replica.transfer_leader(None));
+    match handed_over.await {
+        Ok(Ok(())) => tracing::info!("handed leadership over"),
+        Ok(Err(error)) => tracing::warn!(%error, "could not hand leadership over"),
+        Err(_) => tracing::warn!("handing leadership over took too long"),
+    }
+}
 
 impl BackgroundTasks {
     /// Hands leadership to another zone when that has made writes clearly faster for some time.
@@ -42,8 +60,9 @@ impl BackgroundTasks {
             write_ms_then = then.as_millis(),
             "writes are faster with a leader in another zone: handing leadership over"
         );
-        metrics::counter!("yin_leader_moves_total").increment(1);
         let moved = self.replica.transfer_leader(Some(to)).await;
-        moved.with_context(|| format!("to node {to}"))
+        moved.with_context(|| format!("to node {to}"))?;
+        metrics::counter!("yin_leader_moves_total").increment(1);
+        Ok(())
     }
 }

@@ -111,7 +111,7 @@ impl Logins for ClusterLogins {
         };
         for node in others {
             let Ok(permit) = self.reports.clone().try_acquire_owned() else {
-                tracing::debug!(%node, "too many outcomes of logins are on their way");
+                tracing::debug!(peer = %node, "too many outcomes of logins are on their way");
                 return;
             };
             let network = self.network.clone();
@@ -121,7 +121,7 @@ impl Logins for ClusterLogins {
                     outcome: Some(outcome),
                 };
                 if let Err(error) = send(&*network, node, message).await {
-                    tracing::debug!(error = format!("{error:#}"), %node, "telling how a login ended");
+                    tracing::debug!(error = format!("{error:#}"), peer = %node, "telling how a login ended");
                 }
                 drop(permit);
             });

@@ -9,5 +9,8 @@ pub(crate) mod node;
 pub(crate) mod open_files;
 pub(crate) mod peers;
 pub(crate) mod prepare;
+pub(crate) mod run_count;
+pub(crate) mod services;
+pub(crate) mod settings;
 pub(crate) mod signals;
 pub(crate) mod startup;

@@ -1,28 +1,28 @@
 //! `yin serve`: starts and stops the parts of a node in order.
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use api::Https;
 use api::sweeper::Sweeper;
 use gossip::Gossip;
 use model::id::NodeId;
 use raft::clock::{Clock, SystemClock};
-use raft::interface::Role;
 use raft::options::Parts as ReplicaParts;
 use raft::replica::Replica;
 use sd_notify::NotifyState;
 use storage::free_space::Reserve;
-use storage::state::StateStore as _;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
-use transport::network::Network;
+use transport::network::{Handler, Network, Service};
 
+use crate::admin::page::part;
 use crate::admin::server::{AdminContext, AdminState};
+use crate::backup::job::{BackupJob, Backups};
 use crate::config::cli::ServeArgs;
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
@@ -31,16 +31,16 @@ use crate::data::disk_space;
 use crate::data::log_and_state::LogAndState;
 use crate::membership::admission::ClusterAdmission;
 use crate::membership::observer::Observer;
-use crate::membership::{bootstrap, certificates, recover};
+use crate::membership::{bootstrap, recover};
 use crate::serve::background::BackgroundTasks;
-use crate::serve::edge::ClusterEdge;
 use crate::serve::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{ApiDependencies, HttpApi};
-use crate::serve::logins::ClusterLogins;
 use crate::serve::open_files::OpenFiles;
-use crate::serve::peers::{add_own_services, open_endpoint, replica_options, start_gossip};
+use crate::serve::peers::{open_endpoint, replica_options, start_gossip};
+use crate::serve::run_count::RunCount;
+use crate::serve::services::ClusterServices;
 use crate::serve::startup::Startup;
-use crate::serve::{http_api, prepare, signals};
+use crate::serve::{http_api, leadership, peers, prepare, signals};
 use crate::{admin, log_writer, random, telemetry};
 
 /// How long a stopping node waits for running requests.
@@ -67,25 +67,31 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
     signals::outlive_hangups()?;
     let config = Config::load(flags)?;
     let metrics = telemetry::metrics()?;
-    let files = OpenFiles::claim(config.admin.listen.is_some());
+    let operator_ports = [config.admin.port(), config.pprof.port()];
+    let operator_ports = operator_ports.into_iter().flatten().count();
+    let files = OpenFiles::claim(operator_ports as u64);
     let directory = Arc::new(DataDirectory::lock(&config.data)?);
+    let run_count = RunCount::begin(&directory);
+    let https = Https::open(&config.https)?;
     // Take the ports before founding or joining a cluster.
     let listener = TcpListener::bind(config.http.listen.address)
         .await
         .with_context(|| format!("listening for clients on {}", config.http.listen))?;
-    let startup = Startup::begin(listener, &config.api, files.connections)?;
-    let tasks = NodeTasks::default();
+    let startup = Startup::begin(listener, &config.api, files.connections, https.clone())?;
+    let bounds = api::Bounds::new(&config.api, files.connections, DRAIN_MAX)?;
+    let mut tasks = NodeTasks::default();
     let NodeTasks { tracker, stop, .. } = &tasks;
     let admin_state = admin::open(&config, &directory, &startup, metrics, tracker, stop).await;
+    tasks.page_part = Some(part::service(&admin_state));
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
     startup.report("taking its place in the cluster");
     let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());
     let running = async {
         let node = RunningNode::start(&config, directory, bucket, identity, stores, tasks).await?;
-        admin_state.set_running(node.admin_context());
+        admin_state.set_running(node.admin_context(https.clone()));
         let http = HttpServer {
             listener: startup.end().await,
-            connections_max: files.connections,
+            bounds: bounds.with_https(https),
             admin_state,
         };
         let stopped_by = node.serve(&config, http).await;
@@ -95,7 +101,7 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
         }
         stopped_by
     };
-    match running.await {
+    let ended = match running.await {
         Ok(ExitReason::Moved) if signalled.is_cancelled() => Ok(ExitReason::Stopped),
         Ok(end) => Ok(end),
         Err(error) if own_stores.damage().is_some() => {
@@ -106,7 +112,9 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
             Ok(ExitReason::Damaged)
         }
         Err(error) => Err(error),
-    }
+    };
+    run_count.end(&ended);
+    ended
 }
 
 /// The background tasks of a node, and the signals that stop it.
@@ -124,12 +132,15 @@ struct NodeTasks {
     leave: watch::Sender<Option<Duration>>,
     /// Why the cluster does not accept this node at its address.
     misplaced: watch::Sender<Option<String>>,
+    backups: Backups,
+    /// Tells other nodes what this one adds to the operators' page.
+    page_part: Option<(Service, Arc<dyn Handler>)>,
 }
 
 /// What the HTTP server needs.
 struct HttpServer {
     listener: TcpListener,
-    connections_max: usize,
+    bounds: api::Bounds,
     /// Gets the health checks once clients are served.
     admin_state: AdminState,
 }
@@ -145,9 +156,7 @@ struct RunningNode {
     endpoint: Arc<Endpoint>,
     network: Arc<dyn Network>,
     replica: Replica,
-    admission: ClusterAdmission,
-    logins: ClusterLogins,
-    edge: ClusterEdge,
+    services: ClusterServices,
     gossip: Gossip,
     observer: Observer,
     clock: Arc<dyn Clock>,
@@ -179,9 +188,7 @@ impl RunningNode {
         .await
         .context("opening TCP beside QUIC")?;
         let address = network.local_addr();
-        for (peer, address) in identity.other_nodes() {
-            network.set_address(peer, address);
-        }
+        peers::set_known_addresses(&*network, &identity);
         let (replica, mut handlers) = Replica::start(
             replica_options(config, &identity),
             ReplicaParts {
@@ -201,17 +208,18 @@ impl RunningNode {
             network: network.clone(),
             directory: directory.clone(),
         };
-        let logins = ClusterLogins::new(&replica, &network);
-        let edge = ClusterEdge::new(&network);
-        add_own_services(&mut handlers, &admission, &endpoint, &logins, &edge);
-        set_first_access(&endpoint, &stores)?;
+        let services = ClusterServices::add(&mut handlers, config, &bucket, admission, &endpoint)?;
+        handlers.requests.push(tasks.backups.service(&stores));
+        handlers.requests.extend(tasks.page_part.clone());
+        peers::set_first_access(&endpoint, &stores)?;
         network.serve(handlers);
-        endpoint.set_admission(Arc::new(admission.clone()));
         let gossip = start_gossip(config, &directory, network.clone()).await?;
         let observer = Observer::new(config, &identity, &replica, &gossip);
         let orphan_age = Duration::from_secs(config.api.upload.orphan_age_s);
         let sweeper = bucket.sweeper(&identity.cluster_id, &replica, orphan_age);
         bootstrap::bootstrap_cluster(&directory, &identity, &replica, address).await?;
+        // Before the cluster has its join token, it would refuse a new node for good.
+        endpoint.set_admission(Arc::new(services.admission.clone()));
         recover::retire_former(&directory, &replica, NodeId(identity.node)).await?;
         Ok(Self {
             identity,
@@ -223,9 +231,7 @@ impl RunningNode {
             endpoint,
             network,
             replica,
-            admission,
-            logins,
-            edge,
+            services,
             gossip,
             observer,
             clock,
@@ -245,11 +251,10 @@ impl RunningNode {
             http.listener,
             http_api.router,
             http_stop.clone().cancelled_owned(),
-            api::Bounds::new(&config.api, http.connections_max, DRAIN_MAX)?,
+            http.bounds.tuned_by(&http_api.tuner),
         ));
-        http.admin_state.set_serving(http_api.health);
+        http.admin_state.set_serving(&http_api.tuner);
         tracing::info!(
-            node = self.identity.node,
             http = %http_address,
             cluster = %self.address,
             "serving"
@@ -309,15 +314,7 @@ impl RunningNode {
             );
             tokio::time::sleep(notice).await;
         }
-        if self.replica.status().role == Role::Leader && self.replica.status().voters.len() > 1 {
-            let handed_over =
-                tokio::time::timeout(Duration::from_secs(5), self.replica.transfer_leader(None));
-            match handed_over.await {
-                Ok(Ok(())) => tracing::info!("handed leadership over"),
-                Ok(Err(error)) => tracing::warn!(%error, "could not hand leadership over"),
-                Err(_) => tracing::warn!("handing leadership over took too long"),
-            }
-        }
+        leadership::hand_over(&self.replica).await;
         http_stop.cancel();
         if !serving.is_finished()
             && let Ok(Err(error)) = serving.await
@@ -363,22 +360,7 @@ impl RunningNode {
         log_writer::silence_openraft();
         self.replica.stop().await;
         self.network.close().await;
-        let LogAndState { log, state } = self.stores;
-        let closed = tokio::task::spawn_blocking(move || {
-            // Then the next start, perhaps with another version, has no entries to apply again.
-            if state.damage().is_none()
-                && let Err(error) = state.make_durable()
-            {
-                tracing::error!(%error, "writing the state; the next start applies its end again");
-            }
-            drop(state);
-            log.close()
-        });
-        match closed.await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "closing the log"),
-            Err(error) => tracing::error!(%error, "closing the stores"),
-        }
+        self.stores.close().await;
         tracing::info!("stopped");
     }
 
@@ -389,20 +371,23 @@ impl RunningNode {
             config: config.clone(),
             bucket: self.bucket.clone(),
             data: self.directory.path().to_owned(),
-            replica: self.replica.clone(),
-            logins: self.logins.clone(),
+            replica: self.replica.for_clients(),
+            logins: self.services.logins.clone(),
             clock: self.clock.clone(),
-            edge: self.edge.edge.clone(),
+            edge: self.services.edge.edge.clone(),
+            members: self.gossip.members(),
             draining: self.draining.subscribe(),
+            traces: self.services.traces.requests.clone(),
         }
     }
 
-    fn admin_context(&self) -> AdminContext {
+    fn admin_context(&self, https: Option<Https>) -> AdminContext {
         AdminContext {
             cluster_id: self.identity.cluster_id.clone(),
             me: NodeId(self.identity.node),
             directory: self.directory.clone(),
             replica: self.replica.clone(),
+            network: self.network.clone(),
             members: self.gossip.members(),
             bucket: self.bucket.clone(),
             sweeper: self.sweeper.clone(),
@@ -411,8 +396,12 @@ impl RunningNode {
             address: self.address.to_string(),
             draining: self.draining.subscribe(),
             observer: self.observer.clone(),
+            settings: self.services.settings.clone(),
+            backups: self.tasks.backups.clone(),
             leave: self.tasks.leave.clone(),
             misplaced: self.tasks.misplaced.subscribe(),
+            traces: self.services.traces.clone(),
+            https,
         }
     }
 
@@ -423,6 +412,7 @@ impl RunningNode {
             replica: self.replica.clone(),
             network: self.network.clone(),
             directory: self.directory.clone(),
+            reserve: self.reserve.clone(),
             members: self.gossip.members(),
             stop: self.tasks.stop.clone(),
             observer: self.observer.clone(),
@@ -430,18 +420,24 @@ impl RunningNode {
             misplaced: self.tasks.misplaced.clone(),
         };
         let tasks = &self.tasks.tracker;
+        let settings = self.services.settings.clone();
+        let job = BackupJob::new(&background, &self.stores, &self.bucket, &settings);
+        tasks.spawn(self.tasks.backups.clone().run(job));
+        let tuner = http_api.tuner.clone();
+        tasks.spawn(settings.follow(tuner, self.tasks.stop.clone()));
         tasks.spawn(background.clone().keep_address_known());
         tasks.spawn(background.clone().store_level());
         tasks.spawn(background.clone().follow_plan());
         tasks.spawn(background.clone().follow_writes());
         tasks.spawn(background.clone().store_addresses());
         tasks.spawn(background.clone().sweep_expired());
+        tasks.spawn(background.clone().report_traffic(http_api.feeds.clone()));
         tasks.spawn(
             background
                 .clone()
                 .keep_access_current(self.endpoint.clone()),
         );
-        let (endpoint, admission) = (self.endpoint.clone(), self.admission.clone());
+        let (endpoint, admission) = (self.endpoint.clone(), self.services.admission.clone());
         tasks.spawn(
             background
                 .clone()
@@ -464,31 +460,33 @@ impl RunningNode {
         tasks.spawn(background.clone().update_readiness(health, draining));
         tasks.spawn(background.sweep_blobs(self.sweeper.clone(), self.bucket.clone()));
         tasks.spawn(self.bucket.clone().keep_checking(self.tasks.stop.clone()));
-        let has_public_urls = config.http.advertise_url.is_some();
-        let (edge, members) = (self.edge.clone(), self.gossip.members());
-        tasks.spawn(edge.run(members, has_public_urls, self.tasks.stop.clone()));
-        tasks.spawn(
-            GossipReporter {
-                gossip: self.gossip.clone(),
-                replica: self.replica.clone(),
-                reserve: self.reserve.clone(),
-                load: http_api.load.clone(),
-                clock: self.clock.clone(),
-                http_url: http_api::own_url(config, http, self.address),
-                zone: config.cluster.zone_or(&self.identity.zone),
-                is_voteless: !config.cluster.may_vote,
-                draining: self.draining.subscribe(),
-                stop: self.tasks.stop.clone(),
-            }
-            .run(),
-        );
+        let traces = self.services.traces.clone();
+        tasks.spawn(traces.run(self.gossip.members(), self.tasks.stop.clone()));
+        let (edge, members) = (self.services.edge.clone(), self.gossip.members());
+        tasks.spawn(edge.run(members, self.tasks.stop.clone()));
+        tasks.spawn(self.gossip_reporter(config, http, http_api).run());
     }
-}
 
-/// Lets the nodes in that the stored state knows. This comes before any request is answered. A retired node that
-/// is still a member is refused here, too; a moment later it is accepted.
-fn set_first_access(endpoint: &Endpoint, stores: &LogAndState) -> Result<()> {
-    let known = stores.state.read().map_err(anyhow::Error::from)?;
-    endpoint.set_access(certificates::access(&known.view, &BTreeMap::new())?);
-    Ok(())
+    fn gossip_reporter(
+        &self,
+        config: &Config,
+        http: SocketAddr,
+        http_api: &HttpApi,
+    ) -> GossipReporter {
+        let (http_url, url_source) = http_api::own_url(config, http, self.address);
+        GossipReporter {
+            gossip: self.gossip.clone(),
+            replica: self.replica.clone(),
+            reserve: self.reserve.clone(),
+            load: http_api.load.clone(),
+            clock: self.clock.clone(),
+            http_url,
+            url_source,
+            cluster_name: config.cluster.own_name(),
+            zone: config.cluster.zone_or(&self.identity.zone),
+            is_voteless: !config.cluster.may_vote,
+            draining: self.draining.subscribe(),
+            stop: self.tasks.stop.clone(),
+        }
+    }
 }

@@ -8,7 +8,7 @@ use crate::admin::port;
 const LIMIT_MAX: u64 = 1 << 20;
 /// Reserved for the log, sockets to other nodes, running snapshots, and files of RocksDB other than tables.
 const RESERVE: u64 = 96;
-/// Connections to the admin port.
+/// Connections to a port for operators.
 const OPERATORS: u64 = port::CONNECTIONS_MAX as u64;
 /// A request may need one more file than its connection: a connection to the bucket, or an upload's spool
 /// file.
@@ -33,8 +33,8 @@ pub(crate) struct OpenFiles {
 
 impl OpenFiles {
     /// Raises the soft limit as far as possible, and shares out the files.
-    pub(crate) fn claim(has_admin_port: bool) -> Self {
-        let files = Self::share(raise(), has_admin_port);
+    pub(crate) fn claim(operator_ports: u64) -> Self {
+        let files = Self::share(raise(), operator_ports);
         let Self {
             limit,
             state,
@@ -55,8 +55,8 @@ impl OpenFiles {
         files
     }
 
-    fn share(limit: u64, has_admin_port: bool) -> Self {
-        let operators = if has_admin_port { OPERATORS } else { 0 };
+    fn share(limit: u64, operator_ports: u64) -> Self {
+        let operators = operator_ports * OPERATORS;
         let most = u64::from(storage::state::options::Options::default().open_files_max);
         let state = most.min(limit / 4);
         let left = limit.saturating_sub(state + RESERVE + operators) / FILES_A_CONNECTION;
@@ -103,7 +103,7 @@ mod tests {
     #[test]
     fn clients_never_get_the_files_that_the_node_needs() {
         for limit in [160, 200, 256, 1_024, 4_096, 65_536, LIMIT_MAX] {
-            let files = OpenFiles::share(limit, limit >= 200);
+            let files = OpenFiles::share(limit, u64::from(limit >= 200));
             let taken = files.connections as u64 * FILES_A_CONNECTION + u64::from(files.state);
             assert!(taken + RESERVE <= limit, "{files:?}");
             assert!(limit < 200 || taken + RESERVE + OPERATORS <= limit);
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn enough_is_enough() {
-        let connections = |limit| OpenFiles::share(limit, false).connections as u64;
+        let connections = |limit| OpenFiles::share(limit, 0).connections as u64;
         assert_eq!(connections(enough()), CONNECTIONS_MAX);
         assert!(connections(enough() / 2) < CONNECTIONS_MAX);
     }

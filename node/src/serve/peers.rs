@@ -1,6 +1,7 @@
-//! The parts of a node that talk to other nodes: endpoint, replica options, services, gossip.
+//! The parts of a node that talk to other nodes: endpoint, replica options, gossip.
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -8,17 +9,14 @@ use gossip::Gossip;
 use model::id::NodeId;
 use raft::clock::{Clock as _, SystemClock};
 use raft::options::{Limits, Options as ReplicaOptions};
+use storage::state::StateStore as _;
 use transport::endpoint::{BindError, Endpoint, Options as EndpointOptions};
-use transport::network::{Handler, Handlers, Network, Service};
+use transport::network::Network;
 
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, StoredIdentity};
-use crate::membership::admission::{
-    ADMIT, ClusterAdmission, HELLO, HelloHandler, SEAL, SealHandler,
-};
-use crate::membership::certificates::{RENEW, RenewalHandler};
-use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
-use crate::serve::logins::{ClusterLogins, LOGINS};
+use crate::data::log_and_state::LogAndState;
+use crate::membership::certificates;
 
 /// How long the cluster port may be in use at the start, and the pause between two tries.
 const PORT_WITHIN: Duration = Duration::from_secs(10);
@@ -53,33 +51,19 @@ pub(crate) async fn open_endpoint(
     }
 }
 
-/// Adds the services of this node to those of its replica.
-pub(crate) fn add_own_services(
-    handlers: &mut Handlers,
-    admission: &ClusterAdmission,
-    endpoint: &Arc<Endpoint>,
-    logins: &ClusterLogins,
-    edge: &ClusterEdge,
-) {
-    let hello = HelloHandler {
-        replica: admission.replica.clone(),
-        endpoint: Arc::clone(endpoint),
-        last_logged: Mutex::default(),
-    };
-    let seal = SealHandler {
-        cluster_id: admission.cluster_id.clone(),
-        replica: admission.replica.clone(),
-        directory: admission.directory.clone(),
-    };
-    let services: [(Service, Arc<dyn Handler>); 6] = [
-        (ADMIT, Arc::new(admission.clone())),
-        (HELLO, Arc::new(hello)),
-        (SEAL, Arc::new(seal)),
-        (RENEW, Arc::new(RenewalHandler(admission.clone()))),
-        (LOGINS, Arc::new(logins.clone())),
-        (ROUND_TRIPS, Arc::new(edge.clone())),
-    ];
-    handlers.requests.extend(services);
+/// Tells the network where the other nodes were last.
+pub(crate) fn set_known_addresses(network: &dyn Network, identity: &StoredIdentity) {
+    for (peer, address) in identity.other_nodes() {
+        network.set_address(peer, address);
+    }
+}
+
+/// Lets the nodes in that the stored state knows. This comes before any request is answered. A retired node that
+/// is still a member is refused here, too; a moment later it is accepted.
+pub(crate) fn set_first_access(endpoint: &Endpoint, stores: &LogAndState) -> Result<()> {
+    let known = stores.state.read().map_err(anyhow::Error::from)?;
+    endpoint.set_access(certificates::access(&known.view, &BTreeMap::new())?);
+    Ok(())
 }
 
 pub(crate) fn replica_options(config: &Config, identity: &StoredIdentity) -> ReplicaOptions {

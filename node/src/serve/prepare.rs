@@ -6,9 +6,11 @@ use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::log_and_state::{self, LogAndState, OpenResult};
+use crate::logs::line;
 use crate::membership::join;
 use crate::serve::open_files::OpenFiles;
 use crate::serve::startup::Startup;
+use crate::telemetry;
 
 /// Opens the bucket, reads or gets the node's identity, and opens its stores. A new node joins here. A
 /// damaged one joins again under a new id.
@@ -21,6 +23,7 @@ pub(crate) async fn node(
     directory: &DataDirectory,
     startup: &Startup,
 ) -> Result<(MonitoredBucket, StoredIdentity, LogAndState)> {
+    telemetry::write_to_disk(config.storage.disk_log(directory.path()));
     let aside = startup.when_disk_has_space(directory.path(), || directory.finish_superseding());
     if let Some(aside) = aside.await? {
         tracing::warn!(kept = %aside.display(), "completed an interrupted change of identity");
@@ -45,6 +48,7 @@ pub(crate) async fn node(
     // Before anything opens the data.
     model::level::check(identity.level).map_err(|Fault(why)| anyhow::anyhow!(why))?;
     loop {
+        line::set_node(identity.node);
         startup.wait_for_clock(&identity).await?;
         startup.report("opening its log and state");
         let open = || log_and_state::open(config, files, directory, &mut identity);

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
+use api::Https;
 use sd_notify::NotifyState;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -41,6 +42,7 @@ impl Startup {
         listener: TcpListener,
         options: &api::Options,
         connections_max: usize,
+        https: Option<Https>,
     ) -> Result<Self> {
         let listener = listener.into_std().context("the HTTP listener")?;
         let second = listener.try_clone().context("the HTTP listener")?;
@@ -49,7 +51,7 @@ impl Startup {
             TcpListener::from_std(second).context("the HTTP listener")?,
             api::starting(),
             stop.clone().cancelled_owned(),
-            api::Bounds::new(options, connections_max, GRACE)?,
+            api::Bounds::new(options, connections_max, GRACE)?.with_https(https),
         ));
         Ok(Self {
             progress: watch::channel("it has just begun".to_owned()).0,

@@ -302,7 +302,7 @@ async fn revoke_at(core: &Core, node: u64, revocation: Revocation) -> Option<Rev
     match asking.await {
         Ok(answer) => codec::decode(service::REVOKE.name, &answer).ok(),
         Err(error) => {
-            tracing::debug!(%error, node, "a node does not give up a session");
+            tracing::debug!(%error, peer = node, "a node does not give up a session");
             None
         }
     }

@@ -19,6 +19,7 @@ use super::leader;
 use crate::codec;
 use crate::core::{Core, Leadership};
 use crate::interface::{Error, Reading};
+use crate::leader_breaker::{self, Asker};
 use crate::message::{
     ReadIndex, Revocation, Revoked, SessionAnswer, SessionGrant, Yielded, service,
 };
@@ -48,6 +49,7 @@ pub(crate) struct QueuedSession {
 /// As [`crate::replica::Replica::read`].
 pub(crate) async fn read(
     core: &Core,
+    asker: Asker,
     token: TokenHash,
     deadline: Instant,
 ) -> Result<Reading, Error> {
@@ -57,7 +59,7 @@ pub(crate) async fn read(
     loop {
         let permission = match core.sessions.permission(session) {
             Some(permission) => permission,
-            None => fetch(core, session, deadline).await?,
+            None => leader_breaker::ask(core, asker, fetch(core, session, deadline)).await?,
         };
         let index = *index.get_or_insert(permission.index);
         if !core.applied.progress.reach(index, deadline).await {

@@ -168,5 +168,8 @@ pub(crate) fn dispatch(at: &mut Transaction<'_, impl View>, operation: Operation
         Operation::RenewNode(it) => it.apply(at),
         Operation::WithdrawJoinToken(it) => it.apply(at),
         Operation::Idempotent(it) => it.apply(at),
+        Operation::ReportTraffic(it) => it.apply(at),
+        Operation::ChangeSettings(it) => it.apply(at),
+        Operation::Import(it) => it.apply(at),
     }
 }

@@ -1,6 +1,5 @@
 //! What the cluster stores about itself: its identity, settings, join tokens and nodes.
 use std::collections::BTreeMap;
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
@@ -8,9 +7,10 @@ use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::NodeId;
-use crate::key::{self, Newest};
+use crate::key;
 use crate::read::Read;
 use crate::record::{self, Expiring};
+use crate::setting::{self, CHAT_FRIENDS_ONLY, TOKEN_LIFETIME_DAYS, VOTERS};
 use crate::time::Timestamp;
 use crate::token::{self, TokenHash};
 use crate::transaction::{Answer, Transaction};
@@ -96,14 +96,15 @@ pub struct WithdrawJoinToken {
     pub token: TokenHash,
 }
 
-/// Changes one replicated setting; see [`Settings`] for the names.
+/// Changes one setting in [`APPLIED`](crate::setting::APPLIED). From level 5 on nodes propose
+/// [`ChangeSettings`](crate::setting::ChangeSettings) instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configure {
     pub name: String,
     pub value: String,
 }
 
-/// The replicated settings, by their names in [`Configure`].
+/// The settings that commands and the leader's plan read; see [`APPLIED`](crate::setting::APPLIED).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// `chat.friends_only`: only friends can send each other messages. Default false.
@@ -141,8 +142,12 @@ pub struct SettingRevision {
     pub name: String,
     /// `None`: the setting had its default.
     pub old: Option<String>,
+    /// Empty: the default holds again.
     pub new: String,
     pub changed: Timestamp,
+    /// The operator; empty if not known.
+    pub author: String,
+    pub reason: String,
 }
 
 /// Returns the cluster's identity; `None` before the cluster is founded.
@@ -160,7 +165,7 @@ pub fn identity(view: &impl View) -> Result<Option<Identity>, Fault> {
 pub fn settings(view: &impl View) -> Result<Settings, Fault> {
     Ok(Settings {
         chat_friends_only: chat_friends_only(view)?,
-        voters: setting(view, VOTERS, 3)?,
+        voters: setting::applied(view, &VOTERS)?,
         token_lifetime_days: token_lifetime_days(view)?,
     })
 }
@@ -179,6 +184,8 @@ pub fn history(view: &impl View, limit: usize) -> Result<Vec<SettingRevision>, F
                 old,
                 new,
                 changed,
+                author,
+                reason,
             },
         ) = entry?;
         Ok(SettingRevision {
@@ -187,6 +194,8 @@ pub fn history(view: &impl View, limit: usize) -> Result<Vec<SettingRevision>, F
             old,
             new,
             changed,
+            author,
+            reason,
         })
     });
     changes.collect()
@@ -238,48 +247,12 @@ pub fn tickets(view: &impl View) -> Result<Vec<Ticket>, Fault> {
 
 /// Returns only `chat.friends_only`, which each message needs.
 pub(crate) fn chat_friends_only(view: &impl View) -> Result<bool, Fault> {
-    setting(view, CHAT_FRIENDS_ONLY, false)
+    setting::applied(view, &CHAT_FRIENDS_ONLY)
 }
 
 /// Returns only `token.lifetime_days`, which each login needs.
 pub(crate) fn token_lifetime_days(view: &impl View) -> Result<u32, Fault> {
-    setting(view, TOKEN_LIFETIME_DAYS, 90)
-}
-
-const CHAT_FRIENDS_ONLY: &str = "chat.friends_only";
-const VOTERS: &str = "cluster.voters";
-const TOKEN_LIFETIME_DAYS: &str = "token.lifetime_days";
-
-fn setting<T: FromStr>(view: &impl View, name: &str, default: T) -> Result<T, Fault> {
-    let Some(stored) = view.read(&key::Configured {
-        name: name.to_owned(),
-    })?
-    else {
-        return Ok(default);
-    };
-    let value = stored.value.parse();
-    value.map_err(|_| Fault(format!("the setting {name} cannot be {}", stored.value)))
-}
-
-/// Checks a new value and returns its standard spelling.
-fn normalised(name: &str, value: &str) -> Result<String, Rejection> {
-    let refuse = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
-    let number = || value.trim().parse::<u32>().ok();
-    match name {
-        CHAT_FRIENDS_ONLY => match value.trim() {
-            it @ ("true" | "false") => Ok(it.to_owned()),
-            _ => Err(refuse("is true or false")),
-        },
-        VOTERS => match number() {
-            Some(it @ (1 | 3 | 5)) => Ok(it.to_string()),
-            _ => Err(refuse("is 1, 3 or 5")),
-        },
-        TOKEN_LIFETIME_DAYS => match number() {
-            Some(it @ 1..=3650) => Ok(it.to_string()),
-            _ => Err(refuse("is 1 to 3650")),
-        },
-        _ => Err(refuse("is no setting")),
-    }
+    setting::applied(view, &TOKEN_LIFETIME_DAYS)
 }
 
 impl Found {
@@ -396,35 +369,24 @@ impl WithdrawJoinToken {
 
 impl Configure {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
-        let new = normalised(&self.name, &self.value)?;
-        let name = self.name;
-        let key = key::Configured { name: name.clone() };
-        let old = at.db.read(&key)?.map(|setting| setting.value);
+        let Self { name, value } = self;
+        let new = setting::check_applied(&name, &value)?;
+        let stored = at.db.read(&key::Configured { name: name.clone() })?;
+        let old = stored.map(|setting| setting.value);
+        let old = old.filter(|value| !value.is_empty());
         if old.as_ref() == Some(&new) {
             return Ok(Reply::Done);
         }
 
-        at.totals.revision += 1;
-        let revision = at.totals.revision;
-        at.db.put(
-            &key,
-            &record::Setting {
-                value: new.clone(),
-                revision,
-            },
-        );
         let change = record::SettingChange {
             name,
             old,
             new,
             changed: at.stamp,
+            author: String::new(),
+            reason: String::new(),
         };
-        at.db.put(
-            &key::ConfiguredAt {
-                revision: Newest(revision),
-            },
-            &change,
-        );
+        setting::store(at, change);
         at.emit(Event::SettingsChanged);
         Ok(Reply::Done)
     }

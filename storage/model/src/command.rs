@@ -8,12 +8,15 @@ use crate::error::Rejection;
 use crate::favorite::{Like, Unlike};
 use crate::id::{MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::{IdempotencyKey, Idempotent};
+use crate::import::{Import, ImportResult};
 use crate::level::RaiseLevel;
 use crate::message::SendMessage;
 use crate::relation::{Follow, Unfollow};
+use crate::setting::ChangeSettings;
 use crate::sweep::{RetireBlob, Sweep};
 use crate::time::{AdvanceClock, Timestamp};
 use crate::token::TokenHash;
+use crate::traffic::ReportTraffic;
 use crate::user::{Login, Logout, Register};
 use crate::video::Publish;
 
@@ -64,6 +67,9 @@ pub enum Operation {
     RenewNode(cluster::RenewNode),
     WithdrawJoinToken(cluster::WithdrawJoinToken),
     Idempotent(Idempotent),
+    ReportTraffic(ReportTraffic),
+    ChangeSettings(ChangeSettings),
+    Import(Import),
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.
@@ -101,5 +107,9 @@ pub enum Reply {
         user: UserId,
         key: IdempotencyKey,
         reply: Box<Reply>,
+    },
+    /// One result for each record, in the same order.
+    Imported {
+        results: Vec<ImportResult>,
     },
 }

@@ -18,6 +18,7 @@ use crate::record::{
 };
 use crate::time::Timestamp;
 use crate::token::TokenHash;
+use crate::traffic::Traffic;
 
 /// A typed key. Its bytes sort like its parts, and it names the type of its value.
 pub trait Key: Sized {
@@ -92,6 +93,34 @@ pub struct Row {
     pub describe: fn(&[u8]) -> Option<String>,
     /// Returns the value of such a key as text.
     pub describe_value: fn(&[u8]) -> Option<String>,
+}
+
+impl Row {
+    /// Returns the common first bytes of all keys of this kind that begin with `parts`. These are texts:
+    /// decimal numbers, hashes as hexadecimal digits, and names as they are.
+    ///
+    /// # Errors
+    /// Which parts such a key has, if these are others.
+    pub fn prefix(&self, parts: &[String]) -> Result<Vec<u8>, String> {
+        let mut out = vec![self.tag];
+        let known = self.parts.iter().map(|(_, kind)| *kind);
+        for (part, kind) in parts
+            .iter()
+            .zip(known.map(Some).chain(std::iter::repeat(None)))
+        {
+            let bytes = kind.and_then(|kind| part_from_text(kind, part));
+            out.extend(bytes.ok_or_else(|| format!("{part:?} does not fit: {}", self.usage()))?);
+        }
+        Ok(out)
+    }
+
+    /// Returns the name of the kind and of its parts, for example `Favorite VIDEO USER`.
+    #[must_use]
+    pub fn usage(&self) -> String {
+        let parts = self.parts.iter().map(|(name, _)| name.to_uppercase());
+        let words: Vec<String> = std::iter::once(self.name.to_owned()).chain(parts).collect();
+        words.join(" ")
+    }
 }
 
 /// Returns the row of the kind that `key` belongs to.
@@ -229,6 +258,33 @@ keys! {
     0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message;
     /// A user's conversations by their last message, latest first.
     0x52 Inbox { user: UserId, last: Newest<MessageId> } => UserId;
+
+    /// Feeds that clients got from a node in an hour, by place; swept after 30 days.
+    0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic;
+
+    /// The id of an object that had the id `old` in another system; `noun` as in [`crate::import`].
+    0x61 Imported { noun: u64, old: u64 } => u64;
+}
+
+/// Returns the stored form of a part of this type.
+fn part_from_text(kind: &str, text: &str) -> Option<Vec<u8>> {
+    match kind {
+        "String" => Some(text.as_bytes().to_vec()),
+        "IdempotencyKey" | "RequestId" | "TokenHash" => {
+            let pairs = text.as_bytes().chunks(2);
+            let bytes = pairs.map(|pair| {
+                let digits = std::str::from_utf8(pair).ok().filter(|it| it.len() == 2);
+                u8::from_str_radix(digits?, 16).ok()
+            });
+            bytes.collect()
+        }
+        _ => {
+            let number: u64 = text.parse().ok()?;
+            let is_inverted = kind.starts_with("Newest");
+            let stored = if is_inverted { !number } else { number };
+            Some(stored.to_be_bytes().to_vec())
+        }
+    }
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {

@@ -18,7 +18,7 @@ use crate::transaction::{Answer, Transaction};
 use crate::view::View;
 
 /// The highest level that this build knows.
-pub const LATEST: u32 = SESSION_LEASES;
+pub const LATEST: u32 = IMPORTS;
 
 /// From this level on no wall clock makes a request expire, and a command of its own moves log
 /// time.
@@ -44,6 +44,15 @@ pub const LIST_PLACES: u32 = 4;
 /// From this level on every node knows session leases, so the leader grants them. Commands do not
 /// change.
 pub const SESSION_LEASES: u32 = 4;
+
+/// From this level on nodes report where and when clients ask for feeds.
+pub const TRAFFIC: u32 = 5;
+
+/// From this level on operators change the settings of the whole cluster.
+pub const CLUSTER_SETTINGS: u32 = 5;
+
+/// From this level on, records of other systems can be imported.
+pub const IMPORTS: u32 = 5;
 
 /// Raises the level to `to`. The leader proposes it when every member's build knows that level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +118,9 @@ impl Operation {
             Self::MarkBucket(_) | Self::ClaimBucket(_) => BUCKET_MARKS,
             Self::RenewNode(_) | Self::WithdrawJoinToken(_) => RENEWALS,
             Self::Idempotent(it) => it.operation.level().max(IDEMPOTENCY_KEYS),
+            Self::ReportTraffic(_) => TRAFFIC,
+            Self::ChangeSettings(_) => CLUSTER_SETTINGS,
+            Self::Import(_) => IMPORTS,
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::error::Fault;
 use crate::id::{MessageId, UserId, VideoId};
 use crate::idempotency::KeyedReply;
 use crate::time::Timestamp;
+use crate::traffic::Traffic;
 use crate::video::BlobRef;
 
 /// A value as it is stored.
@@ -79,7 +80,7 @@ macro_rules! records {
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
     Account, Bucket, Comment, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
-    SettingChange, Token, User, UserCounts, Video, VideoCounts,
+    Token, Traffic, User, UserCounts, Video, VideoCounts,
 }
 
 /// What nearly every command changes: one record, so one put.
@@ -244,6 +245,35 @@ pub struct SettingChange {
     pub name: String,
     /// `None`: the setting had its default.
     pub old: Option<String>,
+    /// Empty: the default holds again.
     pub new: String,
     pub changed: Timestamp,
+    /// The operator. This field and the next one came with version 2.
+    pub author: String,
+    pub reason: String,
 }
+
+/// Builds before level 5 know only version 1, so it is written while both new fields are empty. Each of
+/// them is one zero byte then.
+impl Record for SettingChange {
+    const VERSION: u8 = 2;
+
+    fn encode(&self) -> Vec<u8> {
+        if !self.author.is_empty() || !self.reason.is_empty() {
+            return encode_as(Self::VERSION, self);
+        }
+        let mut bytes = encode_as(1, self);
+        bytes.truncate(bytes.len() - SETTING_CHANGE_ADDED);
+        bytes
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        if version != 1 {
+            return Err(unknown_version(version, Self::VERSION));
+        }
+        read_body(&[body, &[0; SETTING_CHANGE_ADDED]].concat())
+    }
+}
+
+/// How many fields version 2 of [`SettingChange`] added at the end.
+const SETTING_CHANGE_ADDED: usize = 2;

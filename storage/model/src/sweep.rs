@@ -9,14 +9,15 @@ use crate::key::{self, Key};
 use crate::read::Read;
 use crate::record::{Expiring, Token};
 use crate::token;
+use crate::traffic;
 use crate::transaction::{Answer, Transaction};
 use crate::view::View;
 
 /// The most that one sweep removes, whatever the command asks for: a batch must stay small.
 pub const SWEEP_MAX: u32 = 10_000;
 
-/// Removes what has expired: remembered requests by request time, session and join tokens by log
-/// time. At most `limit`, and never more than [`SWEEP_MAX`].
+/// Removes what has expired: remembered requests by request time; session tokens, join tokens and
+/// sums of traffic by log time. At most `limit`, and never more than [`SWEEP_MAX`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sweep {
     pub limit: u32,
@@ -53,7 +54,9 @@ impl Sweep {
             .expect("ten thousand fits whatever a machine counts with");
         let requests = sweep_requests(at, limit)?;
         let tokens = sweep_tokens(at, limit - requests)?;
-        let removed = u64::try_from(requests + tokens).expect("at most ten thousand");
+        let reports = traffic::sweep(at, limit - requests - tokens)?;
+        let removed = requests + tokens + reports;
+        let removed = u64::try_from(removed).expect("at most ten thousand");
         Ok(Reply::Swept { removed })
     }
 }

@@ -47,7 +47,9 @@ pub(crate) fn visible_part(text: &str) -> String {
     shown.trim().to_owned()
 }
 
-fn is_hidden(letter: char) -> bool {
+/// Returns whether a character shows nothing, although it is neither a space nor a control character.
+#[must_use]
+pub fn is_hidden(letter: char) -> bool {
     let mut ranges = IGNORABLE.iter().chain(&WITHOUT_INK);
     !letter.is_ascii() && ranges.any(|(first, last)| (*first..=*last).contains(&letter))
 }

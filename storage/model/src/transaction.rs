@@ -28,6 +28,8 @@ pub(crate) struct Transaction<'a, V> {
     pub(crate) request_time: Timestamp,
     pub(crate) events: Vec<Event>,
     actor: Option<TokenHash>,
+    /// Set while an import acts for a user, without a token.
+    acting: Option<UserId>,
 }
 
 impl<'a, V: View> Transaction<'a, V> {
@@ -51,6 +53,7 @@ impl<'a, V: View> Transaction<'a, V> {
             request_time,
             events: Vec::new(),
             actor,
+            acting: None,
         }
     }
 
@@ -66,7 +69,16 @@ impl<'a, V: View> Transaction<'a, V> {
 
     /// Returns the user that sent the command.
     pub(crate) fn actor(&self) -> Result<UserId, Error> {
-        self.token().map(|(_, user)| user)
+        match self.acting {
+            Some(user) => Ok(user),
+            None => self.token().map(|(_, user)| user),
+        }
+    }
+
+    /// Makes the next rules see `user` as the sender, and `time` as the leader's clock.
+    pub(crate) fn act_as(&mut self, user: UserId, time: Timestamp) {
+        self.acting = Some(user);
+        self.stamp = time;
     }
 
     /// Counts a new object of one noun and returns its id.

@@ -5,7 +5,7 @@ use unicode_normalization::UnicodeNormalization;
 
 use crate::cluster;
 use crate::command::Reply;
-use crate::error::{Fault, Rejection};
+use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::UserId;
 use crate::key;
@@ -15,6 +15,7 @@ use crate::read::{Questions, Read};
 use crate::record;
 use crate::slot;
 use crate::text;
+use crate::time::Timestamp;
 use crate::token::{self, TokenHash};
 use crate::transaction::{Answer, Transaction};
 use crate::view::View;
@@ -166,6 +167,32 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
 
 pub(crate) fn exists(view: &impl View, user: UserId) -> Result<bool, Fault> {
     view.has(&key::UserById { user })
+}
+
+/// Adds an account of another system, without a session.
+pub(crate) fn import(
+    at: &mut Transaction<'_, impl View>,
+    name: String,
+    password_hash: String,
+    registered: Timestamp,
+) -> Result<UserId, Error> {
+    if user_named(&at.db, &name)?.is_some() {
+        return Err(Rejection::NameTaken.into());
+    }
+
+    let folded = fold_visible_name(&name);
+    let slot = slot::of_name(&folded);
+    let user = UserId(at.next_id(|totals| &mut totals.users, slot)?);
+    at.db.put(&key::UserByName { folded }, &user);
+    at.db
+        .put(&key::UserById { user }, &record::User { name, registered });
+    let account = record::Account {
+        password_hash,
+        tokens: 0,
+    };
+    at.db.put(&key::AccountOf { user }, &account);
+    at.emit(Event::UserChanged { user });
+    Ok(user)
 }
 
 impl Register {

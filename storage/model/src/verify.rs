@@ -6,8 +6,10 @@
 //! bounded for any size of the store.
 mod conversations;
 mod cursor;
+mod imports;
 mod sessions;
 mod totals;
+mod traffic;
 mod users;
 mod videos;
 
@@ -68,7 +70,9 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     users::recount(&mut audit)?;
     conversations::recount(&mut audit)?;
     sessions::recount(&mut audit)?;
+    imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
+    traffic::recount(&mut audit)?;
     audit.do_looks()?;
     Ok(audit.report)
 }

@@ -1,7 +1,6 @@
 //! Connects to a real bucket with object_store's S3 client, and adds our time limits.
-use std::error::Error as StdError;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -17,12 +16,14 @@ use object_store::{
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::breaker::{Breaker, Pass};
 use super::config::{BucketConfig, BucketConfigError};
+use super::credentials;
+use super::failure::{OUTSIDE, not_missing, translate, why};
 use super::store_clock::StoreClock;
-use super::transport::{Connector, StoreRefusal};
+use super::transport::Connector;
 use super::upload::BucketUpload;
 use super::{Blobs, ByteRange, Download, Error, Writer};
+use crate::breaker::{BreakerCall, CircuitBreaker};
 
 /// Attempts after the first one.
 const RETRIES_MAX: usize = 3;
@@ -47,10 +48,9 @@ struct S3BucketInner {
     store: AmazonS3,
     config: BucketConfig,
     clock: StoreClock,
-    breaker: Mutex<Breaker>,
+    breaker: CircuitBreaker,
     /// Notified after each request that failed or was refused.
     failed: Notify,
-    start: Instant,
 }
 
 impl S3Bucket {
@@ -63,7 +63,7 @@ impl S3Bucket {
         let clock = StoreClock::default();
         let store = client(&config, &clock);
         let store = store.map_err(|error| BucketConfigError::Client { why: why(&error) })?;
-        let breaker = Mutex::new(Breaker::new(config.breaker()));
+        let breaker = CircuitBreaker::new("bucket", config.breaker);
         Ok(Self {
             inner: Arc::new(S3BucketInner {
                 store,
@@ -71,7 +71,6 @@ impl S3Bucket {
                 clock,
                 breaker,
                 failed: Notify::new(),
-                start: Instant::now(),
             }),
         })
     }
@@ -82,9 +81,14 @@ impl S3Bucket {
         self.inner.failed.notified().await;
     }
 
-    /// Tells the breaker that the store answered.
+    /// Returns the breaker that all requests pass, except those of a check.
+    pub fn breaker(&self) -> &CircuitBreaker {
+        &self.inner.breaker
+    }
+
+    /// Tells the breaker that the store answered a check: the next request may try.
     pub(super) fn answered(&self) {
-        self.breaker().answered();
+        self.breaker().is_back();
     }
 
     pub(super) fn config(&self) -> &BucketConfig {
@@ -118,37 +122,28 @@ impl S3Bucket {
         limit: Duration,
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, Error> {
-        let watch = self.pass(operation)?;
-        watch.report(within(limit, key, request).await)
+        let mut watch = self.pass(operation)?;
+        let sending = limit.saturating_sub(self.config().answer_timeout);
+        let answer = watch.until(sending, within(limit, key, request)).await;
+        watch.report(answer)
     }
 
     fn pass(&self, operation: &'static str) -> Result<Watch, Error> {
-        let now = self.inner.start.elapsed();
-        let pass = self.breaker().admit(now);
-        match pass {
-            Pass::Go | Pass::Try => Ok(Watch {
+        match self.breaker().admit() {
+            Ok(call) => Ok(Watch {
                 bucket: self.clone(),
                 operation,
                 began: Instant::now(),
-                pass,
-                has_ended: false,
+                call,
             }),
-            Pass::No { wait } => {
+            Err(wait) => {
                 count(operation, "not_asked");
                 Err(Error::unavailable(format!(
-                    "it failed too often just now; asked again in {} ms",
+                    "it was too slow or failed too often just now; asked again in {} ms",
                     wait.as_millis()
                 )))
             }
         }
-    }
-
-    fn breaker(&self) -> MutexGuard<'_, Breaker> {
-        // The breaker has no half-changed states, so a panic does no harm.
-        self.inner
-            .breaker
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Handles a 416: the range is outside of the blob, but its size is still needed.
@@ -187,9 +182,10 @@ impl S3Bucket {
                     None,
                 )),
                 Err(error) => {
-                    bucket
-                        .breaker()
-                        .failed(Pass::Go, bucket.inner.start.elapsed());
+                    // An odd answer does not mean that the store is down.
+                    if matches!(error, Error::Unavailable { .. }) {
+                        bucket.breaker().broke_off();
+                    }
                     Some((Err(error), None))
                 }
             }
@@ -198,35 +194,39 @@ impl S3Bucket {
     }
 }
 
-/// Reports the result to the breaker, also when the caller drops the request.
+/// Tells the breaker and the metrics how a request went.
 struct Watch {
     bucket: S3Bucket,
     operation: &'static str,
     began: Instant,
-    pass: Pass,
-    has_ended: bool,
+    call: BreakerCall,
 }
 
 impl Watch {
+    /// Waits for the answer. `sending`: the time that the request's own data may take.
+    async fn until<T>(&mut self, sending: Duration, answer: impl Future<Output = T>) -> T {
+        let more = self.bucket.config().more_patience() + sending;
+        let late = self.bucket.breaker().slow_after() + more;
+        self.call.watch(tokio::time::sleep(late), answer).await
+    }
+
     /// Tells the breaker and the metrics how the request ended, and returns its result.
     fn report<T>(mut self, result: Result<T, Error>) -> Result<T, Error> {
-        self.has_ended = true;
-        let now = self.bucket.inner.start.elapsed();
         let outcome = match &result {
             Err(Error::Unavailable { .. }) => {
-                self.bucket.breaker().failed(self.pass, now);
+                self.call.failed();
                 self.bucket.inner.failed.notify_one();
                 "failed"
             }
             Err(Error::Refused { why }) => {
-                self.bucket.breaker().answered();
+                self.call.answered();
                 if why != OUTSIDE {
                     self.bucket.inner.failed.notify_one();
                 }
                 "refused"
             }
             Ok(_) | Err(Error::NotFound { .. }) => {
-                self.bucket.breaker().answered();
+                self.call.answered();
                 "answered"
             }
         };
@@ -234,15 +234,6 @@ impl Watch {
         metrics::histogram!("yin_blob_request_seconds", "operation" => self.operation)
             .record(self.began.elapsed());
         result
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        if !self.has_ended {
-            let now = self.bucket.inner.start.elapsed();
-            self.bucket.breaker().gave_up(self.pass, now);
-        }
     }
 }
 
@@ -321,10 +312,13 @@ impl Blobs for S3Bucket {
         let (limit, prefix) = (self.config().answer_timeout, prefix.to_owned());
         let listed = stream::unfold(Some((found, Some(watch))), move |state| async move {
             let (mut found, watch) = state?;
-            let next = within(limit, "", async { found.try_next().await }).await;
+            let next = within(limit, "", async { found.try_next().await });
             let next = match watch {
-                Some(watch) => watch.report(next),
-                None => next,
+                Some(mut watch) => {
+                    let next = watch.until(Duration::ZERO, next).await;
+                    watch.report(next)
+                }
+                None => next.await,
             };
             match next {
                 Ok(None) => None,
@@ -380,11 +374,11 @@ fn client(config: &BucketConfig, clock: &StoreClock) -> object_store::Result<Ama
         .with_connect_timeout(config.connect_timeout)
         .with_pool_idle_timeout(IDLE_CONNECTION)
         .with_allow_http(config.allow_http);
+    let keys = credentials::provider(config)?;
     let builder = AmazonS3Builder::new()
         .with_region(&config.region)
         .with_bucket_name(&config.bucket)
-        .with_access_key_id(&config.access_key)
-        .with_secret_access_key(&config.secret_key)
+        .with_credentials(keys.clone())
         .with_virtual_hosted_style_request(!config.is_path_style)
         .with_disable_bulk_delete(true)
         .with_retry(RetryConfig {
@@ -396,6 +390,7 @@ fn client(config: &BucketConfig, clock: &StoreClock) -> object_store::Result<Ama
         .with_http_connector(Connector {
             config: config.clone(),
             clock: clock.clone(),
+            keys,
         });
     match config.address() {
         Some(endpoint) => builder.with_endpoint(endpoint).build(),
@@ -427,74 +422,5 @@ async fn within<T>(
             "no answer within {} ms",
             limit.as_millis()
         ))),
-    }
-}
-
-/// How the refusal of a range outside of the blob begins.
-const OUTSIDE: &str = "InvalidRange (416)";
-
-fn translate(key: &str, error: object_store::Error) -> Error {
-    use object_store::Error as Theirs;
-    if let Some(refusal) = cause::<StoreRefusal>(&error) {
-        if refusal.is_passing() {
-            return Error::unavailable(refusal.to_string());
-        }
-        // Some stores use another error code.
-        let why = if refusal.status == 416 {
-            OUTSIDE.into()
-        } else {
-            refusal.to_string()
-        };
-        return Error::Refused { why };
-    }
-    match error {
-        Theirs::NotFound { .. } => Error::NotFound { key: key.into() },
-        Theirs::PermissionDenied { .. }
-        | Theirs::Unauthenticated { .. }
-        | Theirs::InvalidPath { .. }
-        | Theirs::NotSupported { .. }
-        | Theirs::NotImplemented { .. }
-        | Theirs::UnknownConfigurationKey { .. } => Error::Refused { why: why(&error) },
-        _ => Error::unavailable(why(&error)),
-    }
-}
-
-/// When a request creates something, "not found" means that the bucket is missing.
-pub(super) fn not_missing(error: Error) -> Error {
-    match error {
-        Error::NotFound { key } => Error::Refused {
-            why: format!("it has no place for {key}: is the bucket there?"),
-        },
-        error => error,
-    }
-}
-
-/// Returns the first error of type `E` in the chain of causes.
-pub(super) fn cause<'a, E: StdError + 'static>(
-    error: &'a (dyn StdError + 'static),
-) -> Option<&'a E> {
-    causes(error).find_map(|error| error.downcast_ref())
-}
-
-/// Returns the text of the last cause: what happened, without details of the request.
-pub(super) fn deepest(error: &(dyn StdError + 'static)) -> String {
-    causes(error).last().unwrap_or(error).to_string()
-}
-
-fn causes<'a>(
-    error: &'a (dyn StdError + 'static),
-) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
-    // Without the `**`, `source` would borrow from the reference, which does not live long
-    // enough.
-    std::iter::successors(Some(error), |error| (**error).source())
-}
-
-/// Returns the error's text, with that of its last cause if it is missing there.
-fn why(error: &(dyn StdError + 'static)) -> String {
-    let (words, cause) = (error.to_string(), deepest(error));
-    if words.contains(&cause) {
-        words
-    } else {
-        format!("{words}: {cause}")
     }
 }

@@ -188,7 +188,16 @@ impl Check<'_> {
         };
         if let Some(id) = id {
             let aborted = found(store.abort_multipart(path, &id));
-            self.request(Right::AbortMultipartUpload, aborted).await?;
+            match self.request(Right::AbortMultipartUpload, aborted).await {
+                // s3rver has no such request. Everything else works there.
+                Err(Problem::Refused { why, .. }) => tracing::warn!(
+                    why,
+                    "this blob store keeps the parts of interrupted uploads: have it delete old ones"
+                ),
+                aborted => {
+                    aborted?;
+                }
+            }
         }
         uploaded.map(drop)
     }

@@ -3,23 +3,32 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::breaker::BreakerSettings;
+use super::credentials::KeySource;
+use crate::breaker::BreakerRules;
+
+/// When requests to the bucket fail at once, unless the operator says otherwise.
+pub const BREAKER_RULES: BreakerRules = BreakerRules::new(3_000, 5);
+/// [`BucketConfig::attempt_timeout`], unless the operator says otherwise.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// S3 accepts no smaller parts, except for the last one.
 const PART_BYTES_MIN: usize = 5 << 20;
 /// Several parts of this size are in memory at the same time.
 const PART_BYTES_MAX: usize = 64 << 20;
 
-/// The settings of a bucket. The operator sets the first six; the others have defaults.
+/// The settings of a bucket. The operator sets the first ones; those from `allow_http` on have defaults.
 #[derive(Clone)]
 pub struct BucketConfig {
-    /// For example `https://s3.example.org` or `http://127.0.0.1:9000`. Empty for AWS in `region`.
+    /// For example `https://s3.example.org`, `http://127.0.0.1:9000` or `https://example.org/storage/s3`.
+    /// Empty for AWS in `region`.
     pub endpoint: String,
     /// For a store without regions, any word works, such as `us-east-1`.
     pub region: String,
     pub bucket: String,
     pub access_key: String,
     pub secret_key: String,
+    /// Where newer keys come from. With `Aws`, the two keys above are not used.
+    pub key_source: KeySource,
     /// Use `endpoint/bucket/key` instead of `bucket.endpoint/key`. Most stores other than AWS need
     /// this.
     pub is_path_style: bool,
@@ -36,10 +45,9 @@ pub struct BucketConfig {
     pub part_bytes: usize,
     /// How many parts of one upload are sent at the same time, 1 to 16.
     pub parts_in_flight: usize,
-    /// After this many failures in a row, requests fail at once. With 0 they never do.
-    pub failures_max: u32,
-    /// How long requests fail at once, before one may try again.
-    pub rest: Duration,
+    /// When requests fail at once. The time to send data is added to that of a slow one, and so is what
+    /// `attempt_timeout` has above its default.
+    pub breaker: BreakerRules,
 }
 
 impl BucketConfig {
@@ -57,37 +65,27 @@ impl BucketConfig {
             bucket: bucket.into(),
             access_key: access_key.into(),
             secret_key: secret_key.into(),
+            key_source: KeySource::Config,
             is_path_style: true,
             allow_http: false,
             answer_timeout: Duration::from_secs(10),
-            attempt_timeout: Duration::from_secs(4),
+            attempt_timeout: ATTEMPT_TIMEOUT,
             connect_timeout: Duration::from_secs(3),
             upload_bytes_per_s_min: 1 << 20,
             part_bytes: 8 << 20,
             parts_in_flight: 2,
-            failures_max: 5,
-            rest: Duration::from_secs(3),
+            breaker: BREAKER_RULES,
         }
     }
 
     /// Checks the settings before the first request.
     pub fn check(&self) -> Result<(), BucketConfigError> {
         self.check_endpoint()?;
-        for (field, value) in [
-            ("region", &self.region),
-            ("bucket", &self.bucket),
-            ("access key", &self.access_key),
-            ("secret key", &self.secret_key),
-        ] {
-            if value.is_empty() {
-                return Err(BucketConfigError::Empty { field });
-            }
-            if value
-                .chars()
-                .any(|letter| letter.is_whitespace() || letter.is_control())
-            {
-                return Err(BucketConfigError::Blank { field });
-            }
+        check_word("region", &self.region)?;
+        check_word("bucket", &self.bucket)?;
+        if !matches!(self.key_source, KeySource::Aws) {
+            check_word("access key", &self.access_key)?;
+            check_word("secret key", &self.secret_key)?;
         }
         if !is_name(&self.bucket) {
             return Err(BucketConfigError::Bucket {
@@ -103,8 +101,8 @@ impl BucketConfig {
         self.check_limits()
     }
 
-    /// Returns the address for requests, without a path. Without path style, the bucket is part of the
-    /// host name, since the client does not add it to an endpoint. `None` for AWS: the client knows its
+    /// Returns the address for requests, without the bucket's path. Without path style, the bucket is part
+    /// of the host name, since the client does not add it to an endpoint. `None` for AWS: the client knows its
     /// hosts.
     pub(super) fn address(&self) -> Option<String> {
         let (scheme, host) = self.endpoint.trim_end_matches('/').split_once("://")?;
@@ -148,7 +146,7 @@ impl BucketConfig {
             }
         };
         let host = host.trim_end_matches('/');
-        if host.is_empty() || host.contains(['@', '?', '#', ' ', '/']) {
+        if host.is_empty() || host.starts_with('/') || host.contains(['@', '?', '#', ' ']) {
             return Err(BucketConfigError::Endpoint {
                 endpoint: endpoint(),
             });
@@ -166,13 +164,13 @@ impl BucketConfig {
         };
         let time = Duration::from_millis(10)..=Duration::from_secs(600);
         limit(
-            time.contains(&self.answer_timeout),
-            "answer timeout",
+            time.contains(&self.attempt_timeout),
+            "answer_timeout_ms",
             "10 ms to 10 min",
         )?;
         limit(
-            time.contains(&self.attempt_timeout),
-            "attempt timeout",
+            time.contains(&self.answer_timeout),
+            "answer timeout",
             "10 ms to 10 min",
         )?;
         limit(
@@ -197,17 +195,28 @@ impl BucketConfig {
         )
     }
 
+    /// Returns how much longer than usual the operator lets the store think. A store that needs this time is
+    /// not too slow for the circuit breaker.
+    pub(super) fn more_patience(&self) -> Duration {
+        self.attempt_timeout.saturating_sub(ATTEMPT_TIMEOUT)
+    }
+
     /// Returns how much time sending `bytes` bytes may add.
     pub(super) fn sending(&self, bytes: u64) -> Duration {
         Duration::from_millis(bytes.saturating_mul(1000) / self.upload_bytes_per_s_min.max(1))
     }
+}
 
-    pub(super) fn breaker(&self) -> BreakerSettings {
-        BreakerSettings {
-            failures_max: self.failures_max,
-            rest: self.rest,
-        }
+/// Refuses a missing value, and one with characters that no request can contain.
+pub(super) fn check_word(field: &'static str, value: &str) -> Result<(), BucketConfigError> {
+    if value.is_empty() {
+        return Err(BucketConfigError::Empty { field });
     }
+    let mut letters = value.chars();
+    if letters.any(|letter| letter.is_whitespace() || letter.is_control()) {
+        return Err(BucketConfigError::Blank { field });
+    }
+    Ok(())
 }
 
 /// Checks the characters of a bucket or region name. Even the most liberal stores allow no others.
@@ -245,16 +254,14 @@ pub enum BucketConfigError {
     )]
     Blank { field: &'static str },
     #[error(
-        "{endpoint:?} is no endpoint of a blob store: write it as https://host or https://host:port, without a path"
+        "{endpoint:?} is no endpoint of a blob store: write it as https://host, https://host:port or https://host/path"
     )]
     Endpoint { endpoint: String },
     #[error(
         "{endpoint:?} would send everything readable: use https, or allow http if the network is trusted"
     )]
     PlainHttp { endpoint: String },
-    #[error(
-        "{bucket:?} is no name of a bucket: a path belongs to neither the bucket nor the endpoint"
-    )]
+    #[error("{bucket:?} is no name of a bucket: a path belongs into the endpoint")]
     Bucket { bucket: String },
     #[error("{region:?} is no name of a region: without one, any word does, such as us-east-1")]
     Region { region: String },
@@ -291,7 +298,12 @@ mod tests {
     #[test]
     fn good_ones_pass() {
         assert_eq!(good().check(), Ok(()));
-        for endpoint in ["", "https://s3.example.org:9000/", "https://[::1]:9000"] {
+        for endpoint in [
+            "",
+            "https://s3.example.org:9000/",
+            "https://[::1]:9000",
+            "https://example.org/storage/v1/s3/",
+        ] {
             assert_eq!(
                 BucketConfig {
                     endpoint: endpoint.into(),
@@ -316,7 +328,7 @@ mod tests {
             "s3.example.org",
             "ftp://s3",
             "https://",
-            "https://s3/bucket",
+            "https:///s3",
             "https://user@s3",
         ] {
             let result = BucketConfig {
@@ -381,6 +393,21 @@ mod tests {
         .check();
         let is_named = matches!(region, Err(BucketConfigError::Region { .. }));
         assert!(is_named, "{region:?}");
+    }
+
+    #[test]
+    fn a_path_stays_in_the_address() {
+        for (is_path_style, address) in [
+            (true, "https://example.org/storage/s3"),
+            (false, "https://videos.example.org/storage/s3"),
+        ] {
+            let config = BucketConfig {
+                endpoint: "https://example.org/storage/s3/".into(),
+                is_path_style,
+                ..good()
+            };
+            assert_eq!(config.address().as_deref(), Some(address));
+        }
     }
 
     #[test]

@@ -383,6 +383,9 @@ mod tests {
         assert_eq!(blobs.size("a").await, Ok(1));
         assert!(start.elapsed() >= Duration::from_millis(50));
         let listed: Vec<_> = blobs.list("").try_collect().await.unwrap();
-        assert_eq!(listed, [("a".to_owned(), 0)]);
+        let [(key, age_s)] = &listed[..] else {
+            panic!("{listed:?}");
+        };
+        assert!(key == "a" && *age_s < 60, "{listed:?}");
     }
 }

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use super::bucket::{cause, deepest};
+use super::credentials::NoKeys;
+use super::failure::{cause, deepest};
 use super::transport::StoreRefusal;
 
 /// A right that the access key needs in the bucket.
@@ -46,6 +47,10 @@ pub enum Problem {
     /// The bucket's name belongs in the path, not in front of the host.
     PathStyle,
     NoBucket,
+    /// The source of temporary keys gives none, so no request was sent.
+    NoKeys {
+        why: String,
+    },
     /// The store does not know the access key.
     AccessKey,
     /// The secret key does not belong to the access key.
@@ -69,6 +74,10 @@ pub enum Problem {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RequestFailure {
     Refused(StoreRefusal),
+    /// There were no keys for the request.
+    NoKeys {
+        why: String,
+    },
     /// The blob is missing, or the server has no such page.
     Missing,
     NoAnswer {
@@ -111,7 +120,7 @@ impl Problem {
     pub fn is_passing(&self) -> bool {
         matches!(
             self,
-            Self::NoAnswer { .. } | Self::Failing { .. } | Self::Clock { .. }
+            Self::NoAnswer { .. } | Self::Failing { .. } | Self::Clock { .. } | Self::NoKeys { .. }
         )
     }
 
@@ -120,6 +129,7 @@ impl Problem {
         match failure {
             RequestFailure::Refused(refusal) => of_refusal(right, &refusal),
             RequestFailure::NoAnswer { why } => Self::NoAnswer { why },
+            RequestFailure::NoKeys { why } => Self::NoKeys { why },
             RequestFailure::Certificate { why } => Self::Certificate { why },
             // Every S3 store can list a bucket, so this is another kind of server.
             RequestFailure::Missing if right == Right::ListBucket => Self::NotS3 {
@@ -148,6 +158,7 @@ fn of_refusal(right: Right, refusal: &StoreRefusal) -> Problem {
         // `XAdminUserNotFound` comes from versitygw, `NotSignedUp` from `yin dev s3`.
         "InvalidAccessKeyId" | "XAdminUserNotFound" | "NotSignedUp" => Problem::AccessKey,
         "SignatureDoesNotMatch" => Problem::SecretKey,
+        "ExpiredToken" | "InvalidToken" => Problem::NoKeys { why },
         "RequestTimeTooSkewed" => Problem::Clock { why },
         "PermanentRedirect" | "TemporaryRedirect" | "IllegalLocationConstraintException" => {
             Problem::Region {
@@ -169,6 +180,9 @@ impl From<object_store::Error> for RequestFailure {
         use object_store::client::HttpError;
         if let Some(refusal) = cause::<StoreRefusal>(&error) {
             return Self::Refused(refusal.clone());
+        }
+        if let Some(NoKeys { why }) = cause(&error) {
+            return Self::NoKeys { why: why.clone() };
         }
         let why = deepest(&error);
         if matches!(error, object_store::Error::NotFound { .. }) {

@@ -9,10 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::Timestamp;
+use object_store::aws::AwsCredential;
 use object_store::client::{HttpRequest, HttpResponse};
 use ring::{digest, hmac};
-
-use super::config::BucketConfig;
 
 /// Up to this difference object_store's own signature is used. Stores allow 15 minutes.
 const TOLERANCE_S: u64 = 5 * 60;
@@ -50,8 +49,8 @@ impl StoreClock {
     }
 
     /// Signs a request again, with the store's time. A request without a signature is left unchanged.
-    pub(super) fn sign(&self, request: &mut HttpRequest, config: &BucketConfig) {
-        if let Some(authorization) = signature(request, config, self.now()) {
+    pub(super) fn sign(&self, request: &mut HttpRequest, keys: &AwsCredential, region: &str) {
+        if let Some(authorization) = signature(request, keys, region, self.now()) {
             request.headers_mut().insert("authorization", authorization);
         }
     }
@@ -67,17 +66,21 @@ impl StoreClock {
 /// the same headers as before.
 fn signature(
     request: &mut HttpRequest,
-    config: &BucketConfig,
+    keys: &AwsCredential,
+    region: &str,
     now: Timestamp,
 ) -> Option<http::HeaderValue> {
     let before = request.headers().get("authorization")?.to_str().ok()?;
     let (_, signed) = before.split_once("SignedHeaders=")?;
     let signed = signed.split(',').next()?.to_owned();
     let time = now.strftime("%Y%m%dT%H%M%SZ").to_string();
-    let scope = format!("{}/{}/s3/aws4_request", &time[..8], config.region);
-    request
-        .headers_mut()
-        .insert("x-amz-date", time.parse().ok()?);
+    let scope = format!("{}/{region}/s3/aws4_request", &time[..8]);
+    let headers = request.headers_mut();
+    headers.insert("x-amz-date", time.parse().ok()?);
+    // Temporary keys may have been replaced since the first signature.
+    if let Some(token) = &keys.token {
+        headers.insert("x-amz-security-token", token.parse().ok()?);
+    }
     let mut canonical = format!(
         "{}\n{}\n{}\n",
         request.method(),
@@ -91,14 +94,14 @@ fn signature(
     canonical.push_str(&format!("\n{signed}\n{payload}"));
     let hash = digest::digest(&digest::SHA256, canonical.as_bytes());
     let to_sign = format!("{ALGORITHM}\n{time}\n{scope}\n{}", hex(hash.as_ref()));
-    let mut key = format!("AWS4{}", config.secret_key).into_bytes();
+    let mut key = format!("AWS4{}", keys.secret_key).into_bytes();
     for part in scope.split('/').chain([&*to_sign]) {
         let secret = hmac::Key::new(hmac::HMAC_SHA256, &key);
         key = hmac::sign(&secret, part.as_bytes()).as_ref().to_vec();
     }
     let words = format!(
         "{ALGORITHM} Credential={}/{scope}, SignedHeaders={signed}, Signature={}",
-        config.access_key,
+        keys.key_id,
         hex(&key)
     );
     words.parse().ok()
@@ -167,25 +170,24 @@ fn hex(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use object_store::aws::{AwsAuthorizer, AwsCredential};
+    use object_store::aws::AwsAuthorizer;
 
     use super::*;
 
-    fn config() -> BucketConfig {
-        BucketConfig::new("https://s3.example.org", "eu-1", "clips", "AKEY", "secret")
-    }
-
-    fn signed(url: &str) -> HttpRequest {
-        let credential = AwsCredential {
+    fn keys(token: Option<&str>) -> AwsCredential {
+        AwsCredential {
             key_id: "AKEY".to_owned(),
             secret_key: "secret".to_owned(),
-            token: None,
-        };
+            token: token.map(ToOwned::to_owned),
+        }
+    }
+
+    fn signed(url: &str, keys: &AwsCredential) -> HttpRequest {
         let request = http::Request::put(url)
             .header("content-type", "video/mp4")
             .header("x-amz-meta-note", " two   words ");
         let mut request = request.body(Bytes::from_static(b"clip").into()).unwrap();
-        AwsAuthorizer::new(&credential, "s3", "eu-1")
+        AwsAuthorizer::new(keys, "s3", "eu-1")
             .try_authorize(&mut request, None)
             .unwrap();
         request
@@ -193,20 +195,27 @@ mod tests {
 
     #[test]
     fn a_signature_is_object_stores_own_but_for_the_time() {
-        for url in [
-            "https://s3.example.org/clips/v/20261218/a~b.mp4",
-            "http://127.0.0.1:9000/clips?list-type=2&prefix=v%2F&continuation-token=a%2Bb%3D",
-            "https://s3.example.org/clips/v/x.mp4?uploads=&partNumber=2",
+        for (url, token) in [
+            ("https://s3.example.org/clips/v/20261218/a~b.mp4", None),
+            (
+                "http://127.0.0.1:9000/clips?list-type=2&prefix=v%2F&continuation-token=a%2Bb%3D",
+                None,
+            ),
+            (
+                "https://example.org/storage/v1/clips/v/x.mp4?uploads=&partNumber=2",
+                Some("token"),
+            ),
         ] {
-            let theirs = signed(url);
+            let keys = keys(token);
+            let theirs = signed(url, &keys);
             let date = theirs.headers()["x-amz-date"].to_str().unwrap();
             let date = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", date).unwrap();
             let date = date.to_zoned(jiff::tz::TimeZone::UTC).unwrap().timestamp();
             let mut ours = theirs.clone();
-            let again = signature(&mut ours, &config(), date).unwrap();
+            let again = signature(&mut ours, &keys, "eu-1", date).unwrap();
             assert_eq!(again, theirs.headers()["authorization"], "{url}");
             let hour = jiff::SignedDuration::from_hours(1);
-            let later = signature(&mut ours, &config(), date + hour).unwrap();
+            let later = signature(&mut ours, &keys, "eu-1", date + hour).unwrap();
             assert_ne!(later, again);
             assert_ne!(ours.headers()["x-amz-date"], theirs.headers()["x-amz-date"]);
         }

@@ -2,21 +2,25 @@
 //!
 //! object_store repeats failed attempts. From its final error, neither the HTTP status nor S3's error
 //! code can be read. So this layer turns error answers into a [`StoreRefusal`], which callers find in the
-//! chain of causes. If a repetition cannot help, the refusal ends the request at once. Answers that
-//! object_store handles well stay as they are: a busy store, and a missing blob.
+//! chain of causes. If a repetition cannot help, the refusal ends the request at once. Only the answer
+//! for a missing blob stays as it is.
 
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::StreamExt;
+use http::header::RANGE;
 use object_store::ClientOptions;
+use object_store::aws::AwsCredentialProvider;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
     HttpResponseBody, HttpService, ReqwestConnector,
 };
 
 use super::config::BucketConfig;
+use super::partial::partial;
 use super::store_clock::StoreClock;
+use super::trace_context;
 
 /// How much of an error's body is read. S3's error bodies are below 1 KiB.
 const ERROR_BYTES_MAX: usize = 64 << 10;
@@ -39,8 +43,18 @@ pub(super) struct StoreRefusal {
 impl StoreRefusal {
     /// Returns whether the same request may succeed a moment later.
     pub(super) fn is_passing(&self) -> bool {
-        // 501 and 505 mean that the server does not support the request.
-        self.status >= 500 && self.status != 501 && self.status != 505
+        match self.status {
+            // The store is busy.
+            408 | 425 | 429 => true,
+            // Two requests collided.
+            409 => matches!(
+                self.code.as_deref(),
+                None | Some("OperationAborted" | "ConditionalRequestConflict")
+            ),
+            // The server does not support the request.
+            501 | 505 => false,
+            status => status >= 500,
+        }
     }
 
     /// Returns whether only the blob or the upload is missing, and not the whole bucket.
@@ -63,6 +77,7 @@ struct TimedOut {
 pub(super) struct Connector {
     pub(super) config: BucketConfig,
     pub(super) clock: StoreClock,
+    pub(super) keys: AwsCredentialProvider,
 }
 
 impl HttpConnector for Connector {
@@ -72,6 +87,7 @@ impl HttpConnector for Connector {
             client,
             config: self.config.clone(),
             clock: self.clock.clone(),
+            keys: self.keys.clone(),
         }))
     }
 }
@@ -81,15 +97,22 @@ struct AttemptService {
     client: HttpClient,
     config: BucketConfig,
     clock: StoreClock,
+    keys: AwsCredentialProvider,
 }
 
 #[async_trait]
 impl HttpService for AttemptService {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        trace_context::add_to(&mut request);
         let after = self.limit(&request);
+        let (range, is_completion) = (request.headers().get(RANGE).cloned(), completes(&request));
         let attempt = async { judge(self.execute(request).await?).await };
         match tokio::time::timeout(after, attempt).await {
-            Ok(answer) => answer,
+            Ok(answer) => match range {
+                Some(range) => partial(answer?, &range),
+                None if is_completion => judge_completion(answer?).await,
+                None => answer,
+            },
             Err(_) => Err(HttpError::new(HttpErrorKind::Timeout, TimedOut { after })),
         }
     }
@@ -99,7 +122,7 @@ impl AttemptService {
     /// Sends the request. If the clocks differ, it is signed with the store's time.
     async fn execute(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         if self.clock.is_strange() {
-            self.clock.sign(&mut request, &self.config);
+            self.sign(&mut request).await?;
         }
         let again = request.clone();
         let answer = self.client.execute(request).await?;
@@ -111,26 +134,54 @@ impl AttemptService {
             "this machine's clock leapt beside the blob store's: signing by the store's"
         );
         let mut request = again;
-        self.clock.sign(&mut request, &self.config);
+        self.sign(&mut request).await?;
         self.client.execute(request).await
+    }
+
+    /// Signs a request again, with the store's time.
+    async fn sign(&self, request: &mut HttpRequest) -> Result<(), HttpError> {
+        let keys = self.keys.get_credential().await;
+        let keys = keys.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
+        self.clock.sign(request, &keys, &self.config.region);
+        Ok(())
     }
 
     /// Returns how long to wait until the answer begins.
     fn limit(&self, request: &HttpRequest) -> Duration {
-        let query = request.uri().query().unwrap_or_default();
-        if request.method().as_str() == "POST" && query.contains("uploadId=") {
-            return COMPLETE_TIMEOUT;
+        if completes(request) {
+            return COMPLETE_TIMEOUT.max(self.config.attempt_timeout);
         }
         self.config.attempt_timeout + self.config.sending(request.body().content_length() as u64)
     }
 }
 
-/// Turns an error answer into a [`StoreRefusal`], unless object_store handles it well.
+/// Returns whether the request completes an upload in parts.
+fn completes(request: &HttpRequest) -> bool {
+    let query = request.uri().query().unwrap_or_default();
+    request.method().as_str() == "POST" && query.contains("uploadId=")
+}
+
+/// Stores begin to answer a completion with 200 before they know its result. So an error may follow.
+async fn judge_completion(response: HttpResponse) -> Result<HttpResponse, HttpError> {
+    let (parts, body) = response.into_parts();
+    let body = beginning(body).await?;
+    let mut refusal = refusal(503, &body);
+    let Some(code) = refusal.code.as_deref() else {
+        return Ok(HttpResponse::from_parts(
+            parts,
+            HttpResponseBody::from(body),
+        ));
+    };
+    if !["InternalError", "ServiceUnavailable", "SlowDown"].contains(&code) {
+        refusal.status = 400;
+    }
+    Err(refused(refusal))
+}
+
+/// Turns an error answer into a [`StoreRefusal`], except for a missing blob.
 async fn judge(response: HttpResponse) -> Result<HttpResponse, HttpError> {
     let status = response.status().as_u16();
     match status {
-        // The store is busy, or two requests collided. object_store repeats these.
-        408 | 409 | 425 | 429 => Ok(response),
         // A redirect means that the bucket is in another region.
         300..=303 | 305.. => {
             let (parts, body) = response.into_parts();
@@ -152,7 +203,7 @@ async fn judge(response: HttpResponse) -> Result<HttpResponse, HttpError> {
     }
 }
 
-fn refused(refusal: StoreRefusal) -> HttpError {
+pub(super) fn refused(refusal: StoreRefusal) -> HttpError {
     let kind = if refusal.is_passing() {
         // object_store repeats this kind of error for every method, as it does for 5xx.
         HttpErrorKind::Request
@@ -182,6 +233,7 @@ pub(super) fn refusal(status: u16, body: &[u8]) -> StoreRefusal {
         let advice = match status {
             300..=399 => "the bucket is elsewhere: check region and endpoint",
             401 | 403 => "check the keys and what they may do",
+            408 | 409 | 425 | 429 => "the store is busy",
             500.. => "the store has trouble of its own",
             _ => "check the endpoint",
         };
@@ -242,6 +294,21 @@ mod tests {
         );
         let silent = refusal(404, b"<Code>NoSuchBucket</Code><Message></Message>").to_string();
         assert_eq!(silent, "NoSuchBucket (404): check the endpoint");
+    }
+
+    #[test]
+    fn only_a_busy_or_broken_store_is_asked_again() {
+        for (status, code, is_passing) in [
+            (503, "SlowDown", true),
+            (429, "TooManyRequests", true),
+            (409, "OperationAborted", true),
+            (409, "ObjectParentIsFile", false),
+            (501, "NotImplemented", false),
+            (403, "AccessDenied", false),
+        ] {
+            let refusal = refusal(status, format!("<Code>{code}</Code>").as_bytes());
+            assert_eq!(refusal.is_passing(), is_passing, "{refusal}");
+        }
     }
 
     #[test]

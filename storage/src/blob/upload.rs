@@ -9,14 +9,16 @@ use object_store::{MultipartUpload, ObjectStore, PutMultipartOptions, PutPayload
 use tokio::runtime::Handle;
 use tokio::task::{JoinError, JoinSet};
 
-use super::bucket::{PUT, S3Bucket, attributes, not_missing};
+use super::bucket::{PUT, S3Bucket, attributes};
+use super::failure::not_missing;
+use super::trace_context::inherited;
 use super::transport::COMPLETE_TIMEOUT;
 use super::{Error, Writer};
 
 /// Memory for a part is allocated in steps of this size.
 const BLOCK_BYTES: usize = 256 << 10;
-/// The pauses after each try to abort an upload.
-const ABORT_WAITS_S: [u64; 4] = [5, 15, 45, 0];
+/// The pauses between the tries to abort an upload.
+const ABORT_WAITS_S: [u64; 3] = [5, 15, 45];
 /// The slowest speed at which a store may copy the parts of an upload into one blob.
 const COMPLETE_BYTES_PER_S_MIN: u64 = 16 << 20;
 
@@ -86,9 +88,8 @@ impl BucketUpload {
             self.key.clone(),
             parts.upload.put_part(payload),
         );
-        parts
-            .in_flight
-            .spawn(async move { bucket.send(PUT, &key, bytes, part).await });
+        let sending = async move { bucket.send(PUT, &key, bytes, part).await };
+        parts.in_flight.spawn(inherited(sending));
         Ok(())
     }
 
@@ -129,10 +130,10 @@ impl BucketUpload {
         let completed = self.bucket.send_within(
             PUT,
             &self.key,
-            COMPLETE_TIMEOUT + copying,
+            COMPLETE_TIMEOUT.max(self.bucket.config().answer_timeout) + copying,
             parts.upload.complete(),
         );
-        completed.await.map_err(not_missing)?;
+        completed.await.map_err(not_forgotten)?;
         self.parts = None;
         Ok(())
     }
@@ -143,7 +144,7 @@ impl PartsInFlight {
     async fn wait_until_at_most(&mut self, in_flight_max: usize) -> Result<(), Error> {
         while self.in_flight.len() > in_flight_max {
             if let Some(part) = self.in_flight.join_next().await {
-                part.map_err(broken)?.map_err(not_missing)?;
+                part.map_err(broken)?.map_err(not_forgotten)?;
             }
         }
         Ok(())
@@ -157,7 +158,8 @@ impl PartsInFlight {
         }
     }
 
-    /// Aborts the upload in a separate task. If the store does not answer, the task tries again later.
+    /// Aborts the upload in a separate task. If the store does not answer, the task tries again later. Only the
+    /// end is logged: while a store is down, many uploads are given up.
     fn abandon(mut self, bucket: S3Bucket, key: String) {
         let Ok(runtime) = Handle::try_current() else {
             tracing::warn!(
@@ -167,14 +169,23 @@ impl PartsInFlight {
             return;
         };
         runtime.spawn(async move {
-            for wait_s in ABORT_WAITS_S {
-                match self.abort(&bucket, &key).await {
+            let mut waits = ABORT_WAITS_S.into_iter();
+            let error = loop {
+                let error = match self.abort(&bucket, &key).await {
                     Ok(()) => return tracing::debug!(key, "aborted an upload that was given up"),
-                    Err(error) => tracing::warn!(key, %error, wait_s, "can't abort an upload that was given up"),
+                    Err(error) => error,
+                };
+                match waits.next() {
+                    Some(wait_s) if matches!(error, Error::Unavailable { .. }) => {
+                        tracing::debug!(key, %error, wait_s, "can't abort an upload that was given up");
+                        tokio::time::sleep(Duration::from_secs(wait_s)).await;
+                    }
+                    Some(_) | None => break error,
                 }
-                tokio::time::sleep(Duration::from_secs(wait_s)).await;
-            }
-            tracing::error!(key, "parts of an upload stay in the bucket until its lifecycle rule removes them");
+            };
+            tracing::warn!(
+                key, %error, "parts of an upload stay in the bucket until its lifecycle rule removes them"
+            );
         });
     }
 }
@@ -221,6 +232,17 @@ impl Drop for BucketUpload {
 
 fn filling() -> PutPayloadMut {
     PutPayloadMut::new().with_block_size(BLOCK_BYTES)
+}
+
+/// Some stores keep unfinished uploads only in memory, and have forgotten them after a restart. The caller can
+/// send the same bytes again.
+fn not_forgotten(error: Error) -> Error {
+    match error {
+        Error::NotFound { .. } => {
+            Error::unavailable("it has forgotten the upload, as some stores do when they restart")
+        }
+        error => error,
+    }
 }
 
 /// The task of a part panicked, or the runtime stopped it.

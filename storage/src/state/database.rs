@@ -68,12 +68,24 @@ impl Database {
         }
         fs::create_dir_all(&path).map_err(|error| failed(&error))?;
         let db = open(&path, options, true)?.map_err(|error| failed(&error))?;
-        let encoded = postcard::to_stdvec(owner).map_err(|error| failed(&error))?;
-        db.put(OWNER, encoded)
-            .and_then(|()| db.put(FORMAT, FORMAT_NUMBER.to_be_bytes()))
-            .and_then(|()| db.flush())
+        db.put(FORMAT, FORMAT_NUMBER.to_be_bytes())
             .map_err(|error| failed(&error))?;
-        Ok(Arc::new(Self::new(db, dir)))
+        let db = Self::new(db, dir);
+        db.set_owner(owner)?;
+        Ok(Arc::new(db))
+    }
+
+    /// Writes down which node the database belongs to.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub(super) fn set_owner(&self, owner: &DirectoryOwner) -> Result<(), Fault> {
+        let what = "the owner of the state cannot be noted";
+        let encoded = postcard::to_stdvec(owner).map_err(|error| fault(what, &error))?;
+        self.db
+            .put(OWNER, encoded)
+            .and_then(|()| self.db.flush())
+            .map_err(|error| fault(what, &error))
     }
 
     /// Checks that `dir` contains a database that was not found damaged before.

@@ -122,11 +122,12 @@ impl RocksState {
     }
 
     /// Copies the state to the new directory `path`, for backups. [`RocksState::open`] can open it. On
-    /// the same file system the copy consists of hard links.
+    /// the same file system the copy consists of hard links. Returns a view of what was copied; commits
+    /// go on meanwhile.
     ///
     /// # Errors
     /// When the disk fails.
-    pub fn checkpoint(&self, path: &Path) -> Result<(), Fault> {
+    pub fn checkpoint(&self, path: &Path) -> Result<MarkedView, Fault> {
         let what = "no checkpoint can be made";
         fs::create_dir(path).map_err(|error| fault(what, &error))?;
         self.engine.make_durable()?;
@@ -136,6 +137,25 @@ impl RocksState {
             .and_then(|checkpoint| checkpoint.create_checkpoint(path.join(DATABASE)))
             .map_err(|error| fault(what, &error))?;
         DurableFile::create(path, flushed.commit_count()).map_err(|error| fault(what, &error))?;
+        Ok(MarkedView {
+            view: Arc::new(RocksView::take(&self.engine.db)?),
+            marker: flushed.marker,
+        })
+    }
+
+    /// Hands the copy of a state in `dir` over to another node. Nothing may have it open.
+    ///
+    /// # Errors
+    /// As [`RocksState::open`] for the owner `from`.
+    pub fn hand_over(
+        dir: &Path,
+        from: &DirectoryOwner,
+        to: &DirectoryOwner,
+        options: &Options,
+    ) -> Result<(), StateOpenError> {
+        Database::check_dir(dir)?;
+        let db = Database::open(dir, from, options)?;
+        db.set_owner(to)?;
         Ok(())
     }
 

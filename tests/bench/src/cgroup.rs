@@ -91,8 +91,9 @@ mod tests {
             std::thread::yield_now();
         }
         let used = load::cpu::of_family(child.id()).unwrap() - before;
+        let passed = began.elapsed();
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(used < Duration::from_millis(250), "{used:?}");
+        assert!(used < passed / 4, "{used:?} of {passed:?}");
     }
 }

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Error, Result};
 use harness::cluster::{KEYS, Node, S3, ask, command};
-use harness::process::{Process, run};
+use harness::ports::free_address;
+use harness::process::{Process, run, words};
 
 use crate::process::{await_port, await_that, stop};
 use crate::quick;
@@ -80,6 +81,8 @@ pub(crate) struct Cluster {
     s3: S3,
     members: Vec<Node>,
     join_token: String,
+    /// More lines of the configuration in production.
+    more_settings: String,
     /// Whether data is being loaded; cheap settings are used then.
     is_loading: bool,
     /// Time from the start of the first node's process, on an empty directory, until it was ready.
@@ -108,6 +111,7 @@ impl Cluster {
             s3: S3::new(dir.join("s3"), logs.join("s3.log"))?,
             members,
             join_token: String::new(),
+            more_settings: String::new(),
             is_loading: true,
             first_start: Duration::ZERO,
         };
@@ -149,7 +153,8 @@ impl Cluster {
         &mut self,
         work: impl FnOnce(&Path) -> Result<()>,
     ) -> Result<Duration> {
-        std::fs::write(self.config_file(), config(false)).context("writing the configuration")?;
+        let settings = config(false) + &self.more_settings;
+        std::fs::write(self.config_file(), settings).context("writing the configuration")?;
         let nodes = self.members.iter_mut();
         let running = nodes.filter_map(|member| member.process.take());
         for process in running.chain(self.s3.process.take()).collect::<Vec<_>>() {
@@ -168,6 +173,33 @@ impl Cluster {
             self.await_ready(n)?;
         }
         Ok(began.elapsed())
+    }
+
+    /// From their next start on, the nodes do everything by which operators can watch them. They send traces to
+    /// this `collector`.
+    pub(crate) fn watch(&mut self, collector: &str, city_data: Option<&Path>) -> Result<()> {
+        for member in &mut self.members {
+            let ports = [free_address()?, free_address()?];
+            let [metrics, profiles] = ports.map(|port| port.to_string());
+            member.extra = words(&[
+                "--trace-endpoint",
+                collector,
+                "--admin-listen",
+                &metrics,
+                "--pprof-listen",
+                &profiles,
+            ]);
+        }
+        if let Some(data) = city_data {
+            let data = data.canonicalize().context("looking for city data")?;
+            self.more_settings = format!("[admin]\ncity_data = {data:?}\n");
+        }
+        Ok(())
+    }
+
+    pub(crate) fn data_directories(&self) -> Vec<PathBuf> {
+        let members = self.members.iter();
+        members.map(|member| member.data.clone()).collect()
     }
 
     /// Kills the leader with SIGKILL. Returns its number, from 0, and the addresses of the others.

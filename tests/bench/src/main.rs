@@ -10,6 +10,7 @@
 mod case;
 mod cgroup;
 mod cluster;
+mod compare;
 mod depth;
 mod failover;
 mod goals;
@@ -50,6 +51,8 @@ struct Cli {
 enum Command {
     /// Starts an S3 and three nodes, loads data, measures, and prints tables.
     Run(Box<Run>),
+    /// Compares the processor time of feeds and likes with that of an older build.
+    Compare(compare::Compare),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]
     Serve(Serve),
@@ -160,6 +163,7 @@ enum Serve {
 fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Run(run) => rounds::run(&run),
+        Command::Compare(compare) => compare.run(),
         Command::Serve(serve) => match serve {
             Serve::Web { listen } => yardstick::web::serve(listen),
             Serve::Stack {

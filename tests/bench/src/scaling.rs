@@ -85,7 +85,7 @@ fn point(
     }
     let name = format!("{} at {nodes} nodes", scenario.name());
     let samples = (1..=run.rounds)
-        .map(|round| small.sample(run, round, &name))
+        .map(|round| small.sample(run.seconds, round, &name))
         .collect::<Result<Vec<_>>>()?;
     drop(small);
     std::fs::remove_dir_all(&dir).with_context(|| format!("removing {}", dir.display()))?;

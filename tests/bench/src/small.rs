@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use load::{Api, Pace, Plan, Progress, Scenario, Sizes, Until, World};
 
-use crate::Run;
 use crate::case::USUAL;
 use crate::cluster::Cluster;
 use crate::meter::Disk;
@@ -36,6 +35,18 @@ impl Small {
         nodes: usize,
         scenario: Scenario,
     ) -> Result<Self> {
+        Self::start_with(yin, dir, logs, nodes, scenario, |_| Ok(()))
+    }
+
+    /// Does the same. `equip` may change the cluster before the nodes start with production settings.
+    pub(crate) fn start_with(
+        yin: &Path,
+        dir: &Path,
+        logs: &Path,
+        nodes: usize,
+        scenario: Scenario,
+        equip: impl FnOnce(&mut Cluster) -> Result<()>,
+    ) -> Result<Self> {
         for folder in [dir, logs] {
             std::fs::create_dir_all(folder)
                 .with_context(|| format!("making {}", folder.display()))?;
@@ -44,6 +55,7 @@ impl Small {
         let places = cluster.nodes();
         let world = World::load(&places, USUAL, SIZES, "scale", load::CLIP.into(), &Silent);
         let world = world.context("loading data")?;
+        equip(&mut cluster)?;
         cluster.go_into_production()?;
         let disk = Disk::of(dir)?;
         let api = Api {
@@ -58,13 +70,18 @@ impl Small {
         &self.cluster
     }
 
+    /// Measures this scenario from now on.
+    pub(crate) fn turn_to(&mut self, scenario: Scenario) {
+        self.api.scenario = scenario;
+    }
+
     /// Measures once with the usual number of connections and prints the result as that of `name`.
-    pub(crate) fn sample(&self, run: &Run, round: usize, name: &str) -> Result<Sample> {
+    pub(crate) fn sample(&self, seconds: f64, round: usize, name: &str) -> Result<Sample> {
         let plan = Plan {
             connections: USUAL,
             pace: Pace::Closed,
-            until: Until::Time(Duration::from_secs_f64(run.seconds)),
-            warm_up: Duration::from_secs_f64(run.seconds / 5.0),
+            until: Until::Time(Duration::from_secs_f64(seconds)),
+            warm_up: Duration::from_secs_f64(seconds / 5.0),
             threads: 1,
             seed: round as u64,
         };

@@ -41,7 +41,7 @@ pub(crate) fn measure(run: &Run, dir: &Path, logs: &Path) -> Result<Vec<Line>> {
         .collect::<Result<Vec<_>>>()?;
     for round in 1..=run.rounds {
         for (name, small, samples) in &mut sides {
-            samples.push(small.sample(run, round, name)?);
+            samples.push(small.sample(run.seconds, round, name)?);
         }
     }
     let line = |(name, _, samples): (&str, Small, _)| Line {

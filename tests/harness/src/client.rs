@@ -1,12 +1,14 @@
 //! Sends requests the way existing apps do: POST parameters are in the query.
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;
+
+use crate::wait::{PATIENCE, PAUSE};
 
 /// One client at one node.
 #[derive(Clone)]
@@ -111,11 +113,17 @@ impl Client {
     pub fn at_address(base: String, address: Option<IpAddr>) -> Self {
         let http = reqwest::Client::builder()
             .local_address(address)
-            .timeout(Duration::from_secs(20))
+            .timeout(PATIENCE)
             .pool_max_idle_per_host(64)
             .build()
             .expect("a client can be made");
         Self { http, base }
+    }
+
+    /// Returns the same client with connections of another kind, for example HTTPS.
+    #[must_use]
+    pub fn over(self, http: reqwest::Client) -> Self {
+        Self { http, ..self }
     }
 
     /// Returns the same client for another node.
@@ -131,13 +139,14 @@ impl Client {
         send(request).await.outcome
     }
 
-    /// Sends a GET and returns the body.
+    /// Sends a GET and returns the body. While a new leader is elected, nodes answer 503. Like any app, it
+    /// then asks again for a while. On a machine that stands still for a moment, that may happen at any time.
     ///
     /// # Panics
     /// When there is no JSON answer with HTTP 200.
     pub async fn get(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
-        let request = self.http.get(self.url(path)).query(parameters);
-        answered(path, self.send(request).await)
+        let request = || self.http.get(self.url(path)).query(parameters);
+        self.read(path, request).await
     }
 
     /// As [`Client::get`], with everything that is committed. With its token alone, a client only sees at once
@@ -146,9 +155,26 @@ impl Client {
     /// # Panics
     /// As [`Client::get`].
     pub async fn get_newest(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
-        let request = self.http.get(self.url(path)).query(parameters);
-        let request = request.header("X-Yin-Consistency", "linearizable");
-        answered(path, self.send(request).await)
+        let request = || {
+            let request = self.http.get(self.url(path)).query(parameters);
+            request.header("X-Yin-Consistency", "linearizable")
+        };
+        self.read(path, request).await
+    }
+
+    async fn read(&self, path: &str, request: impl Fn() -> RequestBuilder) -> Value {
+        let begun = Instant::now();
+        loop {
+            match self.send(request()).await {
+                Outcome::NotApplied(why) | Outcome::Unknown(why)
+                    if why.starts_with("503") && begun.elapsed() < PATIENCE =>
+                {
+                    eprintln!("{path} is asked for again: {why}");
+                    tokio::time::sleep(PAUSE).await;
+                }
+                outcome => return answered(path, outcome),
+            }
+        }
     }
 
     /// Sends a POST with the parameters in the query and returns the body.

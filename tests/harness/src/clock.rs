@@ -104,18 +104,25 @@ mod tests {
         i64::try_from(now.as_secs()).unwrap()
     }
 
+    /// Returns whether this clock is ahead by `seconds`, however long `date` takes.
+    fn is_ahead(clock: &Clock, seconds: i64) -> bool {
+        let before = real();
+        let shown = shown(clock) - seconds;
+        (before - 1..=real() + 1).contains(&shown)
+    }
+
     #[test]
     fn it_jumps_drifts_and_comes_back() {
         let dir = tempfile::tempdir().unwrap();
         let library = build(dir.path()).unwrap();
         let clock = Clock::new(library, dir.path().join("setting")).unwrap();
-        assert!((shown(&clock) - real()).abs() <= 2);
+        assert!(is_ahead(&clock, 0));
         clock.set_ahead(-262).unwrap();
-        assert!((shown(&clock) - real() + 262).abs() <= 2);
+        assert!(is_ahead(&clock, -262));
         clock.set(0, 1_000_000_000).unwrap();
         std::thread::sleep(Duration::from_millis(100));
         assert!(shown(&clock) - real() > 50, "a thousand times as fast");
         clock.set(0, 0).unwrap();
-        assert!((shown(&clock) - real()).abs() <= 2);
+        assert!(is_ahead(&clock, 0));
     }
 }

@@ -203,6 +203,16 @@ impl Node {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
+    /// Waits until its output contains `words`. A node writes its log in the background.
+    pub async fn says(&self, words: &str) {
+        wait::until(
+            &format!("{} to log: {words}", self.url()),
+            PATIENCE,
+            || async { self.log().contains(words).then_some(()) },
+        )
+        .await;
+    }
+
     /// Sends a command, such as `status`, over the admin socket.
     ///
     /// # Errors

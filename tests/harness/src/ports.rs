@@ -1,8 +1,9 @@
 //! Finds free loopback addresses for the servers that tests start as processes.
+use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 /// The file in which Linux shows the port range for outgoing connections.
 const OUTGOING: &str = "/proc/sys/net/ipv4/ip_local_port_range";
@@ -10,37 +11,77 @@ const OUTGOING: &str = "/proc/sys/net/ipv4/ip_local_port_range";
 const OUTGOING_BY_DEFAULT: RangeInclusive<u16> = 32_768..=60_999;
 /// Lower ports are privileged, or often used by developers' own servers.
 const FIRST: u16 = 10_240;
-/// A prime, so that processes with neighbouring ids start far from one another.
-const STRIDE: usize = 97;
+/// Ports are claimed in blocks of so many.
+const BLOCK: usize = 32;
 
 /// Returns an address on 127.0.0.1 that is free for TCP and UDP now, with a port that the kernel
 /// never gives to an outgoing connection.
 ///
 /// The kernel picks a port for each outgoing connection from a fixed range. Such a port may be
 /// taken before the server listens, or while the server is down. Even the connection that checks
-/// whether the server is up may get it, and then talks to itself. Each call tries ports that this
-/// process has not tried yet, until all were tried.
+/// whether the server is up may get it, and then talks to itself. No address is returned twice, also
+/// not to another process that runs at the same time.
 ///
 /// # Errors
 /// Every port is in use.
 pub fn free_address() -> io::Result<SocketAddr> {
-    static TRIED: AtomicUsize = AtomicUsize::new(0);
-    let ports = ports(&outgoing());
-    let start = std::process::id() as usize * STRIDE;
-    first_free(ports.iter().map(|_| {
-        let turn = TRIED.fetch_add(1, Ordering::Relaxed);
-        ports[start.wrapping_add(turn) % ports.len()]
-    }))
+    static SUPPLY: LazyLock<Mutex<Supply>> = LazyLock::new(|| {
+        let ports = ports(&outgoing());
+        let mut blocks: VecDeque<_> = ports.chunks(BLOCK).map(<[u16]>::to_vec).collect();
+        let count = blocks.len();
+        // Processes with neighbouring ids begin at other blocks.
+        blocks.rotate_left(std::process::id() as usize % count);
+        Mutex::new(Supply::new(blocks))
+    });
+    let mut supply = SUPPLY.lock().unwrap_or_else(PoisonError::into_inner);
+    supply.next_free()
 }
 
-fn first_free(ports: impl Iterator<Item = u16>) -> io::Result<SocketAddr> {
-    let mut addresses = ports.map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
-    addresses.find(is_free).ok_or_else(|| {
-        io::Error::new(
-            io::ErrorKind::AddrInUse,
-            "each port on loopback is in use: end servers that are not needed (`ss -ltn`)",
-        )
-    })
+/// The ports that this process may still give out.
+struct Supply {
+    /// Those that were not tried yet.
+    blocks: VecDeque<Vec<u16>>,
+    /// What is left of the claimed block.
+    left: VecDeque<u16>,
+    /// The first port of each claimed block. While it is held, other processes leave out the block.
+    claims: Vec<TcpListener>,
+}
+
+impl Supply {
+    fn new(blocks: VecDeque<Vec<u16>>) -> Self {
+        Self {
+            blocks,
+            left: VecDeque::new(),
+            claims: Vec::new(),
+        }
+    }
+
+    fn next_free(&mut self) -> io::Result<SocketAddr> {
+        loop {
+            while let Some(port) = self.left.pop_front() {
+                let address = on_loopback(port);
+                if is_free(&address) {
+                    return Ok(address);
+                }
+            }
+            let Some(block) = self.blocks.pop_front() else {
+                return Err(io::Error::new(
+                    io::ErrorKind::AddrInUse,
+                    "each port on loopback is in use: end servers that are not needed (`ss -ltn`)",
+                ));
+            };
+            let mut block = VecDeque::from(block);
+            let claim = block.pop_front().map(on_loopback).map(TcpListener::bind);
+            if let Some(Ok(claim)) = claim {
+                self.claims.push(claim);
+                self.left = block;
+            }
+        }
+    }
+}
+
+fn on_loopback(port: u16) -> SocketAddr {
+    SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
 fn is_free(address: &SocketAddr) -> bool {
@@ -100,21 +141,30 @@ mod tests {
         assert_eq!(given.len(), 200);
     }
 
-    #[test]
-    fn a_port_in_use_is_passed_over() {
-        let addresses: Vec<SocketAddr> = (0..3).map(|_| free_address().unwrap()).collect();
-        let _listening = TcpListener::bind(addresses[0]).unwrap();
-        let _bound = UdpSocket::bind(addresses[1]).unwrap();
-        let found = first_free(addresses.iter().map(SocketAddr::port)).unwrap();
-        assert_eq!(found, addresses[2]);
+    /// Returns the ports of a block that no other test gets, and a function that plays another process there.
+    fn block() -> (Vec<u16>, impl Fn() -> Supply) {
+        let ports: Vec<u16> = (0..4).map(|_| free_address().unwrap().port()).collect();
+        let blocks = VecDeque::from([ports.clone()]);
+        (ports, move || Supply::new(blocks.clone()))
     }
 
     #[test]
-    fn that_all_are_in_use_is_an_error_that_says_so() {
-        let address = free_address().unwrap();
-        let _listening = TcpListener::bind(address).unwrap();
-        let error = first_free(std::iter::once(address.port())).unwrap_err();
+    fn a_port_in_use_is_passed_over() {
+        let (ports, supply) = block();
+        let _listening = TcpListener::bind(on_loopback(ports[1])).unwrap();
+        let _bound = UdpSocket::bind(on_loopback(ports[2])).unwrap();
+        assert_eq!(supply().next_free().unwrap(), on_loopback(ports[3]));
+    }
+
+    #[test]
+    fn two_processes_get_no_port_of_the_same_block() {
+        let (ports, supply) = block();
+        let mut first = supply();
+        assert_eq!(first.next_free().unwrap(), on_loopback(ports[1]));
+        let error = supply().next_free().unwrap_err();
         assert!(error.to_string().contains("in use"), "{error}");
+        drop(first);
+        assert_eq!(supply().next_free().unwrap(), on_loopback(ports[1]));
     }
 
     #[test]

@@ -11,6 +11,9 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::wait::{PATIENCE, PAUSE};
 
+/// How long [`Process::memory`] looks. An allocator gives back unused memory after some seconds.
+const MEMORY_FOR: Duration = Duration::from_secs(12);
+
 /// A running process; killed when dropped. Errors name it by its log.
 pub struct Process {
     child: Child,
@@ -39,6 +42,28 @@ impl Process {
     /// to another process.
     pub fn pid(&self) -> u32 {
         self.child.id()
+    }
+
+    /// Returns the memory that belongs to this process alone, in bytes, without its program and other files. Looks
+    /// for some seconds and takes the smallest value, since answers that are under way need some, too.
+    ///
+    /// # Errors
+    /// When the process has ended.
+    pub async fn memory(&self) -> Result<u64> {
+        let file = format!("/proc/{}/status", self.pid());
+        let begun = Instant::now();
+        let mut least_kib = u64::MAX;
+        while begun.elapsed() < MEMORY_FOR {
+            let status = std::fs::read_to_string(&file);
+            let status =
+                status.with_context(|| format!("reading the memory of {}", self.name()))?;
+            let line = status.lines().find_map(|it| it.strip_prefix("RssAnon:"));
+            let kib = line.and_then(|it| it.trim().strip_suffix(" kB")?.parse::<u64>().ok());
+            let kib = kib.with_context(|| format!("{} has ended", self.name()))?;
+            least_kib = least_kib.min(kib);
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(least_kib << 10)
     }
 
     /// Returns how the process ended, or `None` while it runs.

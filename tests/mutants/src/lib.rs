@@ -43,6 +43,7 @@ pub const ALL: &[&str] = &[
     "waiter-not-woken",
     "late-not-applied",
     "session-not-revoked",
+    "settings-apart",
 ];
 
 /// Returns whether this mutant is switched on in this process.

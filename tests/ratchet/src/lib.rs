@@ -12,7 +12,7 @@ use api::seam::{Random as _, SystemRandom, ThreadPool};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
-use axum::http::Request;
+use axum::http::{Method, Request};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http_body_util::BodyExt as _;
@@ -24,7 +24,7 @@ use model::id::{NodeId, UserId, VideoId};
 use model::token::TokenHash;
 use model::video::{BlobRef, Publish};
 use raft::clock::SystemClock;
-use raft::interface::Proposal;
+use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
 use sha2::{Digest as _, Sha256};
 use storage::blob::memory::MemoryBlobs;
@@ -39,6 +39,8 @@ use transport::memory::{Hub, address_of};
 use transport::network::{Network as _, PeerId};
 
 const WITHIN: Duration = Duration::from_secs(60);
+/// Before a session is asked for again.
+const PAUSE: Duration = Duration::from_millis(20);
 const EPOCH: u32 = 1;
 const POSITION_KEY: [u8; 32] = [7; 32];
 
@@ -56,6 +58,8 @@ pub struct Scale {
 pub enum Kind {
     /// The caller's own profile, with token and position.
     User,
+    /// The same with only the token, as existing apps ask: the node has to know that nothing newer is missing.
+    UserByToken,
     /// The newest videos, without a token.
     Feed,
     /// The newest videos, with token and position.
@@ -66,12 +70,15 @@ pub enum Kind {
     Published,
     /// The followers of a user, with token and position.
     Followers,
+    /// A like, or the removal of one, with token and position.
+    Like,
 }
 
 impl Kind {
-    /// All kinds.
-    pub const ALL: [Self; 6] = [
+    /// All kinds of reads. Other threads do a part of each write.
+    pub const READS: [Self; 7] = [
         Self::User,
+        Self::UserByToken,
         Self::Feed,
         Self::FeedWithViewer,
         Self::OlderFeed,
@@ -83,11 +90,13 @@ impl Kind {
     pub fn name(self) -> &'static str {
         match self {
             Self::User => "user",
+            Self::UserByToken => "user_by_token",
             Self::Feed => "feed",
             Self::FeedWithViewer => "feed_with_viewer",
             Self::OlderFeed => "older_feed",
             Self::Published => "published",
             Self::Followers => "followers",
+            Self::Like => "like",
         }
     }
 }
@@ -132,6 +141,7 @@ impl Served {
             _dir: dir,
         };
         served.fill(scale);
+        served.hold_sessions();
         served
     }
 
@@ -162,7 +172,7 @@ impl Served {
         let token = &self.tokens[who];
         let middle = self.middle;
         let path = match kind {
-            Kind::User => format!("/douyin/user/?user_id={id}&token={token}"),
+            Kind::User | Kind::UserByToken => format!("/douyin/user/?user_id={id}&token={token}"),
             Kind::Feed => "/douyin/feed/".to_owned(),
             Kind::FeedWithViewer => format!("/douyin/feed/?token={token}"),
             Kind::OlderFeed => format!("/douyin/feed/?latest_time={middle}"),
@@ -170,9 +180,24 @@ impl Served {
             Kind::Followers => {
                 format!("/douyin/relation/follower/list/?user_id={id}&token={token}")
             }
+            Kind::Like => {
+                // Each user likes a video, and the next time takes that back.
+                let turn = round / self.users.len();
+                let video = self.videos[turn / 2 % self.videos.len()];
+                let action = 1 + turn % 2;
+                format!(
+                    "/douyin/favorite/action/?video_id={video}&action_type={action}&token={token}"
+                )
+            }
         };
-        let mut request = Request::get(path).header("Host", "127.0.0.1:8080");
-        if !matches!(kind, Kind::Feed | Kind::OlderFeed) {
+        let method = if kind == Kind::Like {
+            Method::POST
+        } else {
+            Method::GET
+        };
+        let request = Request::builder().method(method).uri(path);
+        let mut request = request.header("Host", "127.0.0.1:8080");
+        if !matches!(kind, Kind::Feed | Kind::OlderFeed | Kind::UserByToken) {
             request = request.header("X-Yin-Session", &self.position);
         }
         let peer = SocketAddr::from(([127, 0, 0, 1], 50_000));
@@ -220,6 +245,28 @@ impl Served {
                 self.write(Some(token), follow);
             }
         }
+    }
+
+    /// Waits until this node holds the session of each user, as those of clients that stay here. That is possible
+    /// a moment after the start, when the feature level has risen.
+    fn hold_sessions(&self) {
+        let holding = async {
+            for (_, token) in &self.users {
+                while self.is_missing(*token) {
+                    let read = self.replica.read(Consistency::Token(*token), WITHIN);
+                    read.await.expect("one node alone can read");
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        };
+        let held = async { tokio::time::timeout(WITHIN, holding).await };
+        let held = self.runtime.block_on(held);
+        held.expect("a node alone gets all sessions");
+    }
+
+    fn is_missing(&self, session: TokenHash) -> bool {
+        let reading = self.replica.read_at_once(session);
+        reading.expect("the state can be read").is_none()
     }
 
     fn write(&mut self, actor: Option<TokenHash>, operation: Operation) -> Reply {
@@ -291,8 +338,11 @@ fn router(replica: &Replica, dir: &std::path::Path) -> Router {
         room: Arc::new(|| true),
         is_bucket_usable: Arc::new(|| true),
         edge: api::edge::Edge::default(),
+        on_feed: Arc::new(|_| {}),
+        follows: Arc::new(|_| false),
         draining: watch::channel(false).1,
         load: api::Load::default(),
+        traces: api::traces::Traces::default(),
     };
     api::router(api::Options::default(), parts).expect("the settings make sense")
 }

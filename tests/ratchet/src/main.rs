@@ -1,11 +1,11 @@
-//! Prints what reads cost in one node without the network: see [`ratchet`].
+//! Prints what requests cost in one node without the network: see [`ratchet`].
 //!
-//! The processor time is that of the thread that answers. To count instructions:
-//! `valgrind --tool=callgrind --toggle-collect=ratchet::Served::ask reads --requests 200`.
+//! The processor time is that of the thread that answers. `compare.sh` counts instructions and allocations,
+//! and compares them with an older commit.
 use clap::Parser;
 use ratchet::{Kind, Scale, Served, observe};
 
-/// Measures reads on one node.
+/// Measures reads and likes on one node.
 #[derive(Parser)]
 struct Flags {
     /// Requests of each kind.
@@ -36,7 +36,7 @@ fn main() {
     };
     let served = Served::start(scale, flags.value_cache_bytes);
     println!("{:<18} {:>8} {:>12}", "kind", "bytes", "µs processor");
-    for kind in Kind::ALL {
+    for kind in Kind::READS.into_iter().chain([Kind::Like]) {
         if flags.kind.as_ref().is_some_and(|name| name != kind.name()) {
             continue;
         }

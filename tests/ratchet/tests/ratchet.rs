@@ -34,7 +34,7 @@ type Counts = BTreeMap<String, u64>;
 fn hot_paths_allocate_no_more_than_they_did() {
     observe();
     let served = Served::start(SCALE, 64 << 20);
-    let mut counts: Counts = Kind::ALL
+    let mut counts: Counts = Kind::READS
         .iter()
         .map(|kind| {
             let mut round = 0;

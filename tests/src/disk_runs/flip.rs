@@ -1,6 +1,7 @@
 //! Flips one bit in a file of an open state. Afterwards every read is right, or it fails. A state
 //! with a failed read reports the damage, and refuses to open again.
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -73,18 +74,22 @@ fn read(state: &RocksState, known: &Pairs, damage: &str) -> Result<Option<String
     }
 }
 
-/// Flips one random bit in the largest `.sst` file.
+/// Flips one random bit in the largest `.sst` file. RocksDB may remove files at any moment.
 fn flip(rng: &mut Rng, dir: &Path) -> Result<String, Trouble> {
     let mut largest: Option<(u64, PathBuf)> = None;
     for entry in fs::read_dir(dir).map_err(own_failure)? {
         let path = entry.map_err(own_failure)?.path();
-        let bytes = path.metadata().map_err(own_failure)?.len();
+        let bytes = path.metadata().map_or(0, |metadata| metadata.len());
         if path.extension().is_some_and(|it| it == "sst") {
             largest = largest.max(Some((bytes, path)));
         }
     }
     let (bytes, path) = largest.ok_or_else(|| own_failure("nothing reached the disk"))?;
     let at = rng.below(bytes);
-    crate::damage::try_flip_bit(&path, at).map_err(own_failure)?;
-    Ok(format!("a bit flipped at byte {at} of {bytes}"))
+    match crate::damage::try_flip_bit(&path, at) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => flip(rng, dir),
+        flipped => flipped
+            .map(|()| format!("a bit flipped at byte {at} of {bytes}"))
+            .map_err(own_failure),
+    }
 }

@@ -423,6 +423,8 @@ fn http2(rng: &mut Rng) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn world() -> World {
@@ -438,10 +440,10 @@ mod tests {
     fn every_endpoint_of_the_contract_is_asked() {
         let routes = concat!(env!("CARGO_MANIFEST_DIR"), "/../api/src/server/routes.rs");
         let routes = std::fs::read_to_string(routes).expect("the router can be read");
-        let endpoints: Vec<&str> = routes
-            .lines()
-            .filter_map(|line| line.trim().strip_prefix("route(")?.split('"').nth(1))
-            .filter(|path| path.starts_with("/douyin/"))
+        let endpoints: BTreeSet<&str> = (routes.split("#[cfg(test)]").next())
+            .expect("the router has text")
+            .split('"')
+            .filter(|text| text.starts_with("/douyin/"))
             .collect();
         assert!(endpoints.len() >= 16, "the router was not understood");
         for endpoint in endpoints {

@@ -97,6 +97,8 @@ pub(super) struct Oracle {
     members: Vec<bool>,
     is_founded: bool,
     settings: BTreeMap<String, String>,
+    /// By setting: the number of its last change.
+    revisions: BTreeMap<String, u64>,
 }
 
 type Answer = Result<Reply, Rejection>;
@@ -189,8 +191,12 @@ impl Oracle {
             | Operation::MarkBucket(_)
             | Operation::ClaimBucket(_)
             | Operation::RenewNode(_)
-            | Operation::WithdrawJoinToken(_) => self.act_on_cluster(&command.operation, now),
+            | Operation::WithdrawJoinToken(_)
+            | Operation::ChangeSettings(_) => self.act_on_cluster(&command.operation, now),
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, asked),
+            Operation::ReportTraffic(_) | Operation::Import(_) => {
+                unreachable!("random histories have no traffic and no imports")
+            }
         }
     }
 

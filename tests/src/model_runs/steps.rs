@@ -13,6 +13,7 @@ use model::idempotency::{IdempotencyKey, Idempotent};
 use model::level;
 use model::message::SendMessage;
 use model::relation::{Follow, Unfollow};
+use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
 use model::token::TokenHash;
@@ -295,6 +296,9 @@ impl Steps {
                     ("cluster.voters", "5"),
                     ("no.such", "1"),
                 ][rng.index(7)];
+                if rng.in_thousand(500) {
+                    return change_setting(rng, oracle, name, value);
+                }
                 Operation::Configure(Configure {
                     name: name.to_owned(),
                     value: value.to_owned(),
@@ -302,6 +306,21 @@ impl Steps {
             }
         }
     }
+}
+
+/// Sometimes the author has not seen the latest value, and sometimes the default comes back.
+fn change_setting(rng: &mut Rng, oracle: &Oracle, name: &str, value: &str) -> Operation {
+    let value = if rng.in_thousand(250) { "" } else { value };
+    let edit = SettingEdit {
+        name: name.to_owned(),
+        value: value.to_owned(),
+        seen: oracle.revision(name) + u64::from(rng.in_thousand(100)),
+    };
+    Operation::ChangeSettings(ChangeSettings {
+        edits: vec![edit],
+        author: "anna".to_owned(),
+        reason: String::new(),
+    })
 }
 
 /// Mostly an existing one.

@@ -305,8 +305,11 @@ impl Boot {
                 room: Arc::new(|| true),
                 is_bucket_usable: Arc::new(|| true),
                 edge: api::edge::Edge::default(),
+                on_feed: Arc::new(|_| {}),
+                follows: Arc::new(|_| false),
                 draining: watch::channel(false).1,
                 load: api::Load::default(),
+                traces: api::traces::Traces::default(),
             },
         )
         .map_err(|invalid| invalid.to_string())?;

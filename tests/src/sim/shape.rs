@@ -189,6 +189,7 @@ impl Shape {
                 upload_per_user: free,
                 write_per_address: free,
                 write_per_user: free,
+                ..api::RateLimits::default()
             },
             ..api::Options::default()
         }

@@ -28,6 +28,14 @@ async fn got(request: RequestBuilder) -> (u16, String) {
     (status, answer.text().await.expect("a body"))
 }
 
+/// Waits until a node answers this to `/readyz`.
+async fn answers(client: &Client, status: u16, text: &str) {
+    wait::until(&format!("{text} from /readyz"), PATIENCE, || async {
+        (got(get(client, "/readyz")).await == (status, text.to_owned())).then_some(())
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn strangers_learn_ready_or_not_and_operators_the_rest() {
     let address = free_address().expect("a free port");
@@ -39,7 +47,7 @@ async fn strangers_learn_ready_or_not_and_operators_the_rest() {
     })
     .await;
     let strangers = cluster.nodes[0].client();
-    assert_eq!(got(get(&strangers, "/readyz")).await, (200, READY.into()));
+    answers(&strangers, 200, READY).await;
     let (status, text) = got(get(&strangers, "/metrics")).await;
     assert!(status == 404 && !text.contains("yin_"), "{text}");
 
@@ -57,19 +65,18 @@ async fn strangers_learn_ready_or_not_and_operators_the_rest() {
     }
     let (_, metrics) = got(get(&admin, "/metrics").bearer_auth(token)).await;
     assert!(metrics.contains("# HELP yin_http_in_flight "), "{metrics}");
-    let (_, status) = got(get(&admin, "/status").basic_auth("anna", Some(token))).await;
-    let status: Value = serde_json::from_str(&status).expect("JSON");
-    assert_eq!(status["voters_alive"], 2, "{status:#}");
-    let drain = admin.raw(Method::POST, "/drain").bearer_auth(token);
-    assert_eq!(got(drain.json(&0)).await.0, 404, "it only reads");
-    let log = cluster.nodes[0].log();
-    assert!(log.contains("crosses the network in clear"), "{log}");
-
-    cluster.kill(1);
-    wait::until("the quorum to be missed", PATIENCE, || async {
-        (got(get(&strangers, "/readyz")).await == (503, NOT_READY.into())).then_some(())
+    wait::until("two living voters", PATIENCE, || async {
+        let (_, status) = got(get(&admin, "/status").basic_auth("anna", Some(token))).await;
+        let status: Value = serde_json::from_str(&status).expect("JSON");
+        (status["voters_alive"] == 2).then_some(())
     })
     .await;
+    let drain = admin.raw(Method::POST, "/drain").bearer_auth(token);
+    assert_eq!(got(drain.json(&0)).await.0, 404, "it only reads");
+    cluster.nodes[0].says("crosses the network in clear").await;
+
+    cluster.kill(1);
+    answers(&strangers, 503, NOT_READY).await;
     let (status, why) = got(get(&admin, "/readyz").bearer_auth(token)).await;
     assert!(status == 503 && why.contains("no quorum"), "{why}");
 }
@@ -104,9 +111,8 @@ async fn the_admin_port_answers_during_a_start_and_beside_silent_connections() {
     cluster.nodes[0].extra = words(&["--admin-listen", &taken]);
     cluster.run(0);
     cluster.nodes[0].ready().await;
-    let log = cluster.nodes[0].log();
     let said = format!("listening for operators on {taken}");
-    assert!(log.contains(&said), "{log}");
+    cluster.nodes[0].says(&said).await;
     cluster.stop(0).await;
 
     let (file, token) = (cluster.dir.path().join("token"), "the-same-for-all-nodes");

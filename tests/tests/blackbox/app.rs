@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use crate::browser;
 
-/// Time limit for the npm registry, and for the whole story, which takes one or two minutes on an idle machine.
+/// Time limit for the whole story, which takes a minute on an idle machine, and for the npm registry.
 const PATIENCE: Duration = Duration::from_secs(600);
 /// The pictures in the README.
 const PICTURES: [&str; 2] = ["app-wide.jpg", "app-phone.jpg"];
@@ -35,9 +35,15 @@ async fn people_meet_in_firefox_too() {
     play_in_long_runs("story.mjs", "firefox").await;
 }
 
+#[tokio::test]
+async fn a_picture_moves_soon_on_a_slow_line() {
+    play_in_long_runs("first-picture.mjs", "chromium").await;
+}
+
 async fn play_in_long_runs(script: &str, program: &str) {
-    if !is_set("YIN_LONG") || is_set("YIN_WITHOUT_CHROMIUM") {
-        println!("left out: it needs YIN_LONG=1, browsers and Node.js");
+    // Firefox plays videos with the libraries of ffmpeg, and `first-picture.mjs` makes some with ffmpeg.
+    if !is_set("YIN_LONG") || is_set("YIN_WITHOUT_CHROMIUM") || is_set("YIN_WITHOUT_FFMPEG") {
+        println!("left out: it needs YIN_LONG=1, browsers, Node.js and ffmpeg");
         return;
     }
     let advice = "`deploy/install-deps.sh --long` installs it";
@@ -71,7 +77,7 @@ async fn play(script: &str, program: &str, advice: &str) -> PathBuf {
 }
 
 /// Runs a program to its end and returns its output.
-async fn run(command: &mut Command) -> String {
+pub(crate) async fn run(command: &mut Command) -> String {
     command.stdin(Stdio::null()).kill_on_drop(true);
     let output = tokio::time::timeout(PATIENCE, command.output()).await;
     let output = output.expect("it ends").expect("it can be started");
@@ -81,12 +87,12 @@ async fn run(command: &mut Command) -> String {
     printed
 }
 
-fn is_set(variable: &str) -> bool {
+pub(crate) fn is_set(variable: &str) -> bool {
     std::env::var_os(variable).is_some()
 }
 
 /// The folder of this repository.
-fn root() -> &'static Path {
+pub(crate) fn root() -> &'static Path {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
     tests.parent().expect("the package lies in the root")
 }

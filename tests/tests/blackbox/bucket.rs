@@ -138,7 +138,7 @@ async fn a_later_start_goes_on_without_a_bucket_and_says_why() {
     });
     let named = named.await;
     assert!(named.contains("s3.bucket"), "{named}");
-    assert!(node.log().contains("there is no bucket"), "{}", node.log());
+    node.says("there is no bucket").await;
     let (_, table, _) = run(&words(&["status", "--data", path(&node.data)]));
     assert!(table.contains(&format!("warning: {named}")), "{table}");
     std::fs::create_dir(cluster.dir.path().join("s3/late")).expect("the bucket is made");

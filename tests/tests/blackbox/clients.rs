@@ -1,16 +1,18 @@
-//! What common clients and players need of a node, beside the answers: patience, and a log that they do not
-//! fill.
+//! What common clients and players need of a node, beside the answers: patience, links that lead back, and a log
+//! that they do not fill.
 use std::time::{Duration, Instant};
 
 use harness::client::{answered, clip};
-use harness::process::{path, words};
+use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
+use reqwest::Method;
 use tests::cluster::Cluster;
-use tests::process::run;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 
 /// Every open app polls each second, also when its token has expired.
 #[tokio::test]
-async fn failures_that_repeat_are_one_line_of_the_log() {
+async fn what_repeats_is_one_line_of_the_log() {
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let client = node.client();
@@ -19,6 +21,12 @@ async fn failures_that_repeat_are_one_line_of_the_log() {
         let refused = client.get("/douyin/message/chat/", &poll).await;
         assert_eq!(refused["status_code"], 2002, "{refused}");
     }
+    // A proxy that the node does not trust.
+    for _ in 0..2 {
+        let feed = client.raw(Method::GET, "/douyin/feed/");
+        let proxied = feed.header("X-Forwarded-Proto", "https");
+        answered("feed", client.send(proxied).await);
+    }
     client.get("/douyin/publish/list/", &[]).await;
     // Lines are written in order.
     wait::until("the line of the last failure", PATIENCE, || async {
@@ -26,10 +34,111 @@ async fn failures_that_repeat_are_one_line_of_the_log() {
     })
     .await;
     let log = node.log();
+    // A busy machine may add a line about a slow answer, which has another code.
     let lines = log
         .lines()
-        .filter(|line| line.contains("/douyin/message/chat"));
+        .filter(|line| line.contains("/douyin/message/chat") && line.contains("\"code\":2002"));
     assert_eq!(lines.count(), 1, "{log}");
+    let hints = log
+        .lines()
+        .filter(|line| line.contains("api.trusted_proxies"));
+    assert_eq!(hints.count(), 1, "{log}");
+}
+
+/// Sends a request, and reads the answer, which has no body.
+async fn ask(connection: &mut TcpStream) {
+    let request = b"HEAD /healthz HTTP/1.1\r\nHost: x\r\n\r\n";
+    connection.write_all(request).await.expect("it is open");
+    let mut answer = Vec::new();
+    while !answer.ends_with(b"\r\n\r\n") {
+        let read = connection.read_buf(&mut answer).await;
+        assert!(read.expect("it is open") > 0, "it was closed");
+    }
+    assert!(answer.starts_with(b"HTTP/1.1 200"), "{answer:?}");
+}
+
+/// Balancers close idle connections after 60 s. A node that is quicker breaks their next request off.
+#[tokio::test]
+async fn after_a_minute_a_connection_is_still_open_and_failures_are_one_count() {
+    const LONGER_THAN_BALANCERS: Duration = Duration::from_secs(70);
+    if std::env::var_os("YIN_LONG").is_none() {
+        println!("left out: it needs YIN_LONG=1");
+        return;
+    }
+    let cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    let mut connection = TcpStream::connect(node.http).await.expect("connected");
+    ask(&mut connection).await;
+    let client = node.client();
+    let old = [("token", "yin1.1.old"), ("to_user_id", "1")];
+    for _ in 0..50 {
+        client.get("/douyin/message/chat/", &old).await;
+    }
+    let mut byte = [0];
+    let closed = tokio::time::timeout(LONGER_THAN_BALANCERS, connection.read(&mut byte)).await;
+    assert!(closed.is_err(), "it was closed: {closed:?}");
+    ask(&mut connection).await;
+    node.says("this happened again within the last minute")
+        .await;
+    let log = node.log();
+    assert!(log.contains("\"times\":49"), "{log}");
+}
+
+/// Checks how the links in a feed begin, if the request has these headers.
+async fn links_begin(node: &Node, headers: &[(&str, &str)], start: &str) {
+    let client = node.client();
+    let mut request = client.raw(Method::GET, "/douyin/feed/");
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    let feed = answered("feed", client.send(request).await);
+    for link in ["play_url", "cover_url"] {
+        let link = feed["video_list"][0][link].as_str().expect("a link");
+        assert!(link.starts_with(start), "{headers:?}: {link}");
+    }
+}
+
+#[tokio::test]
+async fn links_begin_with_the_address_that_clients_of_a_proxy_use() {
+    let mut cluster = Cluster::start(1).await;
+    let client = cluster.nodes[0].client();
+    let author = client.register("anna").await;
+    answered("publish", client.publish(&author, "a clip", clip()).await);
+    let own = format!("{}/", cluster.nodes[0].url());
+    let (outer, outer_host) = (("Host", "yin.example"), ("X-Forwarded-Host", "yin.example"));
+    let https = ("X-Forwarded-Proto", "https");
+    // Not every peer may choose the links.
+    links_begin(&cluster.nodes[0], &[outer_host, https], &own).await;
+
+    cluster.kill(0);
+    cluster.configure("[api]\ntrusted_proxies = [\"127.0.0.1\"]\n");
+    cluster.run(0);
+    let node = &cluster.nodes[0];
+    node.ready().await;
+    let port = ("X-Forwarded-Port", "8443");
+    let standard = "for=1.2.3.4;proto=https;host=\"yin.example:8443\"";
+    for (headers, start) in [
+        (vec![outer, https], "https://yin.example/"),
+        (vec![outer_host, https], "https://yin.example/"),
+        (
+            vec![outer, ("X-Forwarded-Proto", "HTTPS, http")],
+            "https://yin.example/",
+        ),
+        (vec![outer, https, port], "https://yin.example:8443/"),
+        (vec![("Forwarded", standard)], "https://yin.example:8443/"),
+    ] {
+        links_begin(node, &headers, start).await;
+    }
+    // A proxy that says nothing. Each missing setting is named once.
+    for _ in 0..3 {
+        links_begin(node, &[], &own).await;
+    }
+    for header in ["X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-For"] {
+        node.says(&format!("let it send {header}")).await;
+        let log = node.log();
+        let named = log.lines().filter(|line| line.contains(header));
+        assert_eq!(named.count(), 1, "{header}: {log}");
+    }
 }
 
 /// httpx gives up after 5 s without a byte.
@@ -49,11 +158,19 @@ async fn a_long_poll_does_not_outlast_its_client() {
         "{}/douyin/message/chat/?token={}&to_user_id={}&pre_msg_time=1&wait_ms=7000",
         client.base, anna.token, berta.id
     );
-    let begun = Instant::now();
-    let answer = impatient.get(poll).send().await.expect("the answer begins");
-    let body: serde_json::Value = answer.json().await.expect("the answer is JSON");
-    assert_eq!(body["message_list"], serde_json::json!([]), "{body}");
-    assert!(begun.elapsed() >= Duration::from_secs(7));
+    for tries_left in (0..5).rev() {
+        let begun = Instant::now();
+        let answer = async { impatient.get(&poll).send().await?.json().await };
+        let body: serde_json::Value = match answer.await {
+            Ok(body) => body,
+            // A machine that stands still may use up the client's patience, but not each time.
+            Err(error) if error.is_timeout() && tries_left > 0 => continue,
+            Err(error) => panic!("the client gave up: {error:?}"),
+        };
+        assert_eq!(body["message_list"], serde_json::json!([]), "{body}");
+        assert!(begun.elapsed() >= Duration::from_secs(7));
+        return;
+    }
 }
 
 /// Browsers take a 503 as final, but wait for bytes. The node has those of an upload on its disk.
@@ -77,29 +194,4 @@ async fn a_bucket_that_restarts_costs_no_upload_and_no_player() {
     assert!(playing.bytes().await.expect("the rest") == whole);
     let published = answered("publish", upload.await.expect("no panic"));
     assert_eq!(published["status_code"], 0, "{published}");
-}
-
-/// The cluster remembers a refused request, so the next try has to be a new one.
-#[tokio::test]
-async fn a_node_that_was_refused_joins_with_a_new_token() {
-    let mut cluster = Cluster::start(1).await;
-    let data = path(&cluster.nodes[0].data).to_owned();
-    let token = || {
-        let (status, printed, errors) = run(&words(&["token", "--data", &data]));
-        assert!(status.success(), "{errors}");
-        printed.trim().to_owned()
-    };
-    cluster.token = token();
-    let first = cluster.add();
-    cluster.nodes[first].ready().await;
-    let late = cluster.add();
-    let process = cluster.nodes[late]
-        .process
-        .as_mut()
-        .expect("it was started");
-    let ended = process.ended(PATIENCE).await.expect("it ends");
-    assert!(!ended.success(), "the token was used up");
-    cluster.token = token();
-    cluster.run(late);
-    cluster.nodes[late].ready().await;
 }

@@ -86,8 +86,7 @@ async fn one_node_takes_writes_while_its_clock_is_wrong_and_after() {
         status.await;
         writes_pass(node, &login, &format!("after-{number}")).await;
     }
-    let log = node.log();
-    assert!(log.contains("yin clock --accept"), "{log}");
+    node.says("yin clock --accept").await;
 }
 
 /// Report R5: the clock of one machine is wrong.
@@ -116,17 +115,20 @@ async fn writes_enter_at_a_node_whose_clock_is_wrong() {
             let name = format!("later-{number}-{}", node.http.port());
             writes_pass(node, &login, &name).await;
         }
-        let members = cluster.nodes[wrong].ask("members").expect("members");
-        let other = members.as_array().expect("a list").iter();
-        let mut other = other.filter(|member| member["node"] != wrong as u64 + 1);
-        let offset_ms = other.next().expect("another")["clock_offset_ms"].as_i64();
-        let off_ms = offset_ms.expect("it answered") + minutes * 60_000;
-        assert!(off_ms.abs() < 1_000, "{members:#}");
+        let measured = format!("the offset by {minutes} minutes to be measured");
+        wait::until(&measured, PATIENCE, || async {
+            let members = cluster.nodes[wrong].ask("members").ok()?;
+            let mut others = members.as_array()?.iter();
+            let other = others.find(|member| member["node"] != wrong as u64 + 1)?;
+            let off_ms = other["clock_offset_ms"].as_i64()? + minutes * 60_000;
+            (off_ms.abs() < 1_000).then_some(())
+        })
+        .await;
         clocks[wrong].set_ahead(0).unwrap();
     }
-    let log = cluster.nodes[leader].log();
-    assert!(log.contains("this machine's clock is wrong"), "{log}");
-    let metrics = cluster.nodes[leader].told_operators("metrics").await;
+    let node = &cluster.nodes[leader];
+    node.says("this machine's clock is wrong").await;
+    let metrics = node.told_operators("metrics").await;
     assert!(metrics.contains("yin_clock_offset_seconds"), "{metrics}");
     cluster.verify().await;
 }

@@ -1,6 +1,5 @@
 //! Certificates and join tokens: which ones are refused, and which ones still work.
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -55,8 +54,7 @@ fn impostor(identity: &NodeIdentity) -> Arc<Endpoint> {
 
 async fn asks(thief: &Endpoint, node: &Node, number: u64) -> Result<Bytes, Error> {
     thief.set_address(PeerId(number), node.cluster);
-    let within = Duration::from_secs(5);
-    let asked = thief.request(PeerId(number), PEEK, Bytes::new(), within);
+    let asked = thief.request(PeerId(number), PEEK, Bytes::new(), PATIENCE);
     asked.await
 }
 
@@ -85,15 +83,11 @@ async fn a_revoked_node_is_refused_by_every_other() {
     assert!(is_done, "{told}");
     for n in &others {
         // The log entry may reach a follower a little later.
-        wait::until(
-            "the thief to be refused",
-            Duration::from_secs(2),
-            || async {
-                let answer = asks(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
-                matches!(answer, Err(Error::Refused { why, .. }) if why.contains("retired"))
-                    .then_some(())
-            },
-        )
+        wait::until("the thief to be refused", PATIENCE, || async {
+            let answer = asks(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
+            matches!(answer, Err(Error::Refused { why, .. }) if why.contains("retired"))
+                .then_some(())
+        })
         .await;
     }
     // The revoked machine itself is told what to do.
@@ -202,8 +196,7 @@ async fn join_tokens_admit_one_node_are_listed_and_withdrawn() {
         log.contains("the join token is unknown").then_some(())
     })
     .await;
-    let audit = cluster.nodes[0].log();
     for words in ["a join token was made", "a join token was withdrawn"] {
-        assert!(audit.contains(words), "{words}");
+        cluster.nodes[0].says(words).await;
     }
 }

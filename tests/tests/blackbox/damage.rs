@@ -192,8 +192,7 @@ async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
     cluster.nodes[victim].ready().await;
     load.end().await;
 
-    let log = cluster.nodes[victim].log();
-    assert!(log.contains("damaged"), "it must say so: {log}");
+    cluster.nodes[victim].says("damaged").await;
     let new = cluster.nodes[victim].ask("status").expect("status")["node"].clone();
     assert_ne!(old, new, "it must not vote under its old id");
     wait::until("the old id to be gone", PATIENCE, || async {
@@ -358,8 +357,10 @@ async fn a_full_disk_refuses_writes_hands_over_and_recovers() {
     let full = cluster.leader().await;
     let ballast = mounts[full].at.join("ballast");
     fill(&ballast, &mounts[full].at);
+    // A busy machine may change the leader without a reason, so the node must also know of its disk.
     wait::until("another leader", PATIENCE, || async {
-        (cluster.leader().await != full).then_some(())
+        let status = cluster.nodes[full].ask("status").ok()?;
+        (status["is_disk_low"] == true && cluster.leader().await != full).then_some(())
     })
     .await;
 
@@ -376,8 +377,6 @@ async fn a_full_disk_refuses_writes_hands_over_and_recovers() {
         matches!(&refused, Outcome::NotApplied(why) if why.contains("disk space")),
         "{refused:?}"
     );
-    let status = cluster.nodes[full].ask("status").expect("status answers");
-    assert_eq!(status["is_disk_low"], true);
 
     std::fs::remove_file(&ballast).expect("room again");
     wait::until("writes at the node that was full", PATIENCE, || async {

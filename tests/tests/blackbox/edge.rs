@@ -1,4 +1,4 @@
-//! Every node tells clients which nodes are nearest, and stops to name one that died.
+//! Every node tells clients which nodes are nearest, and stops naming one that died.
 use std::time::Duration;
 
 use harness::client::{Client, answered};
@@ -53,9 +53,13 @@ async fn every_node_names_the_living_ones_and_what_clients_measured_counts() {
         assert_eq!(probe.expect("an answer").status(), 204);
     }
 
-    // The client itself is believed at once, at each node.
-    report(&clients[0], r#"{"1": 90, "2": 40, "3": 5}"#).await;
-    assert_eq!(nearest(&clients[0]).await, [3, 2, 1]);
+    // The client itself is believed at once, at each node. A busy machine may make a node seem dead for a
+    // moment.
+    wait::until("a report to count at once", PATIENCE, || async {
+        report(&clients[0], r#"{"1": 90, "2": 40, "3": 5}"#).await;
+        (nearest(&clients[0]).await == [3, 2, 1]).then_some(())
+    })
+    .await;
     prefers(&clients[1], &[3, 2, 1]).await;
 
     // Its neighbour is next to node 2, and asks there. For the others, it relies on what was reported to node
@@ -76,5 +80,38 @@ async fn every_node_names_the_living_ones_and_what_clients_measured_counts() {
     let newest = cluster.nodes[fourth].client();
     for client in [&clients[0], &newest] {
         names(client, &[1, 2, 4]).await;
+    }
+}
+
+#[tokio::test]
+async fn nodes_without_a_public_address_stay_private() {
+    const FIRST: &str = "https://one.yin.example";
+    let mut cluster = Cluster::start(2).await;
+    // The operator has come as far as the first node.
+    cluster.configure(&format!("[http]\nadvertise_url = \"{FIRST}\"\n"));
+    cluster.stop(0).await;
+    cluster.run(0);
+    cluster.nodes[0].ready().await;
+    for client in cluster.clients() {
+        let is_first = client.base == cluster.nodes[0].url();
+        // The second node only has the address that the client uses.
+        let expected = if is_first {
+            vec![FIRST]
+        } else {
+            vec!["http://balancer.example", FIRST]
+        };
+        let what = format!("{} to name {expected:?}", client.base);
+        wait::until(&what, KNOWN_WITHIN, || async {
+            let request = client.raw(Method::GET, "/edge/nearest");
+            let request = request.header("Host", "balancer.example");
+            let body = answered("asking for nodes", client.send(request).await);
+            let nodes = body["nodes"].as_array().expect("a list").iter();
+            let mut urls: Vec<&str> = nodes.filter_map(|node| node["url"].as_str()).collect();
+            let private = urls.iter().find(|url| url.contains("127.0.0.1"));
+            assert_eq!(private, None, "{body}");
+            urls.sort_unstable();
+            (urls == expected).then_some(())
+        })
+        .await;
     }
 }

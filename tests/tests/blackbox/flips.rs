@@ -245,16 +245,12 @@ async fn a_flipped_bit_in_a_running_nodes_state_heals() {
             cluster.run(victim);
         }
         cluster.nodes[victim].ready().await;
-        let new = id(&cluster.nodes[victim]).expect("an identity");
-        wait::until(
-            "three voters, the healed node among them",
-            PATIENCE,
-            || async {
-                let status = cluster.nodes[victim].ask("status").ok()?;
-                let voters = status["voters"].as_array()?;
-                (voters.len() == 3 && voters.contains(&new.into())).then_some(())
-            },
-        )
+        let healed = "three voters, the healed node among them";
+        let new = wait::until(healed, PATIENCE, || async {
+            let status = cluster.nodes[victim].ask("status").ok()?;
+            let (new, voters) = (id(&cluster.nodes[victim])?, status["voters"].as_array()?);
+            (voters.len() == 3 && voters.contains(&new.into())).then_some(new)
+        })
         .await;
         println!("{kind} of node {old}: noticed while running: {has_noticed}, now node {new}");
     }

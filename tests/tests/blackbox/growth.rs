@@ -50,3 +50,28 @@ async fn strangers_do_not_get_in() {
     let status = cluster.nodes[0].ask("status").expect("status answers");
     assert_eq!(status["learners"].as_array().map(Vec::len), Some(0));
 }
+
+/// The cluster remembers a refused request, so the next try has to be a new one.
+#[tokio::test]
+async fn a_node_that_was_refused_joins_with_a_new_token() {
+    let mut cluster = Cluster::start(1).await;
+    let data = path(&cluster.nodes[0].data).to_owned();
+    let token = || {
+        let (status, printed, errors) = run(&words(&["token", "--data", &data]));
+        assert!(status.success(), "{errors}");
+        printed.trim().to_owned()
+    };
+    cluster.token = token();
+    let first = cluster.add();
+    cluster.nodes[first].ready().await;
+    let late = cluster.add();
+    let process = cluster.nodes[late]
+        .process
+        .as_mut()
+        .expect("it was started");
+    let ended = process.ended(PATIENCE).await.expect("it ends");
+    assert!(!ended.success(), "the token was used up");
+    cluster.token = token();
+    cluster.run(late);
+    cluster.nodes[late].ready().await;
+}

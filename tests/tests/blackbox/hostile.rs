@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, Outcome, answered, clip};
 use harness::process::yin;
-use harness::wait;
+use harness::wait::{self, PATIENCE};
 use reqwest::Method;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tests::cluster::Cluster;
@@ -109,12 +109,8 @@ async fn hostile_uploads_leave_nothing_behind() {
         left.extend(objects(&spool));
         left
     };
-    let cleaned = wait::until("nothing left behind", Duration::from_secs(60), || async {
-        left().is_empty().then_some(())
-    });
-    // A shorter limit than above, so that the message lists the files.
-    let cleaned = tokio::time::timeout(Duration::from_secs(20), cleaned).await;
-    assert!(cleaned.is_ok(), "left behind: {:?}", left());
+    let cleaned = wait::within(PATIENCE, || async { left().is_empty().then_some(()) }).await;
+    assert!(cleaned.is_some(), "left behind: {:?}", left());
     let body = answered("a good one", client.publish(&login, "good", good).await);
     assert_eq!(body["status_code"], 0);
 }
@@ -236,21 +232,15 @@ async fn without_s3_publishing_fails_clearly_and_the_rest_goes_on() {
     let video = feed["video_list"][0]["id"].as_u64().expect("an id");
     let liked = answered("like", client.favorite(&login, video, true).await);
     assert_eq!(liked["status_code"], 0);
-    assert!(
-        cluster.nodes[0].is_ready().await,
-        "a bucket that is down stops no node"
-    );
+    // A bucket that is down stops no node.
+    cluster.nodes[0].ready().await;
 
     cluster.start_s3().await;
-    wait::until(
-        "publishing to work again",
-        Duration::from_secs(40),
-        || async {
-            match client.publish(&login, "after", clip()).await {
-                Outcome::Answered(body) if body["status_code"] == 0 => Some(()),
-                _ => None,
-            }
-        },
-    )
+    wait::until("publishing to work again", PATIENCE, || async {
+        match client.publish(&login, "after", clip()).await {
+            Outcome::Answered(body) if body["status_code"] == 0 => Some(()),
+            _ => None,
+        }
+    })
     .await;
 }

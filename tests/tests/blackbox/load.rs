@@ -93,10 +93,12 @@ impl Load {
         }));
     }
 
-    /// Returns the longest time since `begin` without an acknowledged write.
-    pub(crate) fn longest_pause(&self, begin: Instant) -> Duration {
+    /// Returns the longest time without an acknowledged write, from `begin` to the first write after `end`.
+    pub(crate) fn longest_pause(&self, begin: Instant, end: Instant) -> Duration {
         let ledger = self.ledger.lock().expect("unpoisoned");
-        let times = ledger.acknowledged_at.iter();
+        let times = &ledger.acknowledged_at;
+        let before_end = times.partition_point(|at| *at <= end);
+        let times = times.iter().take(before_end + 1);
         let times = times.filter_map(|at| at.checked_duration_since(begin));
         let (mut last, mut longest) = (Duration::ZERO, Duration::ZERO);
         for at in times {

@@ -1,13 +1,15 @@
 //! What the log says, and how: each line is a JSON object, errors are errors, and the journal gets priorities.
+//! Operators read the logs of all nodes at any node.
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use harness::process::{Process, path};
-use harness::wait::PATIENCE;
+use harness::cluster::Node;
+use harness::process::{Process, path, words, yin};
+use harness::wait::{self, PATIENCE};
 use serde_json::Value;
 use tests::cluster::{Cluster, server};
-use tests::process::{fatal, log_lines};
+use tests::process::{fatal, log_lines, run};
 
 /// Starts a server that must fail, and returns why: the last line of its log.
 async fn fails(folder: &Path, flags: &[&str], environment: &[(&str, &str)]) -> String {
@@ -40,7 +42,12 @@ async fn what_ends_a_server_is_a_line_of_its_log() {
     let cases: [Case<'_>; 6] = [
         (&["--http-listen", &taken], &[], "listening for clients"),
         (&["--config", path(&wrong)], &[], "wrong.toml"),
-        (&["--config", path(&late)], &[], "api.time_zone"),
+        (
+            // The usual port may be in use.
+            &["--config", path(&late), "--http-listen", "127.0.0.1:0"],
+            &[],
+            "api.time_zone",
+        ),
         (&["--http-listen", "nowhere"], &[], "--http-listen"),
         (
             &[],
@@ -90,6 +97,7 @@ async fn a_clean_stop_under_load_logs_no_error() {
             for count in 0_u64.. {
                 // Some fail while the node is down.
                 drop(client.follow(&fan, star, count % 2 == 0).await);
+                // A steady load, and not all that this machine can do.
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         })
@@ -107,4 +115,91 @@ async fn a_clean_stop_under_load_logs_no_error() {
     for fan in fans {
         fan.abort();
     }
+}
+
+/// Runs `yin logs` or `yin log-level` at a node. Returns both outputs, or an error with them.
+fn told(node: &Node, command: &str, flags: &[&str]) -> Result<(String, String), String> {
+    let place = [command, "--data", path(&node.data)];
+    let (status, output, errors) = run(&words(&[&place[..], flags].concat()));
+    let told = status.success().then(|| (output.clone(), errors.clone()));
+    told.ok_or_else(|| format!("{command} {flags:?}: {status}: {output}{errors}"))
+}
+
+/// Waits until `yin logs` at `node` prints lines that `find` accepts.
+async fn logged(node: &Node, flags: &[&str], find: impl Fn(&str, &str) -> bool) -> String {
+    let what = format!("lines from `yin logs {}`", flags.join(" "));
+    wait::until(&what, PATIENCE, || async {
+        let (output, errors) = told(node, "logs", flags).expect("it reads the logs");
+        find(&output, &errors).then_some(output)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
+    let mut cluster = Cluster::start(3).await;
+    let [first, second, third] = &cluster.nodes[..] else {
+        panic!("three nodes");
+    };
+    let serving = |output: &str, _: &str| output.matches("\"serving\"").count() == 3;
+    let lines = log_lines(&logged(first, &["--output", "json"], serving).await);
+    // They started one after the other.
+    let nodes = lines.iter().filter(|line| line["message"] == "serving");
+    let nodes: Vec<_> = nodes.map(|line| line["node"].as_u64()).collect();
+    assert_eq!(nodes, [1, 2, 3].map(Some));
+
+    // One node says more from now on, and a reader at another node sees it at once.
+    let follow = cluster.dir.path().join("follow.log");
+    let mut command = std::process::Command::new(yin());
+    command.args([
+        "logs",
+        "--follow",
+        "--lines",
+        "1",
+        "--data",
+        path(&first.data),
+    ]);
+    let reader = Process::start(command, &follow).expect("it can be started");
+    let wrong = told(second, "log-level", &["access=loud"]).expect_err("refused");
+    assert!(wrong.contains("access=debug"), "{wrong}");
+    let (filter, _) = told(second, "log-level", &["info,access=debug"]).expect("changed");
+    assert!(filter.contains("access=debug"), "{filter}");
+    wait::until("the reader to see a request", PATIENCE, || async {
+        // The reader may begin after the first ones.
+        second.client().get("/douyin/feed/", &[]).await;
+        let seen = reader.log().expect("a log");
+        let mut lines = seen.lines();
+        let is_it = |line: &str| line.contains(" node 2 access: a request was answered");
+        lines.any(is_it).then_some(())
+    })
+    .await;
+    reader.kill();
+    let (filter, _) = told(second, "log-level", &["--reset"]).expect("changed");
+    assert!(!filter.contains("access=debug"), "{filter}");
+
+    third
+        .client()
+        .raw(reqwest::Method::GET, "/douyin/user/")
+        .send()
+        .await
+        .expect("an answer");
+    let failed = |output: &str, _: &str| output.contains("requests to /douyin/user: error");
+    logged(first, &["--summary"], failed).await;
+
+    // The dead node's log can still be read on its own machine.
+    cluster.kill(2);
+    let [first, _, third] = &cluster.nodes[..] else {
+        panic!("three nodes");
+    };
+    let is_missed = |output: &str, errors: &str| {
+        output.contains(" node 1 ") && errors.contains("the log of node 3 is missing here")
+    };
+    logged(first, &[], is_missed).await;
+    let (own, errors) = told(third, "logs", &["--since", "1d"]).expect("its own lines");
+    let of_another = |line: &str| line.split_whitespace().nth(3) == Some("1");
+    assert!(
+        own.contains(" node 3 ") && !own.lines().any(of_another),
+        "{own}"
+    );
+    assert!(errors.contains("on this machine's disk"), "{errors}");
 }

@@ -58,8 +58,8 @@ async fn idle_clients_do_not_take_the_files_that_snapshots_need() {
         }
         assert!(began.elapsed() < PATIENCE, "snapshots are not taken");
     }
+    node.says("few open files").await;
     let log = node.log();
-    assert!(log.contains("few open files"), "it must say so: {log}");
     assert!(!log.contains("the replica died"), "{log}");
 }
 
@@ -109,8 +109,7 @@ async fn a_node_founds_its_cluster_and_serves_without_an_admin_socket() {
     node.ready().await;
     node.client().register("served").await;
     assert!(node.ask("status").is_err());
-    let log = node.log();
-    assert!(log.contains("without an admin socket"), "{log}");
+    node.says("without an admin socket").await;
 }
 
 /// The usual path is too long for a socket, so another one is configured.

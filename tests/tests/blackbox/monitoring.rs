@@ -17,11 +17,13 @@ use tests::cluster::Cluster;
 const PATIENCE: Duration = Duration::from_secs(120);
 /// Time limit for the first call, which fetches the tools.
 const FETCH_WITHIN: Duration = Duration::from_secs(600);
-/// Parts of expressions that a young cluster cannot have data for.
-const LATER: [&str; 3] = [" offset ", "[24h:", "ALERTS{"];
+/// If a program finds data for this, it finds data for everything.
+const MADE_UP: &str = "a_metric_that_no_node_has";
+/// Parts of expressions that a young cluster without HTTPS cannot have data for.
+const LATER: [&str; 4] = [" offset ", "[24h:", "ALERTS{", "yin_https_"];
 
 /// A program that reads the metrics of all nodes every second.
-struct Scraper {
+pub(crate) struct Scraper {
     name: &'static str,
     url: String,
     http: reqwest::Client,
@@ -43,15 +45,54 @@ impl Scraper {
     }
 
     /// Returns whether an expression has a value now.
-    async fn has_data(&self, expression: &str) -> bool {
+    pub(crate) async fn has_data(&self, expression: &str) -> bool {
         let data = self.ask("/api/v1/query", &[("query", expression)]).await;
         let mut series = data["result"].as_array().into_iter().flatten();
         series.any(|series| series["value"][1] != "NaN")
     }
+
+    /// Waits until an alert has no value.
+    async fn until_silent(&self, alert: &str) {
+        let silence = format!("{}: silence of {alert}", self.name);
+        wait::until(&silence, PATIENCE, || async {
+            (!self.has_data(alert).await).then_some(())
+        })
+        .await;
+    }
 }
 
-/// Starts all scrapers that are in `tools`.
-async fn start_scrapers(cluster: &Cluster, tools: &Path, targets: &[String]) -> Vec<Scraper> {
+/// Returns the folder with the programs that read metrics and traces, which the first call fetches. `None`: the
+/// test has to be left out.
+pub(crate) async fn tools() -> Option<PathBuf> {
+    if std::env::var_os("YIN_WITHOUT_PROMETHEUS").is_some() {
+        println!("left out: it needs Prometheus");
+        return None;
+    }
+    let script = monitoring().with_file_name("monitoring-tools.sh");
+    let fetched = harness::process::run_within(FETCH_WITHIN, Command::new(script)).await;
+    let tools = fetched.expect("`YIN_WITHOUT_PROMETHEUS=1` leaves out this test");
+    Some(PathBuf::from(tools.trim()))
+}
+
+/// Returns the flags that open the admin port of a node at `address`. All nodes have the same token.
+pub(crate) fn admin_port(folder: &Path, address: &str) -> Vec<String> {
+    let token = folder.join("token");
+    std::fs::write(&token, "the-same-for-all-nodes").expect("written");
+    words(&[
+        "--admin-listen",
+        address,
+        "--admin-token-file",
+        path(&token),
+    ])
+}
+
+/// Starts all scrapers that are in `tools`. Prometheus also evaluates the `alerts`, a file.
+pub(crate) async fn start_scrapers(
+    cluster: &Cluster,
+    tools: &Path,
+    targets: &[String],
+    alerts: &Path,
+) -> Vec<Scraper> {
     let folder = cluster.dir.path();
     let config = folder.join("scrape.yaml");
     let text = format!(
@@ -61,7 +102,7 @@ async fn start_scrapers(cluster: &Cluster, tools: &Path, targets: &[String]) -> 
          - job_name: yin\n  \
            authorization: {{ credentials_file: {} }}\n  \
            static_configs: [{{ targets: {targets:?} }}]\n",
-        path(&monitoring().join("alerts.yaml")),
+        path(alerts),
         path(&folder.join("token")),
     );
     std::fs::write(&config, text).expect("written");
@@ -87,7 +128,7 @@ async fn start_scrapers(cluster: &Cluster, tools: &Path, targets: &[String]) -> 
     for (name, flags, config_flag, listen) in flags {
         let program = tools.join(name);
         if !program.exists() {
-            println!("left out: {name}, which needs Go");
+            println!("left out: {name}, which could not be compiled");
             continue;
         }
         let address = free_address().expect("a free port");
@@ -111,7 +152,7 @@ async fn start_scrapers(cluster: &Cluster, tools: &Path, targets: &[String]) -> 
     scrapers
 }
 
-fn monitoring() -> PathBuf {
+pub(crate) fn monitoring() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
     root.expect("the package lies in the root")
         .join("deploy/monitoring")
@@ -188,32 +229,18 @@ async fn use_cluster(clients: &[Client], round: usize) {
 
 #[tokio::test]
 async fn every_expression_of_dashboards_and_alerts_finds_data() {
-    if std::env::var_os("YIN_WITHOUT_PROMETHEUS").is_some() {
-        println!("left out: it needs Prometheus");
-        return;
-    }
-    let script = monitoring().with_file_name("monitoring-tools.sh");
-    let fetched = harness::process::run_within(FETCH_WITHIN, Command::new(script)).await;
-    let tools = fetched.expect("`YIN_WITHOUT_PROMETHEUS=1` leaves out this test");
-    let tools = Path::new(tools.trim());
-
+    let Some(tools) = tools().await else { return };
     let mut targets = Vec::new();
     let cluster = Cluster::start_with(3, |folder, node| {
-        let token = folder.join("token");
-        std::fs::write(&token, "the-same-for-all-nodes").expect("written");
         let address = free_address().expect("a free port").to_string();
-        node.extra = words(&[
-            "--admin-listen",
-            &address,
-            "--admin-token-file",
-            path(&token),
-        ]);
+        node.extra = admin_port(folder, &address);
         targets.push(address);
     })
     .await;
     let metrics = cluster.nodes[0].told_operators("metrics").await;
     conforms(&tools.join("promtool"), &metrics);
-    let scrapers = start_scrapers(&cluster, tools, &targets).await;
+    let alerts = monitoring().join("alerts.yaml");
+    let scrapers = start_scrapers(&cluster, &tools, &targets, &alerts).await;
     let prometheus = &scrapers[0];
     // Counters have to be seen at zero first.
     wait::until("all nodes to be read", PATIENCE, || async {
@@ -254,10 +281,16 @@ async fn every_expression_of_dashboards_and_alerts_finds_data() {
         let names: Vec<_> = names.collect();
         assert!(began.elapsed() < PATIENCE, "no data: {names:#?}");
     }
-    // How long something takes depends on this machine. All other alerts must be silent.
-    for alert in alerts.iter().filter(|alert| !alert.contains("_seconds")) {
-        for scraper in &scrapers {
-            assert!(!scraper.has_data(alert).await, "{}: {alert}", scraper.name);
+    for scraper in &scrapers {
+        assert!(!scraper.has_data(MADE_UP).await, "{}", scraper.name);
+        for alert in &alerts {
+            // How long something takes depends on this machine. All other alerts must be silent. If the machine
+            // stands still, a node may seem to be down for a moment.
+            if alert.contains("_seconds") {
+                scraper.has_data(alert).await;
+            } else {
+                scraper.until_silent(alert).await;
+            }
         }
     }
 }

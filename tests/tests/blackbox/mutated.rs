@@ -68,7 +68,12 @@ async fn mutated_input_harms_only_its_sender() {
 
     let begun = Instant::now();
     let mut looks = tokio::time::interval(LOOK_EVERY);
-    while begun.elapsed() < length && storm.record.faults().is_empty() {
+    // If the machine stands still, the storm takes longer to get through.
+    let is_over = |record: &Record| {
+        let is_through = silent_kinds(&record.counts()).is_empty();
+        begun.elapsed() >= length && (is_through || begun.elapsed() >= length + PATIENCE)
+    };
+    while !is_over(&storm.record) && storm.record.faults().is_empty() {
         looks.tick().await;
         tell(&storm.record, watch.look());
     }
@@ -96,7 +101,8 @@ async fn mutated_input_harms_only_its_sender() {
             faults.join("\n")
         );
     }
-    all_got_through(&counts);
+    let silent = silent_kinds(&counts);
+    assert!(silent.is_empty(), "no answer to {silent:?}: {counts:?}");
 }
 
 fn tell(record: &Record, faults: impl IntoIterator<Item = String>) {
@@ -105,16 +111,15 @@ fn tell(record: &Record, faults: impl IntoIterator<Item = String>) {
     }
 }
 
-/// A generator that no node listens to finds nothing.
-fn all_got_through(counts: &BTreeMap<&'static str, (u64, u64)>) {
+/// Returns the kinds of input that were not answered, or not sent where there is no answer. A generator that no
+/// node listens to finds nothing.
+fn silent_kinds(counts: &BTreeMap<&'static str, (u64, u64)>) -> Vec<&'static str> {
     let of = |kind: &str| counts.get(kind).copied().unwrap_or_default();
-    for kind in [REQUESTS, VIDEOS, JOINS, INTRUSIONS, FRAMES] {
-        let (sent, answered) = of(kind);
-        assert!(answered > 0, "none of {sent} {kind} was answered");
-    }
-    for kind in [PACKETS, MESSAGES] {
-        assert!(of(kind).0 > 0, "no {kind} were sent");
-    }
+    let mut silent = vec![REQUESTS, VIDEOS, JOINS, INTRUSIONS, FRAMES];
+    silent.retain(|kind| of(kind).1 == 0);
+    let unsent = [PACKETS, MESSAGES].into_iter();
+    silent.extend(unsent.filter(|kind| of(kind).0 == 0));
+    silent
 }
 
 /// Saves the last inputs and the nodes' logs to the directory that cargo gives to tests.

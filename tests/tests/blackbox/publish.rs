@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use harness::client::{Client, answered, clip};
-use harness::wait;
+use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
 
 const UPLOADS: usize = 40;
@@ -33,9 +33,13 @@ async fn forty_uploads_at_once_are_each_paged_exactly_once() {
         assert!(seen.values().all(|count| *count == 1), "{seen:?}");
     }
     publishing.await.expect("all uploads succeed");
-    let seen = walk(&clients).await;
-    assert_eq!(seen.len(), UPLOADS);
-    assert!(seen.values().all(|count| *count == 1), "{seen:?}");
+    // Without a token, a node answers with what it has applied.
+    wait::until("all uploads at all nodes", PATIENCE, || async {
+        let seen = walk(&clients).await;
+        assert!(seen.values().all(|count| *count == 1), "{seen:?}");
+        (seen.len() == UPLOADS).then_some(())
+    })
+    .await;
     cluster.verify().await;
 }
 
@@ -156,7 +160,7 @@ async fn a_recording_of_a_browser_is_taken_and_a_refusal_says_what_to_do() {
 
 async fn nothing_left_in_the_spool(cluster: &Cluster) {
     let spool = cluster.nodes[0].data.join("spool");
-    wait::until("an empty spool", Duration::from_secs(10), || async {
+    wait::until("an empty spool", PATIENCE, || async {
         std::fs::read_dir(&spool)
             .ok()?
             .next()

@@ -13,9 +13,19 @@ fn status(node: &Node, flags: &[&str]) -> (i32, String) {
     (status.code().expect("it ended by itself"), output + &errors)
 }
 
-async fn answers(node: &Node, question: &str) -> u16 {
+/// Waits until `yin status` ends with this code, and the end of what it prints.
+async fn status_becomes(node: &Node, flags: &[&str], code: i32, end: &str) {
+    wait::until(&format!("{code} and {end:?}"), PATIENCE, || async {
+        let (now, text) = status(node, flags);
+        (now == code && text.ends_with(end)).then_some(())
+    })
+    .await;
+}
+
+/// Returns the HTTP status, or `None` if the node does not listen.
+async fn answer(node: &Node, question: &str) -> Option<u16> {
     let answer = reqwest::get(format!("{}{question}", node.url())).await;
-    answer.expect("it answers").status().as_u16()
+    answer.ok().map(|answer| answer.status().as_u16())
 }
 
 #[tokio::test]
@@ -23,15 +33,8 @@ async fn the_exit_code_of_status_says_whether_all_is_well() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.nodes[0].client();
     let author = client.register("author").await;
-    wait::until("all to be well", PATIENCE, || async {
-        let (code, text) = status(&cluster.nodes[0], &[]);
-        (code == 0 && text.ends_with("all is well\n")).then_some(())
-    })
-    .await;
-    assert_eq!(
-        status(&cluster.nodes[0], &["--ready"]),
-        (0, "ready\n".to_owned())
-    );
+    status_becomes(&cluster.nodes[0], &[], 0, "all is well\n").await;
+    status_becomes(&cluster.nodes[0], &["--ready"], 0, "ready\n").await;
 
     cluster.s3.kill();
     wait::until("the bucket to be missed", PATIENCE, || async {
@@ -42,7 +45,7 @@ async fn the_exit_code_of_status_says_whether_all_is_well() {
     })
     .await;
     // It serves everything else.
-    assert_eq!(status(&cluster.nodes[0], &["--ready"]).0, 0);
+    status_becomes(&cluster.nodes[0], &["--ready"], 0, "ready\n").await;
 
     cluster.kill(1);
     cluster.kill(2);
@@ -54,9 +57,13 @@ async fn the_exit_code_of_status_says_whether_all_is_well() {
     .await;
     let (code, text) = status(node, &["--ready"]);
     assert!(code == 3 && text.contains("no quorum"), "{code}: {text}");
-    assert_eq!(answers(node, "/readyz").await, 503);
-    assert_eq!(answers(node, "/readyz?for=reads").await, 200);
-    assert_eq!(answers(node, "/douyin/feed/").await, 200);
+    assert_eq!(answer(node, "/readyz").await, Some(503));
+    for question in ["/readyz?for=reads", "/douyin/feed/"] {
+        wait::until(question, PATIENCE, || async {
+            (answer(node, question).await == Some(200)).then_some(())
+        })
+        .await;
+    }
 
     cluster.kill(0);
     assert_eq!(status(&cluster.nodes[0], &[]).0, 1);
@@ -79,18 +86,27 @@ async fn a_dead_member_is_named_even_if_gossip_does_not_know_it() {
     assert_eq!(members.as_array().map(Vec::len), Some(2), "{members:#}");
 }
 
-/// Without this time, a balancer sends clients to a closed port.
+/// Without this time, a balancer sends clients to a closed port. A machine that stands still may use it up, but
+/// not each time.
 #[tokio::test]
 async fn a_stopping_node_serves_until_balancers_have_noticed() {
     let mut cluster = Cluster::start_configured(1, "[http]\ndrain_s = 2\n").await;
-    let mut process = cluster.nodes[0].process.take().expect("it runs");
-    process.ask_to_end().expect("it runs");
-    let node = &cluster.nodes[0];
-    wait::until("the node to be not ready", PATIENCE, || async {
-        (answers(node, "/readyz").await == 503).then_some(())
-    })
-    .await;
-    assert_eq!(answers(node, "/douyin/feed/").await, 200);
-    let status = process.ended(PATIENCE).await.expect("it ends");
-    assert!(status.success(), "{status}");
+    for _ in 0..5 {
+        let mut process = cluster.nodes[0].process.take().expect("it runs");
+        process.ask_to_end().expect("it runs");
+        let node = &cluster.nodes[0];
+        wait::until("the node to be not ready", PATIENCE, || async {
+            (answer(node, "/readyz").await != Some(200)).then_some(())
+        })
+        .await;
+        let feed = answer(node, "/douyin/feed/").await;
+        let status = process.ended(PATIENCE).await.expect("it ends");
+        assert!(status.success(), "{status}");
+        if feed == Some(200) {
+            return;
+        }
+        cluster.run(0);
+        cluster.nodes[0].ready().await;
+    }
+    panic!("it closes its port at once");
 }

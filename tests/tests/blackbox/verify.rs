@@ -10,6 +10,7 @@ use model::key::{Key as _, VideoCount};
 use model::overlay::Changes;
 use model::read::Read as _;
 use model::record::{Record as _, VideoCounts};
+use serde_json::Value;
 use storage::directory_owner::DirectoryOwner;
 use storage::state::StateStore as _;
 use storage::state::options::Options;
@@ -21,7 +22,7 @@ use crate::load::Load;
 
 fn owner(data: &Path) -> DirectoryOwner {
     let text = std::fs::read_to_string(data.join("identity.json")).expect("an identity");
-    let identity: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+    let identity: Value = serde_json::from_str(&text).expect("JSON");
     let incarnation = identity["incarnation"].as_str().expect("base64");
     let incarnation = base64::engine::general_purpose::STANDARD
         .decode(incarnation)
@@ -51,6 +52,45 @@ fn damage(data: &Path, video: VideoId) {
     drop(state.make_durable().expect("durable"));
 }
 
+/// Runs `yin show` and returns its answer, or why it failed.
+fn show(data: &Path, what: &[&str]) -> Result<Value, String> {
+    let flags = ["--output", "json", "--data", path(data)];
+    let (status, printed, errors) = run(&words(&[&["show"][..], what, &flags].concat()));
+    if !status.success() {
+        return Err(errors);
+    }
+    Ok(serde_json::from_str(&printed).expect("JSON"))
+}
+
+/// Checks what support sees of an author, a video with one like, and a message.
+fn assert_shown(data: &Path, load: &Load) {
+    let (author, video) = (load.author.id.to_string(), load.video.to_string());
+    let shown = show(data, &["video", &video]).expect("shown");
+    assert_eq!(shown["video"]["favorite_count"], 1, "{shown:#}");
+    assert_eq!(shown["video"]["author"], load.author.id, "{shown:#}");
+    let named = show(data, &["user", "--name", "verify-author", "--local"]).expect("shown");
+    let shown = show(data, &["user", &author]).expect("shown");
+    assert_eq!(named["user"], shown["user"]);
+    assert_eq!(shown["user"]["total_favorited"], 1, "{shown:#}");
+    let likes = show(data, &["key", "favorite", &video]).expect("shown");
+    let likes = likes["records"]["list"].as_array().expect("a list");
+    assert!(likes.len() == 1 && likes[0][0].as_str().expect("a key").contains(&author));
+    let writer = load.writers[0].id.to_string();
+    let shown = show(data, &["conversation", &writer, &author]).expect("shown");
+    let messages = &shown["conversation"]["messages"];
+    let last = messages.as_array().and_then(|all| all.last());
+    let last = last.expect("a message");
+    assert_eq!(last["from"], load.author.id, "{shown:#}");
+    assert_eq!(last["number"], shown["conversation"]["message_count"]);
+    let account = show(data, &["key", "AccountOf", &author]).expect("shown");
+    assert_eq!(account["records"]["list"][0][1], "(not shown)");
+
+    let missing = show(data, &["user", "1"]).expect_err("there is none");
+    assert!(missing.contains("there is no user 1"), "{missing}");
+    let kinds = show(data, &["key", "help"]).expect_err("no kind of key");
+    assert!(kinds.contains("Favorite VIDEO USER"), "{kinds}");
+}
+
 #[tokio::test]
 async fn a_damaged_counter_is_found() {
     let mut cluster = Cluster::start(1).await;
@@ -61,7 +101,10 @@ async fn a_damaged_counter_is_found() {
         client.favorite(&load.author, load.video, true).await,
     );
     load.end().await;
+    let writer = load.writers[0].id;
+    answered("send", client.message(&load.author, writer, "hello").await);
     cluster.verify().await;
+    assert_shown(&cluster.nodes[0].data, &load);
 
     let process = cluster.nodes[0].process.take().expect("it runs");
     let status = process.terminate(PATIENCE).await.expect("it stops");

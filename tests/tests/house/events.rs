@@ -5,7 +5,7 @@ use crate::source::{self, File, code, split_tests};
 
 const LEVELS: [&str; 5] = ["trace", "debug", "info", "warn", "error"];
 /// What every line has, or may have.
-const STANDARD: [&str; 6] = ["timestamp", "level", "message", "target", "span", "spans"];
+const STANDARD: [&str; 5] = ["timestamp", "level", "node", "message", "target"];
 
 /// Finds events without a message, and those with a field that the line has already. Readers keep one of the
 /// two values, or refuse the line.

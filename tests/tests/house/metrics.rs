@@ -149,6 +149,11 @@ fn wrong_rows(mentions: &[Mention]) -> Vec<String> {
             macro_name,
             ..
         } = record;
+        // Code that only reads the text of `/metrics` may name metrics of other packages.
+        let is_read = macro_name.is_empty() && rows.iter().any(|row| row.name == *name);
+        if is_read {
+            continue;
+        }
         let Some(row) = rows.iter().find(|row| row.is_same_metric(record)) else {
             complaints.push(format!("{package}: `{name}` is not in src/metric_table.rs"));
             continue;
@@ -235,6 +240,8 @@ mod rules_can_fail {
         assert_none("good table", &complaints(&[table, code]));
         assert_eq!(complaints(&[code]).len(), 3, "no rows");
         assert_eq!(complaints(&[table]).len(), 2, "never recorded");
+        let reader = ("d/src/f.rs", "const A: [&str; 1] = [\"yin_a_total\"];\n");
+        assert_none("a reader", &complaints(&[table, code, reader]));
         let elsewhere = [("d/src/metric_table.rs", TABLE), ("d/src/e.rs", CODE)];
         let twice = [table, code, elsewhere[0], elsewhere[1]];
         assert_eq!(complaints(&twice).len(), 2, "two tables");

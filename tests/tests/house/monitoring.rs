@@ -9,6 +9,8 @@ use crate::metrics::{self, KnownMetrics, is_metric_name};
 use crate::source::{self, File, words};
 
 const FOLDER: &str = "deploy/monitoring/";
+/// The tests that bring about the causes of alerts.
+const LIVE: &str = "tests/tests/blackbox/alerts/";
 /// Labels that Prometheus adds.
 const ADDED: [&str; 5] = ["alertname", "alertstate", "instance", "job", "le"];
 /// What comes before a list of labels in an expression.
@@ -121,15 +123,21 @@ fn wrong_panels(path: &str, text: &str) -> Vec<String> {
     complaints
 }
 
-/// Finds alerts that no test names.
-fn untested_alerts(alerts: &str, tests: &str) -> Vec<String> {
+/// Finds alerts that have no unit test, or whose cause no test brings about on a live cluster.
+fn untested_alerts(alerts: &str, tests: &str, live: &str) -> Vec<String> {
     let names = alerts
         .lines()
         .filter_map(|line| line.trim().strip_prefix("- alert: "));
-    names
-        .filter(|name| !tests.contains(&format!("alertname=\"{name}\"")))
-        .map(|name| format!("{FOLDER}alerts-test.yaml does not test {name}"))
-        .collect()
+    let mut complaints = Vec::new();
+    for name in names {
+        if !tests.contains(&format!("alertname=\"{name}\"")) {
+            complaints.push(format!("{FOLDER}alerts-test.yaml does not test {name}"));
+        }
+        if !live.contains(&format!("\"{name}\"")) {
+            complaints.push(format!("{LIVE} does not make {name} fire"));
+        }
+    }
+    complaints
 }
 
 fn dashboards(files: &[File]) -> impl Iterator<Item = &File> {
@@ -149,7 +157,7 @@ mod rules_can_fail {
         assert_none("good text", &wrong_names("a.yaml", good, &known));
         assert_eq!(found("rate(yin_http_request_total[5m])"), 1);
         assert_eq!(found("yin_http_requests_total{code=\"200\"}"), 1);
-        assert_eq!(found("sum by (city) (yin_ready)"), 1);
+        assert_eq!(found("sum by (street) (yin_ready)"), 1);
         assert_eq!(found("{{rout}}"), 1);
     }
 
@@ -174,7 +182,8 @@ mod rules_can_fail {
     fn an_untested_alert() {
         let alerts = "rules:\n  - alert: A\n  - alert: B\n";
         let tests = "labels: '{alertname=\"A\"}'";
-        assert_eq!(untested_alerts(alerts, tests).len(), 1);
+        assert_eq!(untested_alerts(alerts, tests, "[\"A\", \"B\"]").len(), 1);
+        assert_eq!(untested_alerts(alerts, tests, "[\"A\"]").len(), 2);
     }
 }
 
@@ -207,5 +216,8 @@ fn every_alert_has_a_test() {
     let alerts = source::file("deploy/monitoring/alerts.yaml");
     let tests = source::file("deploy/monitoring/alerts-test.yaml");
     assert!(alerts.contains("- alert: "), "the alerts were not found");
-    assert_none("alerts", &untested_alerts(&alerts, &tests));
+    let files = source::files();
+    let live = files.iter().filter(|file| file.path.starts_with(LIVE));
+    let live: String = live.map(|file| file.text.as_str()).collect();
+    assert_none("alerts", &untested_alerts(&alerts, &tests, &live));
 }

@@ -82,8 +82,8 @@ pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 4] = [
     ("api", &["transport"]),
     // Random histories.
     ("checkers", &["harness"]),
-    // Micro-benchmarks of whole answers and of QUIC.
-    ("micro", &["ratchet", "transport"]),
+    // Micro-benchmarks of whole answers, of the search for words and of QUIC.
+    ("micro", &["api", "ratchet", "transport"]),
     // The only place with both the bucket's client and a server.
     ("s3", &["storage"]),
 ];
@@ -104,12 +104,12 @@ pub(crate) const HOMES: [(&str, &[&str]); 17] = [
     ("oxideav-h264", &["media"]),
     ("openraft", &["raft"]),
     ("quinn", &["bench", "transport"]),
-    ("rcgen", &["bench", "node", "transport"]),
+    ("rcgen", &["api", "bench", "node", "tests", "transport"]),
     ("redis", &["bench"]),
     ("rocksdb", &["storage"]),
     ("s3s", &["s3"]),
     ("s3s-fs", &["s3"]),
-    ("tokio-rustls", &["tcp"]),
+    ("tokio-rustls", &["api", "tcp"]),
 ];
 
 /// Forbidden words in a folder's shipped code, where manifests cannot show the dependency.
@@ -154,13 +154,14 @@ pub(crate) const STRANGE_WORDS: [(&str, &[&str], &str); 4] = [
 ];
 
 /// The only entries of the root, in any order.
-pub(crate) const ROOT: [&str; 19] = [
+pub(crate) const ROOT: [&str; 20] = [
     "ARCHITECTURE.md",
     "Cargo.lock",
     "Cargo.toml",
     "LICENSE",
     "Makefile",
     "README.md",
+    "README.zh.md",
     "SECURITY.md",
     "api",
     "clippy.toml",

@@ -448,10 +448,14 @@ fn every_rejection_has_a_status_code() {
 #[test]
 fn every_setting_is_in_the_example() {
     let example = source::file("deploy/yin.toml");
-    let complaints: Vec<String> = ["node/src/config/settings.rs", "api/src/options.rs"]
-        .into_iter()
-        .flat_map(|path| settings_without_example(path, &source::file(path), &example))
-        .collect();
+    let complaints: Vec<String> = [
+        "node/src/config/settings.rs",
+        "api/src/options.rs",
+        "api/src/server/certificate.rs",
+    ]
+    .into_iter()
+    .flat_map(|path| settings_without_example(path, &source::file(path), &example))
+    .collect();
     assert_none("settings", &complaints);
 }
 

@@ -44,6 +44,14 @@ fn traced(seed: u64, file: &Path) -> Vec<u8> {
     std::fs::read(file).expect("the trace was written")
 }
 
+/// Returns how often clients changed a setting of the cluster, over all runs. Registrations read it, so nodes that
+/// applied one by different settings would differ.
+fn settings_changed(told: &str) -> u64 {
+    let counts = told.split(" settings: ").skip(1);
+    let counts = counts.filter_map(|rest| rest.split([',', ' ']).next()?.parse::<u64>().ok());
+    counts.sum()
+}
+
 /// The same seed gives the same trace, byte for byte. Another seed gives another trace.
 #[test]
 fn a_seed_repeats_bit_for_bit() {
@@ -73,6 +81,7 @@ fn fixed_seeds_pass() {
         &count.to_string(),
     ]));
     println!("{told}");
+    assert!(settings_changed(&told) > count, "settings hardly changed");
     let machines = passed(&sim(&[
         "--seed",
         "1",

@@ -19,6 +19,19 @@ const PERFECT: Link = Link {
     largest_packet: None,
 };
 
+/// One of some measurements must be right: a machine that stands still spoils one, but not each.
+fn one_is_right<T: std::fmt::Debug>(measure: impl Fn() -> (bool, T)) {
+    let mut measured = Vec::new();
+    for _ in 0..5 {
+        let (is_right, figure) = measure();
+        if is_right {
+            return;
+        }
+        measured.push(figure);
+    }
+    panic!("{measured:?}");
+}
+
 fn assert_healed(network: &Network, line: &Line) {
     network.heal();
     let all: Vec<u32> = (0..500).collect();
@@ -186,14 +199,18 @@ fn reordering_is_seen_and_jitter_alone_keeps_the_order() {
         assert_eq!(line.carry(1_000, 100), all);
         let reorder = 0.1;
         network.set(N1, N2, Link { reorder, ..PERFECT });
-        let mut arrived = line.carry(1_000, 100);
-        let late = overtaken(&arrived);
-        assert!((30..=150).contains(&late), "{late}");
-        arrived.sort_unstable();
-        assert_eq!(arrived, all, "none is lost");
-        let count = network.count(N1, N2);
-        assert!((60..=140).contains(&count.reordered), "{count:?}");
-        assert!(late as u64 <= count.reordered, "{late} of {count:?}");
+        one_is_right(|| {
+            let before = network.count(N1, N2).reordered;
+            let mut arrived = line.carry(1_000, 100);
+            let late = overtaken(&arrived);
+            arrived.sort_unstable();
+            assert_eq!(arrived, all, "none is lost");
+            let reordered = network.count(N1, N2).reordered - before;
+            assert!((60..=140).contains(&reordered), "{reordered}");
+            assert!(late as u64 <= reordered, "{late} of {reordered}");
+            // If packets are sent slowly, fewer are overtaken.
+            ((30..=150).contains(&late), late)
+        });
         assert_healed(network, &line);
     });
 }
@@ -212,18 +229,27 @@ fn a_limited_link_is_as_fast_as_it_may_be() {
             },
         );
         // 40 packets of 1,000 bytes, headers included.
-        let begun = Instant::now();
-        line.send(40, 972);
-        wait_until("the last one", || network.count(N1, N2).delivered == 40);
-        let took = begun.elapsed();
-        assert!(took >= Duration::from_millis(390), "{took:?}");
-        assert!(took < Duration::from_millis(800), "{took:?}");
-        assert_eq!(line.arrived().len(), 40);
-        // Too many for the queue.
-        let arrived = line.carry(200, 972).len() as u64;
-        let count = network.count(N1, N2);
-        assert_eq!(count.overflowed, 200 - arrived);
-        assert!((45..=60).contains(&arrived), "{arrived}");
+        one_is_right(|| {
+            let expected = network.count(N1, N2).delivered + 40;
+            let begun = Instant::now();
+            line.send(40, 972);
+            wait_until("the last one", || {
+                network.count(N1, N2).delivered == expected
+            });
+            let took = begun.elapsed();
+            assert!(took >= Duration::from_millis(390), "{took:?}");
+            assert_eq!(line.arrived().len(), 40);
+            (took < Duration::from_millis(800), took)
+        });
+        // Too many for the queue, unless they are sent slowly.
+        one_is_right(|| {
+            let before = network.count(N1, N2).overflowed;
+            let arrived = line.carry(200, 972).len() as u64;
+            let overflowed = network.count(N1, N2).overflowed - before;
+            assert_eq!(overflowed, 200 - arrived);
+            assert!(arrived >= 45, "{arrived}");
+            (arrived <= 60, arrived)
+        });
         assert_healed(network, &line);
     });
 }

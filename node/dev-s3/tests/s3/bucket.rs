@@ -1,5 +1,6 @@
 //! Tests the bucket of `storage` against servers that work, are slow, fail, are gone, or are not S3.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -9,10 +10,13 @@ use object_store::ObjectStoreExt;
 use s3::InjectedFault;
 use storage::blob::bucket::S3Bucket;
 use storage::blob::config::BucketConfig;
+use storage::blob::credentials::{KeySource, Keys};
 use storage::blob::memory::MemoryBlobs;
 use storage::blob::{Blobs, ByteRange, Error};
+use storage::breaker::BreakerRules;
+use tokio::io::AsyncBufReadExt;
 
-use crate::{Running, pattern};
+use crate::{ACCESS_KEY, Running, SECRET_KEY, pattern};
 
 const MIB: usize = 1 << 20;
 
@@ -21,7 +25,7 @@ fn hasty(running: &Running) -> BucketConfig {
     BucketConfig {
         answer_timeout: Duration::from_millis(1200),
         attempt_timeout: Duration::from_millis(400),
-        failures_max: 0,
+        breaker: BreakerRules::new(3_000, 0),
         ..running.config()
     }
 }
@@ -418,12 +422,27 @@ async fn an_upload_that_waits_holds_little_in_memory() {
     );
 }
 
+/// Fails three times. Returns how long a hundred further requests take, if none of them is sent.
+async fn fails_at_once(bucket: &S3Bucket) -> Option<Duration> {
+    for _ in 0..3 {
+        assert!(is_unavailable(&bucket.size("a").await));
+    }
+    let start = Instant::now();
+    for _ in 0..100 {
+        match bucket.size("a").await {
+            Err(Error::Unavailable { why }) if why.contains("asked again in") => {}
+            Err(Error::Unavailable { .. }) => return None,
+            other => panic!("{other:?}"),
+        }
+    }
+    Some(start.elapsed())
+}
+
 #[tokio::test]
 async fn a_store_that_keeps_failing_is_not_asked_for_a_while() {
     let running = Running::start().await;
     let config = BucketConfig {
-        failures_max: 3,
-        rest: Duration::from_secs(3),
+        breaker: BreakerRules::new(3_000, 3),
         attempt_timeout: Duration::from_millis(100),
         answer_timeout: Duration::from_millis(200),
         ..running.config()
@@ -435,22 +454,16 @@ async fn a_store_that_keeps_failing_is_not_asked_for_a_while() {
         .await
         .unwrap_or_else(|error| panic!("{error}"));
     running.faults.always(InjectedFault::Hang);
-    for _ in 0..3 {
-        assert!(is_unavailable(&bucket.size("a").await));
+    // If this machine stands still, the rest may end meanwhile, but not each time.
+    let mut took = Vec::new();
+    loop {
+        let time = fails_at_once(&bucket).await;
+        if time.is_some_and(|time| time < Duration::from_secs(2)) {
+            break;
+        }
+        took.push(time);
+        assert!(took.len() < 5, "not at once: {took:?}");
     }
-    let start = Instant::now();
-    for _ in 0..100 {
-        let result = bucket.size("a").await;
-        assert!(
-            matches!(&result, Err(Error::Unavailable { why }) if why.contains("asked again in")),
-            "{result:?}"
-        );
-    }
-    assert!(
-        start.elapsed() < Duration::from_secs(2),
-        "at once: {:?}",
-        start.elapsed()
-    );
     running.faults.clear();
     let deadline = Instant::now() + Duration::from_secs(10);
     while bucket.size("a").await != Ok(1) {
@@ -463,7 +476,7 @@ async fn a_store_that_keeps_failing_is_not_asked_for_a_while() {
 async fn a_no_is_an_answer_and_opens_nothing() {
     let running = Running::start().await;
     let bucket = S3Bucket::new(BucketConfig {
-        failures_max: 2,
+        breaker: BreakerRules::new(3_000, 2),
         ..running.config()
     })
     .unwrap();
@@ -474,7 +487,7 @@ async fn a_no_is_an_answer_and_opens_nothing() {
         ));
     }
     let liar = S3Bucket::new(BucketConfig {
-        failures_max: 2,
+        breaker: BreakerRules::new(3_000, 2),
         secret_key: "wrong".into(),
         ..running.config()
     })
@@ -482,4 +495,97 @@ async fn a_no_is_an_answer_and_opens_nothing() {
     for _ in 0..10 {
         assert!(is_refused(&liar.size("missing").await));
     }
+}
+
+#[tokio::test]
+async fn an_odd_answer_does_not_close_the_store() {
+    let running = Running::start().await;
+    let bucket = S3Bucket::new(BucketConfig {
+        breaker: BreakerRules::new(3_000, 2),
+        ..running.config()
+    })
+    .unwrap();
+    let whole = pattern(1000);
+    let put = bucket.put("a", "x", whole.clone().into()).await;
+    put.unwrap();
+    running.faults.always(InjectedFault::CallWhole);
+    for (part, expected) in [
+        (ByteRange::Whole, 0..1000),
+        (ByteRange::Bounded(3, 5), 3..6),
+        (ByteRange::From(990), 990..1000),
+        (ByteRange::Last(7), 993..1000),
+    ] {
+        let found = body(&bucket, "a", part).await.unwrap();
+        assert!(found == whole[expected], "{part:?}");
+    }
+    running.faults.clear();
+    running
+        .faults
+        .some(Some(Method::GET), "", usize::MAX, InjectedFault::Bare);
+    for _ in 0..5 {
+        let found = body(&bucket, "a", ByteRange::Whole).await;
+        assert!(is_refused(&found), "{found:?}");
+    }
+    assert_eq!(bucket.size("a").await, Ok(1000));
+}
+
+#[tokio::test]
+async fn temporary_keys_are_signed_with_their_token() {
+    let running = Running::start().await;
+    let read = || -> Result<Keys, String> {
+        Ok(Keys {
+            access_key: ACCESS_KEY.to_owned(),
+            secret_key: SECRET_KEY.to_owned(),
+            session_token: Some("session".to_owned()),
+        })
+    };
+    let bucket = S3Bucket::new(BucketConfig {
+        key_source: KeySource::Read(Arc::new(read)),
+        ..running.config()
+    });
+    assert_eq!(bucket.unwrap().check("1").await, Ok(()));
+}
+
+/// Some stores keep unfinished uploads in memory, so a restart ends them. The caller has the bytes and can send
+/// them again.
+#[tokio::test]
+async fn an_upload_that_the_store_forgot_is_no_refusal() {
+    let running = Running::start().await;
+    let bucket = running.bucket();
+    let mut writer = bucket.create("v/1", "video/mp4").await.unwrap();
+    writer.write(pattern(9 * MIB).into()).await.unwrap();
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while !running.beside().iter().any(|name| name.contains(".part-")) {
+        assert!(Instant::now() < deadline, "no part has arrived");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    for name in running.beside() {
+        std::fs::remove_file(running.dir.path().join(name)).unwrap();
+    }
+    let finished = writer.finish().await;
+    assert!(is_unavailable(&finished), "{finished:?}");
+    let again = upload(&bucket, "v/1", [pattern(9 * MIB)]).await;
+    again.unwrap();
+}
+
+/// Reads the first request to a bucket whose endpoint has a path.
+#[tokio::test]
+async fn the_path_of_an_endpoint_comes_before_the_bucket() {
+    let running = Running::start().await;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = format!("http://{}/storage/s3/", listener.local_addr().unwrap());
+    let bucket = S3Bucket::new(BucketConfig {
+        endpoint,
+        ..running.config()
+    })
+    .unwrap();
+    let asking = tokio::spawn(async move { bucket.size("v/1").await });
+    let (stream, _) = listener.accept().await.unwrap();
+    let mut line = String::new();
+    tokio::io::BufReader::new(stream)
+        .read_line(&mut line)
+        .await
+        .unwrap();
+    assert_eq!(line, "HEAD /storage/s3/videos/v/1 HTTP/1.1\r\n");
+    asking.abort();
 }

@@ -8,6 +8,7 @@ use storage::blob::Blobs;
 use storage::blob::bucket::S3Bucket;
 use storage::blob::config::BucketConfig;
 use storage::blob::problem::Problem;
+use storage::breaker::BreakerRules;
 
 use crate::{BUCKET, Running};
 
@@ -102,8 +103,10 @@ async fn a_store_that_is_only_down_is_told_from_wrong_settings() {
     let config = BucketConfig {
         answer_timeout: Duration::from_millis(1200),
         attempt_timeout: Duration::from_millis(400),
-        failures_max: 1,
-        rest: Duration::from_secs(600),
+        breaker: BreakerRules {
+            recovery_ms: 600_000,
+            ..BreakerRules::new(3_000, 1)
+        },
         ..running.config()
     };
     let bucket = S3Bucket::new(config).unwrap();
@@ -125,7 +128,7 @@ async fn a_store_that_is_only_down_is_told_from_wrong_settings() {
     // After a failed request the node runs a check. If the check succeeds, requests pass again.
     running.faults.next(8, InjectedFault::Busy);
     bucket.put("v/1", "x", "x".into()).await.unwrap_err();
-    let told = tokio::time::timeout(Duration::from_secs(5), bucket.failed());
+    let told = tokio::time::timeout(Duration::from_secs(20), bucket.failed());
     told.await.expect("the failure is told");
     running.faults.clear();
     let refused = bucket.put("v/1", "x", "x".into()).await;

@@ -1,13 +1,19 @@
 //! Tests the S3 protocol with object_store's client.
 
+use std::time::Duration;
+
+use bytes::Bytes;
 use futures_util::TryStreamExt;
+use http::Method;
+use object_store::aws::{AwsAuthorizer, AwsCredential};
+use object_store::multipart::MultipartStore;
 use object_store::path::Path;
 use object_store::signer::Signer;
 use object_store::{
     Attribute, Attributes, Error, GetOptions, GetRange, ObjectStore, ObjectStoreExt, PutOptions,
 };
 
-use crate::{BUCKET, Running, SECRET_KEY, pattern};
+use crate::{ACCESS_KEY, BUCKET, Running, SECRET_KEY, pattern};
 
 fn typed(content_type: &'static str) -> PutOptions {
     let attributes = Attributes::from_iter([(Attribute::ContentType, content_type)]);
@@ -291,7 +297,7 @@ async fn strangers_are_refused() {
     assert_eq!(put.status(), 403);
 
     let signed = client
-        .signed_url(http::Method::GET, &key, std::time::Duration::from_secs(60))
+        .signed_url(Method::GET, &key, Duration::from_secs(60))
         .await
         .unwrap();
     assert_eq!(
@@ -391,4 +397,68 @@ async fn a_directory_of_keys_is_no_key() {
             .unwrap(),
         "x"
     );
+}
+
+/// Sends a request for which object_store has no method. Its signature gives `digest` as that of the body.
+async fn send(
+    running: &Running,
+    method: Method,
+    path: &str,
+    body: &'static str,
+    digest: Option<&[u8]>,
+) -> (u16, String) {
+    let credential = AwsCredential {
+        key_id: ACCESS_KEY.to_owned(),
+        secret_key: SECRET_KEY.to_owned(),
+        token: None,
+    };
+    let request = http::Request::builder()
+        .method(method)
+        .uri(format!("{}/{BUCKET}{path}", running.endpoint()));
+    let mut request = request.body(Bytes::from(body).into()).unwrap();
+    AwsAuthorizer::new(&credential, "s3", "us-east-1")
+        .try_authorize(&mut request, digest)
+        .unwrap();
+    let (head, _) = request.into_parts();
+    let request = reqwest::Client::new().request(head.method, head.uri.to_string());
+    let answer = request.headers(head.headers).body(body).send();
+    let answer = answer.await.unwrap();
+    (answer.status().as_u16(), answer.text().await.unwrap())
+}
+
+#[tokio::test]
+async fn a_body_that_was_not_signed_is_the_senders_fault() {
+    let running = Running::start().await;
+    let (client, key) = (running.client(), Path::from("a"));
+    let wrong = send(&running, Method::PUT, "/a", "x", Some(&[7; 32])).await;
+    assert_eq!(wrong.0, 400, "{}", wrong.1);
+    assert!(matches!(
+        client.head(&key).await,
+        Err(Error::NotFound { .. })
+    ));
+    let right = send(&running, Method::PUT, "/a", "x", None).await;
+    assert_eq!(right.0, 200, "{}", right.1);
+}
+
+#[tokio::test]
+async fn unfinished_uploads_are_listed() {
+    let running = Running::start().await;
+    let client = running.client();
+    let mut ids = Vec::new();
+    for key in ["v/1", "v/2", "w/1"] {
+        ids.push(client.create_multipart(&Path::from(key)).await.unwrap());
+    }
+    let listed = async |query: &str| {
+        let path = format!("?uploads={query}");
+        let (status, list) = send(&running, Method::GET, &path, "", None).await;
+        assert_eq!(status, 200, "{list}");
+        ids.iter().map(|id| list.contains(id)).collect::<Vec<_>>()
+    };
+    assert_eq!(listed("").await, [true, true, true]);
+    assert_eq!(listed("&prefix=v").await, [true, true, false]);
+    assert_eq!(listed("&max-uploads=1").await, [true, false, false]);
+    assert_eq!(listed("&key-marker=v%2F1").await, [false, true, true]);
+    let aborted = client.abort_multipart(&Path::from("v/1"), &ids[0]).await;
+    aborted.unwrap();
+    assert_eq!(listed("").await, [false, true, true]);
 }

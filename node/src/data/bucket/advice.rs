@@ -40,7 +40,8 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
             or_path_style(s3)
         ),
         Problem::NotS3 { why } => format!(
-            "what answers at {server} is no S3 ({why}): change host or port in s3.endpoint{}",
+            "what answers at {server} is no S3 ({why}): change host or port in s3.endpoint{}{}",
+            or_without_path(s3),
             or_path_style(s3)
         ),
         Problem::PathStyle => format!(
@@ -48,8 +49,13 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
              s3.path_style = true"
         ),
         Problem::NoBucket => format!(
-            "there is no bucket {bucket:?} at {server}: make it, or change s3.bucket{}",
+            "there is no bucket {bucket:?} at {server}: make it, or change s3.bucket{}{}",
+            or_without_path(s3),
             or_path_style(s3)
+        ),
+        Problem::NoKeys { why } => format!(
+            "there are no keys for the bucket, or the temporary ones have expired ({why}): set \
+             YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY, or see to the AWS_… variables and this machine's role"
         ),
         Problem::AccessKey => format!(
             "the bucket's server {server} does not know the access key: change YIN_S3_ACCESS_KEY (or \
@@ -84,6 +90,17 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
 fn actions<'a>(rights: impl IntoIterator<Item = &'a Right>) -> String {
     let actions: Vec<_> = rights.into_iter().map(|right| right.action()).collect();
     actions.join(", ")
+}
+
+/// Also suggests an endpoint without its path, which may be the bucket's name.
+fn or_without_path(s3: &S3Config) -> &'static str {
+    let endpoint = s3.endpoint.as_deref().unwrap_or_default();
+    let address = endpoint.trim_end_matches('/').split_once("://");
+    if address.is_some_and(|(_, address)| address.contains('/')) {
+        "; or remove the path from s3.endpoint: the bucket's name does not belong there"
+    } else {
+        ""
+    }
 }
 
 /// Also suggests path style, where a server without it could answer the same.
@@ -126,6 +143,7 @@ mod tests {
             ),
             (Problem::PathStyle, "set s3.path_style = true"),
             (Problem::NoBucket, "change s3.bucket"),
+            (Problem::NoKeys { why: why() }, "set YIN_S3_ACCESS_KEY"),
             (Problem::AccessKey, "change YIN_S3_ACCESS_KEY"),
             (Problem::SecretKey, "change YIN_S3_SECRET_KEY"),
             (
@@ -158,6 +176,17 @@ mod tests {
             let line = of(&problem, &s3("http://127.0.0.1:9000", true));
             assert!(line.contains(words), "{problem:?}: {line}");
             assert!(!line.contains('\n') && !line.contains("  "), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_path_is_named_where_it_may_be_the_reason() {
+        for (endpoint, is_named) in [
+            ("https://s3.example.org/yin", true),
+            ("https://s3.example.org/", false),
+        ] {
+            let line = of(&Problem::NoBucket, &s3(endpoint, true));
+            assert_eq!(line.contains("remove the path"), is_named, "{line}");
         }
     }
 

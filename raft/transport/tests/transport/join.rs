@@ -212,17 +212,20 @@ async fn nobody_there_is_said_in_time() {
     let new = CertificateRequest::generate().unwrap();
     let none = join(&[], &token, request(&token, &new), PLENTY).await;
     assert_eq!(none, Err(JoinError::NoAddress));
-    let started = Instant::now();
-    let addresses = ["127.0.0.1:9".to_owned(), "no such host:1".to_owned()];
-    let within = Duration::from_secs(1);
-    let error = join(&addresses, &token, request(&token, &new), within)
-        .await
-        .unwrap_err();
-    assert!(
-        matches!(&error, JoinError::NoAnswer(why) if why.contains("127.0.0.1:9")),
-        "{error}"
-    );
-    assert!(started.elapsed() < Duration::from_secs(5));
+    soon(Duration::from_secs(5), || async {
+        let started = Instant::now();
+        let addresses = ["127.0.0.1:9".to_owned(), "no such host:1".to_owned()];
+        let within = Duration::from_secs(1);
+        let error = join(&addresses, &token, request(&token, &new), within)
+            .await
+            .unwrap_err();
+        assert!(
+            matches!(&error, JoinError::NoAnswer(why) if why.contains("127.0.0.1:9")),
+            "{error}"
+        );
+        started.elapsed()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

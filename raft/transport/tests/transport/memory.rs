@@ -62,6 +62,11 @@ async fn cuts_and_delays_act_on_one_direction() {
     assert!(started.elapsed() >= delay, "{:?}", started.elapsed());
     assert_eq!(one.round_trip(PeerId(2)), Some(delay));
 
+    let far = Link {
+        delay: PLENTY,
+        ..Link::default()
+    };
+    hub.set_link(PeerId(1), PeerId(2), far);
     let started = Instant::now();
     let late = ask(&one, 2, delay / 2).await;
     assert!(matches!(late, Err(Error::NoAnswer { .. })), "{late:?}");
@@ -184,7 +189,8 @@ async fn transfers_end_whole_or_broken() {
         send.send(Bytes::from_static(b"12345")).await.unwrap();
         sleep(Duration::from_millis(100)).await;
         hub.cut(PeerId(1), PeerId(2));
-        send.send(Bytes::from_static(b"12345")).await.unwrap();
+        // On a machine that stood still, the transfer is given up by now.
+        let _ = send.send(Bytes::from_static(b"12345")).await;
     };
     let (answer, ()) = tokio::join!(transfer, cut);
     assert!(matches!(answer, Err(Error::NoAnswer { .. })), "{answer:?}");

@@ -85,15 +85,14 @@ async fn a_flood_into_the_void_blocks_nobody() {
     let (one, two) = cluster.pair(echo());
     let mut inbox = two.messages().unwrap();
     let dead = UdpSocket::bind(LOOPBACK).unwrap();
-    let started = Instant::now();
-    for _ in 0..100_000 {
-        one.message(dead.local_addr().unwrap(), Bytes::from_static(b"anyone?"));
-    }
-    assert!(
-        started.elapsed() < Duration::from_secs(5),
-        "{:?}",
+    soon(Duration::from_secs(5), || async {
+        let started = Instant::now();
+        for _ in 0..100_000 {
+            one.message(dead.local_addr().unwrap(), Bytes::from_static(b"anyone?"));
+        }
         started.elapsed()
-    );
+    })
+    .await;
     bounded(ask(&one, 2, FORWARD, b"x")).await.unwrap();
     // After the flood there is room again.
     bounded(async {

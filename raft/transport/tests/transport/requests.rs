@@ -7,7 +7,9 @@ use bytes::Bytes;
 use tokio::sync::{Barrier, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use transport::network::{Error, HandlerError, Network as _, PeerId, SentCounts, TrafficClass};
+use transport::network::{
+    Error, HandlerError, Network as _, PeerId, SentCounts, Service, TrafficClass,
+};
 
 use crate::support::*;
 
@@ -144,7 +146,8 @@ async fn more_forwarded_requests_than_fit_wait_their_turn() {
         let (busy, most) = (busy.clone(), most.clone());
         async move {
             most.fetch_max(busy.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
-            sleep(Duration::from_millis(30)).await;
+            // So long that a hundred arrive meanwhile, also on a busy machine.
+            sleep(Duration::from_millis(150)).await;
             busy.fetch_sub(1, Ordering::SeqCst);
             Ok(body)
         }
@@ -181,37 +184,48 @@ async fn a_slow_forwarded_request_holds_up_no_other() {
     slow.abort();
 }
 
+/// Sends a request that is not answered. Returns the time that its handler was given, and how long it ran. It
+/// does not even begin if this machine stands still for the whole time.
+async fn unanswered(service: Service, within: Duration) -> Option<(Duration, Duration)> {
+    let (dropped, was_dropped) = oneshot::channel::<()>();
+    let (dropped, begun) = (Mutex::new(Some(dropped)), Arc::new(Mutex::new(None)));
+    let seen = begun.clone();
+    let (one, _two) = Cluster::new().pair(handlers(move |_, _, left| {
+        *seen.lock().unwrap() = Some(left);
+        let alive = dropped.lock().unwrap().take();
+        async move {
+            sleep(3 * PLENTY).await;
+            drop(alive);
+            Ok(Bytes::new())
+        }
+    }));
+    let started = Instant::now();
+    let answer = bounded(one.request(PeerId(2), service, Bytes::new(), within)).await;
+    assert!(
+        matches!(answer, Err(Error::NoAnswer { .. })),
+        "{service:?}: {answer:?}"
+    );
+    assert!(started.elapsed() >= within);
+    let left = (*begun.lock().unwrap())?;
+    assert!(left <= within, "{left:?}");
+    // The channel closes when the handler's future is dropped.
+    bounded(was_dropped).await.unwrap_err();
+    Some((left, started.elapsed()))
+}
+
 #[tokio::test]
 async fn the_deadline_goes_along_and_ends_the_handler() {
-    for service in SERVICES {
-        let (dropped, was_dropped) = oneshot::channel::<()>();
-        let (dropped, lefts) = (Mutex::new(Some(dropped)), Arc::new(Mutex::new(Vec::new())));
-        let seen = lefts.clone();
-        let (one, _two) = Cluster::new().pair(handlers(move |_, _, left| {
-            seen.lock().unwrap().push(left);
-            let alive = dropped.lock().unwrap().take();
-            async move {
-                sleep(PLENTY).await;
-                drop(alive);
-                Ok(Bytes::new())
+    'services: for service in SERVICES {
+        // A busy machine needs more time.
+        for within in [300, 1_000, 3_000, 5_000].map(Duration::from_millis) {
+            if let Some((left, ran)) = unanswered(service, within).await
+                && left > within / 6
+                && ran < 3 * within
+            {
+                continue 'services;
             }
-        }));
-        let within = Duration::from_millis(300);
-        let started = Instant::now();
-        let answer = bounded(one.request(PeerId(2), service, Bytes::new(), within)).await;
-        assert!(
-            matches!(answer, Err(Error::NoAnswer { .. })),
-            "{service:?}: {answer:?}"
-        );
-        assert!(started.elapsed() >= within && started.elapsed() < 10 * within);
-        // The channel closes when the handler's future is dropped.
-        bounded(was_dropped).await.unwrap_err();
-        assert!(started.elapsed() < 10 * within, "the handler ran on");
-        let left = lefts.lock().unwrap()[0];
-        assert!(
-            left <= within && left > Duration::from_millis(50),
-            "{left:?}"
-        );
+        }
+        panic!("{service:?}: the handler is given too little time, or runs on");
     }
 }
 
@@ -252,8 +266,8 @@ async fn closing_ends_requests_and_lets_go_of_handlers() {
     bounded(ask(&one, 2, FORWARD, b"x")).await.unwrap();
     bounded(two.close()).await;
     until("handlers dropped", || Arc::strong_count(&held) == 1).await;
-    let answer = bounded(one.request(PeerId(2), FORWARD, Bytes::new(), Duration::from_secs(2)));
-    assert!(matches!(answer.await, Err(Error::Unreachable { .. })));
+    let answer = bounded(ask(&one, 2, FORWARD, b"")).await;
+    assert!(matches!(answer, Err(Error::Unreachable { .. })));
     bounded(one.close()).await;
     let answer = bounded(ask(&one, 2, FORWARD, b"x")).await;
     assert!(

@@ -1,7 +1,6 @@
 //! Peers that must not get in, and peers that got in and break the rules.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use transport::endpoint::{BindError, Endpoint, Options};
 use transport::network::{Error, Handlers, Network as _, PeerId};
@@ -81,9 +80,7 @@ async fn a_node_of_another_authority_gets_nowhere() {
     foreign.serve(echo());
     meet(&[&foreign, &two]);
     for (from, to) in [(&foreign, 2), (&two, 3)] {
-        let answer = from
-            .request(PeerId(to), FORWARD, "x".into(), Duration::from_secs(2))
-            .await;
+        let answer = bounded(ask(from, to, FORWARD, b"x")).await;
         assert!(
             matches!(answer, Err(Error::Unreachable { .. })),
             "{answer:?}"

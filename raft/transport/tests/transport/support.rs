@@ -120,6 +120,20 @@ pub(crate) async fn bounded<T>(future: impl Future<Output = T>) -> T {
     timeout(3 * PLENTY, future).await.expect("took forever")
 }
 
+/// Measures how long something takes. One of some measurements must be shorter than `limit`: a machine that
+/// stands still may delay anything, but not each time.
+pub(crate) async fn soon<F: Future<Output = Duration>>(limit: Duration, measure: impl Fn() -> F) {
+    let mut took = Vec::new();
+    for _ in 0..5 {
+        let time = measure().await;
+        if time < limit {
+            return;
+        }
+        took.push(time);
+    }
+    panic!("it took {took:?}, and may take {limit:?}");
+}
+
 /// Waits until `condition` holds.
 pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
     let end = Instant::now() + PLENTY;

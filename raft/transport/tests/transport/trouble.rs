@@ -1,10 +1,12 @@
 //! Peers that are dead, silent, restarted or at a new address.
 use std::net::UdpSocket;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc as blocking;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
+use transport::endpoint::Endpoint;
 use transport::network::{Error, Network as _, PeerId};
 
 use crate::support::*;
@@ -12,42 +14,38 @@ use crate::support::*;
 #[tokio::test]
 async fn an_unknown_peer_is_unreachable_at_once() {
     let one = Cluster::new().node(1);
-    let started = Instant::now();
     for peer in [1, 2] {
-        let answer = ask(&one, peer, FORWARD, b"").await;
-        assert!(
-            matches!(answer, Err(Error::Unreachable { .. })),
-            "{answer:?}"
-        );
+        soon(Duration::from_secs(1), || is_unreachable(&one, peer)).await;
     }
-    assert!(started.elapsed() < Duration::from_secs(1));
 }
 
-#[tokio::test]
-async fn a_dead_peer_is_unreachable_soon_and_then_at_once() {
-    let one = Cluster::new().node(1);
-    // This socket never answers, like a machine without power.
-    let dead = UdpSocket::bind(LOOPBACK).unwrap();
-    one.set_address(PeerId(2), dead.local_addr().unwrap());
+/// Returns how long a node takes to find out that a peer cannot be reached.
+async fn is_unreachable(one: &Endpoint, peer: u64) -> Duration {
     let started = Instant::now();
-    let answer = bounded(ask(&one, 2, URGENT, b"")).await;
+    let answer = bounded(ask(one, peer, URGENT, b"")).await;
     assert!(
         matches!(answer, Err(Error::Unreachable { .. })),
         "{answer:?}"
     );
-    assert!(started.elapsed() < Duration::from_secs(5));
+    started.elapsed()
+}
+
+#[tokio::test]
+async fn a_dead_peer_is_unreachable_soon_and_then_at_once() {
+    // These sockets never answer, like machines without power.
+    let dead: Vec<UdpSocket> = (0..5).map(|_| UdpSocket::bind(LOOPBACK).unwrap()).collect();
+    let one = Cluster::new().node(1);
+    let next = AtomicU64::new(2);
+    soon(Duration::from_secs(5), || {
+        let peer = next.fetch_add(1, Ordering::Relaxed);
+        let address = dead[usize::try_from(peer - 2).unwrap()].local_addr();
+        one.set_address(PeerId(peer), address.unwrap());
+        is_unreachable(&one, peer)
+    })
+    .await;
+    let peer = next.load(Ordering::Relaxed) - 1;
     for _ in 0..10 {
-        let started = Instant::now();
-        let answer = bounded(ask(&one, 2, URGENT, b"")).await;
-        assert!(
-            matches!(answer, Err(Error::Unreachable { .. })),
-            "{answer:?}"
-        );
-        assert!(
-            started.elapsed() < Duration::from_millis(500),
-            "{:?}",
-            started.elapsed()
-        );
+        soon(Duration::from_millis(500), || is_unreachable(&one, peer)).await;
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -73,6 +71,12 @@ async fn a_peer_that_was_closed_and_started_again_is_found() {
 
 #[tokio::test]
 async fn a_peer_that_crashed_and_started_again_is_found_before_the_idle_time() {
+    // Without the reset the old connection stays open for the idle time of five seconds.
+    soon(Duration::from_secs(3), found_after_a_crash).await;
+}
+
+/// Returns how long a node takes to reach a peer that crashed and started again.
+async fn found_after_a_crash() -> Duration {
     let cluster = Cluster::new();
     let (identity, one) = (cluster.identity(2), cluster.node(1));
     // A separate runtime stops without a last message, as a killed process does.
@@ -107,16 +111,16 @@ async fn a_peer_that_crashed_and_started_again_is_found_before_the_idle_time() {
         }
     };
     assert_eq!(answer.unwrap(), "after");
-    // Without the reset the old connection stays open for the idle time of five seconds.
-    assert!(
-        started.elapsed() < Duration::from_secs(3),
-        "{:?}",
-        started.elapsed()
-    );
+    started.elapsed()
 }
 
 #[tokio::test]
 async fn a_silent_connection_is_given_up_before_the_idle_time() {
+    soon(Duration::from_secs(4), given_up_after_a_cut).await;
+}
+
+/// Returns how long a node keeps a connection on which nothing arrives any more.
+async fn given_up_after_a_cut() -> Duration {
     let cluster = Cluster::new();
     let (one, two) = cluster.pair(echo());
     let wire = Wire::to(two.local_addr()).await;
@@ -135,11 +139,11 @@ async fn a_silent_connection_is_given_up_before_the_idle_time() {
         }
         assert!(started.elapsed() < PLENTY);
     }
-    assert!(lost >= 3, "given up after {lost} timeouts");
+    let took = started.elapsed();
+    // If this machine stood still, the idle time may have ended before.
     assert!(
-        started.elapsed() < Duration::from_secs(4),
-        "{:?}",
-        started.elapsed()
+        lost >= 3 || took > 5 * within,
+        "given up after {lost} timeouts"
     );
 
     wire.cut(false);
@@ -147,6 +151,7 @@ async fn a_silent_connection_is_given_up_before_the_idle_time() {
     while ask(&one, 2, FORWARD, b"x").await.is_err() {
         assert!(started.elapsed() < PLENTY, "not found again");
     }
+    took
 }
 
 #[tokio::test]

@@ -32,12 +32,18 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             change.name == name && change.new == setting.value
         })?;
     }
-    compare(audit);
-    Ok(())
+    compare(audit)
 }
 
-fn compare<V: View>(audit: &mut Audit<'_, V>) {
-    let (stored, seen) = (audit.totals.clone(), audit.seen.clone());
+fn compare<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let (stored, mut seen) = (audit.totals.clone(), audit.seen.clone());
+    let founded = audit.view.read(&key::Founded {})?;
+    if founded.is_some_and(|identity| identity.epoch > 1) {
+        // A restored cluster has left ids out: see `refounding`.
+        seen.users = seen.users.max(stored.users);
+        seen.videos = seen.videos.max(stored.videos);
+        seen.messages = seen.messages.max(stored.messages);
+    }
     // These objects are never deleted, so each total is the number of objects.
     audit.compare(|| "total of users".to_owned(), &stored.users, &seen.users);
     audit.compare(
@@ -74,4 +80,5 @@ fn compare<V: View>(audit: &mut Audit<'_, V>) {
         &stored.sequence,
         &sequence,
     );
+    Ok(())
 }

@@ -10,6 +10,7 @@ use model::comment::AddComment;
 use model::favorite::{Like, Unlike};
 use model::id::{NodeId, UserId, VideoId};
 use model::idempotency::Idempotent;
+use model::import::{Import, OldRecord, OldUser};
 use model::key::{self, Key, TABLE};
 use model::level;
 use model::memory::Memory;
@@ -21,12 +22,53 @@ use model::sweep::RetireBlob;
 use model::time::Timestamp;
 use model::verify::{self, Report};
 
-use crate::samples::{identity, node, renewal};
+use crate::samples::{identity, node, renewal, report_traffic, traffic};
 use crate::world::{World, idempotency_key, token};
 
 /// Makes a state with every kind of key, and with several of each kind where possible.
 fn world() -> World {
     let mut world = World::at(1000);
+    found_and_configure(&mut world);
+    let names = ["alice", "bob", "carol"];
+    let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
+    let mut videos = Vec::new();
+    for name in names {
+        videos.push(world.publish(name, &format!("{name}-1")));
+        videos.push(world.publish(name, &format!("{name}-2")));
+    }
+    for name in names {
+        for user in &users {
+            world.ask(name, Operation::Follow(Follow { user: *user }));
+            for text in ["one", "two"] {
+                let (to, text) = (*user, text.to_owned());
+                world.ask(name, Operation::SendMessage(SendMessage { to, text }));
+            }
+        }
+        for video in &videos {
+            world.ask(name, Operation::Like(Like { video: *video }));
+            let (video, text) = (*video, "hm".to_owned());
+            world.ask(name, Operation::AddComment(AddComment { video, text }));
+        }
+    }
+    take_back_and_do_again(&mut world, videos[0], users[0]);
+    world.ask("", Operation::ReportTraffic(report_traffic()));
+    let again = Idempotent {
+        key: idempotency_key("k"),
+        operation: Box::new(Operation::Like(Like { video: videos[0] })),
+    };
+    world.ask("alice", Operation::Idempotent(again));
+    let records = vec![OldRecord::User(OldUser {
+        old: 77,
+        name: "diana".to_owned(),
+        password_hash: "$h".to_owned(),
+        registered: Timestamp(900),
+    })];
+    world.ask("", Operation::Import(Import { records }));
+    world
+}
+
+/// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.
+fn found_and_configure(world: &mut World) {
     world.ask(
         "",
         Operation::Found(Found {
@@ -62,34 +104,6 @@ fn world() -> World {
     world.ask("", Operation::MarkBucket(MarkBucket { mark }));
     let (node, renewal) = (NodeId(1), renewal(1));
     world.ask("", Operation::RenewNode(RenewNode { node, renewal }));
-    let names = ["alice", "bob", "carol"];
-    let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
-    let mut videos = Vec::new();
-    for name in names {
-        videos.push(world.publish(name, &format!("{name}-1")));
-        videos.push(world.publish(name, &format!("{name}-2")));
-    }
-    for name in names {
-        for user in &users {
-            world.ask(name, Operation::Follow(Follow { user: *user }));
-            for text in ["one", "two"] {
-                let (to, text) = (*user, text.to_owned());
-                world.ask(name, Operation::SendMessage(SendMessage { to, text }));
-            }
-        }
-        for video in &videos {
-            world.ask(name, Operation::Like(Like { video: *video }));
-            let (video, text) = (*video, "hm".to_owned());
-            world.ask(name, Operation::AddComment(AddComment { video, text }));
-        }
-    }
-    take_back_and_do_again(&mut world, videos[0], users[0]);
-    let again = Idempotent {
-        key: idempotency_key("k"),
-        operation: Box::new(Operation::Like(Like { video: videos[0] })),
-    };
-    world.ask("alice", Operation::Idempotent(again));
-    world
 }
 
 /// Leaves the places of a like and of a follow behind. All counts stay as they were.
@@ -106,11 +120,13 @@ fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
 
 /// Kinds that the recount has nothing to compare with: facts that are stored only once, and what is
 /// remembered for an hour.
-const ALONE: [&str; 8] = [
+const ALONE: [&str; 10] = [
     "BucketKnown",
     "FavoriteEnded",
+    "FeedTraffic",
     "FollowEnded",
     "Founded",
+    "Imported",
     "Renewed",
     "Request",
     "RetiredBlob",
@@ -131,7 +147,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let world = world();
     let report = world.recount();
     let expected = Report {
-        users: 3,
+        users: 4,
         videos: 6,
         comments: 18,
         follows: 6,
@@ -199,6 +215,18 @@ fn every_changed_number_is_found() {
     }
 }
 
+/// An imported user or video must be there under its new id.
+#[test]
+fn an_import_that_leads_nowhere_is_found() {
+    let memory = world().memory;
+    let (key, _) = memory
+        .pairs()
+        .find(|(key, _)| key::row(key).unwrap().name == "Imported")
+        .expect("the world has one");
+    let missed = found(&memory, (key.to_vec(), Some(5_u64.encode())));
+    assert!(missed.is_none(), "{} leads nowhere", key::describe(key));
+}
+
 #[test]
 fn every_stray_key_is_found() {
     let memory = world().memory;
@@ -224,6 +252,20 @@ fn every_stray_key_is_found() {
             );
         }
     }
+}
+
+/// Traffic is stored only once, but its total must be the sum of its places.
+#[test]
+fn wrong_sums_of_traffic_are_found() {
+    let memory = world().memory;
+    let (node, part) = (NodeId(3), 9);
+    let key = |hour| key::FeedTraffic { hour, node, part }.encode();
+    assert!(found(&memory, (key(1), Some(traffic().encode()))).is_some());
+    let mut wrong = traffic();
+    wrong.total += 1;
+    assert!(found(&memory, (key(1), Some(wrong.encode()))).is_none());
+    let of_the_future = (key(1_000), Some(traffic().encode()));
+    assert!(found(&memory, of_the_future).is_none());
 }
 
 /// The texts that an operator reads.

@@ -189,8 +189,16 @@ fn rights(out: &mut String) {
         old: None,
         new: "v".to_owned(),
         changed: Timestamp(9),
+        author: String::new(),
+        reason: String::new(),
     };
     line(out, "SettingChange", &change);
+    let with_author = record::SettingChange {
+        author: "a".to_owned(),
+        ..change
+    };
+    line(out, "SettingChange", &with_author);
+    line(out, "Traffic", &samples::traffic());
 }
 
 fn things(out: &mut String) {

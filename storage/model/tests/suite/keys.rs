@@ -41,6 +41,30 @@ fn tags_are_unique_and_in_order() {
 }
 
 #[test]
+fn a_key_can_be_given_as_text() {
+    let same = |key: Vec<u8>, parts: &[&str]| {
+        let parts: Vec<String> = parts.iter().map(|part| (*part).to_owned()).collect();
+        let row = key::row(&key).unwrap();
+        assert_eq!(row.prefix(&parts), Ok(key), "{}", row.name);
+    };
+    let (video, user) = (VideoId(1025), UserId(2049));
+    same(key::Favorite { video, user }.encode(), &["1025", "2049"]);
+    same(key::Favorite::prefix(video), &["1025"]);
+    let sequence = Newest(7);
+    same(key::FavoriteBy { user, sequence }.encode(), &["2049", "7"]);
+    let token = TokenHash([0xa7; 32]);
+    same(key::Session { token }.encode(), &[&"a7".repeat(32)]);
+    same(key::UserByName::prefix("an".to_owned()), &["an"]);
+
+    let row = key::row(&key::Favorite { video, user }.encode()).unwrap();
+    for wrong in [&["x"][..], &["1", "2", "3"]] {
+        let parts: Vec<String> = wrong.iter().map(|part| (*part).to_owned()).collect();
+        let why = row.prefix(&parts).unwrap_err();
+        assert!(why.ends_with("Favorite VIDEO USER"), "{why}");
+    }
+}
+
+#[test]
 fn text_is_only_ever_the_last_part() {
     for row in TABLE {
         let texts = row
@@ -159,6 +183,8 @@ proptest! {
         round_trip(&key::ConversationOf { low: user, high: UserId(b) })?;
         round_trip(&key::MessageIn { low: user, high: UserId(b), number: c })?;
         round_trip(&key::Inbox { user, last: Newest(MessageId(c)) })?;
+        round_trip(&key::FeedTraffic { hour: a, node: NodeId(b), part: c })?;
+        round_trip(&key::Imported { noun: a, old: b })?;
     }
 }
 

@@ -1,13 +1,15 @@
 //! Limits, and the faults that stop a replica.
 use model::apply::apply;
 use model::command::{Operation, Reply};
-use model::error::Fault;
+use model::error::{Fault, Rejection};
 use model::favorite::{Like, Unlike};
 use model::id::UserId;
 use model::key::{self, Key};
+use model::level;
 use model::overlay::Changes;
 use model::read::Read;
 use model::record::{Record, Totals, VideoCounts};
+use model::setting::{self, ChangeSettings, SettingEdit};
 use model::sweep::{SWEEP_MAX, Sweep};
 use model::token::{self, SESSIONS_PER_USER_MAX};
 use model::user::Login;
@@ -80,6 +82,34 @@ fn a_sweep_is_bounded_and_ends() {
     );
     assert_eq!(sweep(), Reply::Swept { removed: 5 });
     assert_eq!(sweep(), Reply::Swept { removed: 0 });
+}
+
+/// Each edit stores the reason. Otherwise a short command could fill the memory of all replicas.
+#[test]
+fn a_long_reason_counts_for_each_edit() {
+    let mut world = World::default();
+    world.ask("nobody", level::raise(level::CLUSTER_SETTINGS));
+    let mut change = |reason_bytes: usize| {
+        let edits = (0..100).map(|number| SettingEdit {
+            name: format!("setting{number}"),
+            value: "v".to_owned(),
+            seen: 0,
+        });
+        let change = ChangeSettings {
+            edits: edits.collect(),
+            author: "anna".to_owned(),
+            reason: "r".repeat(reason_bytes),
+        };
+        let reply = world.ask("nobody", Operation::ChangeSettings(change));
+        (reply, setting::revision(&world.memory).unwrap())
+    };
+    let (refused, revision) = change(11_000);
+    assert!(
+        matches!(refused, Reply::Rejected(Rejection::InvalidSetting(_))),
+        "{refused:?}"
+    );
+    assert_eq!(revision, 0);
+    assert_eq!(change(10_000), (Reply::Done, 100));
 }
 
 #[test]

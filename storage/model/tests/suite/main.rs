@@ -14,6 +14,7 @@ mod marks;
 mod names;
 mod overlay;
 mod reference;
+mod refounding;
 mod samples;
 mod scripts;
 mod time;

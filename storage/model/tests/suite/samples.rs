@@ -10,12 +10,15 @@ use model::error::Rejection;
 use model::favorite::{Like, Unlike};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use model::idempotency::{IdempotencyKey, Idempotent};
+use model::import::{Import, ImportResult, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
 use model::level::RaiseLevel;
 use model::message::SendMessage;
 use model::relation::{Follow, Unfollow};
+use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
 use model::token::TokenHash;
+use model::traffic::{Place, ReportTraffic, Traffic};
 use model::user::{Login, Logout, Register};
 use model::video::{BlobRef, Publish};
 
@@ -47,6 +50,9 @@ pub(crate) fn word(operation: &Operation) -> &'static str {
         Operation::RenewNode(_) => "renew_node",
         Operation::WithdrawJoinToken(_) => "withdraw_join_token",
         Operation::Idempotent(_) => "idempotent",
+        Operation::ReportTraffic(_) => "report_traffic",
+        Operation::ChangeSettings(_) => "change_settings",
+        Operation::Import(_) => "import",
     }
 }
 
@@ -88,6 +94,82 @@ fn idempotent() -> Idempotent {
     }
 }
 
+/// Of the second hour since the Unix epoch.
+pub(crate) fn report_traffic() -> ReportTraffic {
+    ReportTraffic {
+        hour: 1,
+        node: NodeId(3),
+        part: 9,
+        traffic: traffic(),
+    }
+}
+
+pub(crate) fn traffic() -> Traffic {
+    let place = Place {
+        country: "CN".to_owned(),
+        region: "Shandong".to_owned(),
+        city: "Jinan".to_owned(),
+    };
+    Traffic {
+        total: 303,
+        unknown: 2,
+        other: 1,
+        places: [(place, 300)].into(),
+    }
+}
+
+fn change_settings() -> ChangeSettings {
+    let edit = SettingEdit {
+        name: "n".to_owned(),
+        value: "v".to_owned(),
+        seen: 300,
+    };
+    ChangeSettings {
+        edits: vec![edit],
+        author: "a".to_owned(),
+        reason: "r".to_owned(),
+    }
+}
+
+/// One record of each noun, in the order of variants.
+fn old_records() -> Vec<OldRecord> {
+    vec![
+        OldRecord::User(OldUser {
+            old: 7,
+            name: "Al".to_owned(),
+            password_hash: "$h".to_owned(),
+            registered: Timestamp(9),
+        }),
+        OldRecord::Video(OldVideo {
+            old: 8,
+            author: 7,
+            title: "t".to_owned(),
+            video: blob("v", "video/mp4"),
+            cover: blob("c", "image/jpeg"),
+            published: Timestamp(9),
+        }),
+        OldRecord::Comment(OldComment {
+            old: 10,
+            video: 8,
+            author: 7,
+            text: "hé".to_owned(),
+            created: Timestamp(9),
+        }),
+        OldRecord::Message(OldMessage {
+            old: 11,
+            from: 7,
+            to: 300,
+            text: "m".to_owned(),
+            created: Timestamp(9),
+        }),
+        OldRecord::Like { user: 7, video: 8 },
+        OldRecord::Follow {
+            follower: 7,
+            followee: 300,
+        },
+    ]
+}
+
 pub(crate) fn identity() -> Identity {
     Identity {
         cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),
@@ -100,6 +182,13 @@ pub(crate) fn identity() -> Identity {
 
 /// One of each, in the order of variants.
 pub(crate) fn operations() -> Vec<Operation> {
+    let mut operations = operations_of_users();
+    operations.extend(later_operations());
+    operations
+}
+
+/// The first variants: `Register` to `SendMessage`.
+fn operations_of_users() -> Vec<Operation> {
     let token = TokenHash([5; 32]);
     let (user, video, comment) = (UserId(1025), VideoId(2049), CommentId(3073));
     vec![
@@ -133,6 +222,12 @@ pub(crate) fn operations() -> Vec<Operation> {
             to: user,
             text: "m".to_owned(),
         }),
+    ]
+}
+
+fn later_operations() -> Vec<Operation> {
+    let token = TokenHash([5; 32]);
+    vec![
         Operation::RetireBlob(RetireBlob {
             key: "v".to_owned(),
         }),
@@ -168,6 +263,11 @@ pub(crate) fn operations() -> Vec<Operation> {
         Operation::RenewNode(renew_node()),
         Operation::WithdrawJoinToken(WithdrawJoinToken { token }),
         Operation::Idempotent(idempotent()),
+        Operation::ReportTraffic(report_traffic()),
+        Operation::ChangeSettings(change_settings()),
+        Operation::Import(Import {
+            records: old_records(),
+        }),
     ]
 }
 
@@ -200,6 +300,14 @@ pub(crate) fn replies() -> Vec<Reply> {
             user: UserId(1025),
             key: IdempotencyKey([4; 16]),
             reply: Box::new(Reply::Done),
+        },
+        Reply::Imported {
+            results: vec![
+                ImportResult::Taken,
+                ImportResult::Late,
+                ImportResult::Known,
+                ImportResult::Refused(Rejection::NameTaken),
+            ],
         },
     ]
 }

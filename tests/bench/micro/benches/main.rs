@@ -8,6 +8,7 @@ mod keys;
 mod log;
 mod rpc;
 mod stage;
+mod words;
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]

@@ -115,6 +115,8 @@ pub(crate) const ASSIGNED: &[Assigned] = &[
     by(Finder::Chaos("partition-one"), "waiter-not-woken"),
     by(Finder::Sim, "late-not-applied"),
     by(Finder::Sim, "session-not-revoked"),
+    // `model` finds it, too. This proves that settings change in the simulator while users register.
+    by(Finder::Sim, "settings-apart"),
 ];
 
 #[cfg(test)]

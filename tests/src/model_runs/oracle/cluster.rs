@@ -2,9 +2,13 @@
 use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::NodeId;
+use model::setting::ChangeSettings;
 use model::token::TokenHash;
 
 use super::{Answer, DAY_MS, Oracle, Ticket};
+
+/// The settings that commands read.
+const SETTINGS: [&str; 3] = ["chat.friends_only", "token.lifetime_days", "cluster.voters"];
 
 impl Oracle {
     pub(super) fn act_on_cluster(&mut self, operation: &Operation, now: u64) -> Answer {
@@ -33,7 +37,13 @@ impl Oracle {
                 *retired = true;
                 Ok(Reply::Done)
             }
-            Operation::Configure(it) => self.configure(&it.name, it.value.trim()),
+            Operation::Configure(it) => {
+                if !SETTINGS.contains(&it.name.as_str()) {
+                    return Err(Rejection::InvalidSetting(String::new()));
+                }
+                self.configure(&it.name, it.value.trim())
+            }
+            Operation::ChangeSettings(it) => self.change_settings(it),
             Operation::RaiseLevel(it) => {
                 self.level = self.level.max(it.to);
                 Ok(Reply::Done)
@@ -105,6 +115,26 @@ impl Oracle {
         self.members.get_mut(place)
     }
 
+    /// Changes all of them or none.
+    fn change_settings(&mut self, it: &ChangeSettings) -> Answer {
+        let before = (self.settings.clone(), self.revisions.clone());
+        for edit in &it.edits {
+            let answer = if self.revision(&edit.name) != edit.seen {
+                Err(Rejection::InvalidSetting(String::new()))
+            } else if edit.value.is_empty() {
+                self.set(&edit.name, None);
+                Ok(Reply::Done)
+            } else {
+                self.configure(&edit.name, edit.value.trim())
+            };
+            if answer.is_err() {
+                (self.settings, self.revisions) = before;
+                return answer;
+            }
+        }
+        Ok(Reply::Done)
+    }
+
     fn configure(&mut self, name: &str, value: &str) -> Answer {
         let is_fitting = match name {
             "chat.friends_only" => value == "true" || value == "false",
@@ -112,13 +142,31 @@ impl Oracle {
                 .parse()
                 .is_ok_and(|days: u32| (1..=3650).contains(&days)),
             "cluster.voters" => ["1", "3", "5"].contains(&value),
-            _ => false,
+            // Commands do not read it.
+            _ => true,
         };
         if !is_fitting {
             return Err(Rejection::InvalidSetting(String::new()));
         }
-        self.settings.insert(name.to_owned(), value.to_owned());
+        self.set(name, Some(value));
         Ok(Reply::Done)
+    }
+
+    fn set(&mut self, name: &str, value: Option<&str>) {
+        if self.settings.get(name).map(String::as_str) == value {
+            return;
+        }
+        let latest = self.revisions.values().max().copied().unwrap_or(0);
+        self.revisions.insert(name.to_owned(), latest + 1);
+        self.settings.remove(name);
+        if let Some(value) = value {
+            self.settings.insert(name.to_owned(), value.to_owned());
+        }
+    }
+
+    /// Returns the number of a setting's last change; 0 if there was none.
+    pub(in super::super) fn revision(&self, name: &str) -> u64 {
+        self.revisions.get(name).copied().unwrap_or(0)
     }
 
     /// Returns how many nodes were ever admitted.

@@ -50,7 +50,11 @@ impl Client {
         }
     }
 
-    async fn propose(&self, node: u64, proposal: Proposal) -> Option<Result<Written, Error>> {
+    pub(super) async fn propose(
+        &self,
+        node: u64,
+        proposal: Proposal,
+    ) -> Option<Result<Written, Error>> {
         let within = Duration::from_millis(self.lobby.shape.write_timeout_ms);
         let doing = self.lobby.doors.on(node, move |replica| async move {
             replica.write(proposal, within).await

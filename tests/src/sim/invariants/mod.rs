@@ -43,6 +43,8 @@ pub struct Coverage {
     pub snapshots_installed: u64,
     pub purges: u64,
     pub memberships: u64,
+    /// Changes of a setting of the cluster.
+    pub settings: u64,
     /// Nodes that were started on an older copy of their disk.
     pub copies: u64,
     pub applied: u64,

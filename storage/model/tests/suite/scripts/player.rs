@@ -12,12 +12,15 @@ use model::favorite::{self, Like, Unlike};
 use model::feed;
 use model::id::{CommentId, NodeId, UserId, VideoId};
 use model::idempotency::Idempotent;
+use model::import::{Import, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
 use model::level::RaiseLevel;
 use model::message::{self, Part, SendMessage};
 use model::relation::{self, Follow, Unfollow};
+use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
 use model::token;
+use model::traffic::{self, Place, ReportTraffic, Traffic};
 use model::user::{self, Login, Logout, Profile, Register};
 use model::video::{self, Publish, VideoItem};
 
@@ -109,11 +112,31 @@ impl Player {
                     format!("c{}", self.comments.len()),
                 );
             }
+            Reply::Imported { .. } => self.meet_imported(args),
             Reply::Sent { message, .. } => {
                 let count = message.0 >> model::id::SLOT_BITS;
                 self.name(format!("{message:?}"), format!("m{count}"));
             }
             _ => {}
+        }
+    }
+
+    fn meet_imported(&mut self, args: &Args) {
+        let memory = &self.world.memory;
+        if args.word(0) == "user" {
+            let name = args.word(2).to_owned();
+            let account = user::account(memory, &name).unwrap().unwrap();
+            self.users.insert(name.clone(), account.id);
+            self.name(format!("{:?}", account.id), name);
+        } else if args.word(0) == "video"
+            && let Some(newest) = feed::before(memory, None, None, 1).unwrap().first()
+            && !self.videos.contains(&newest.id)
+        {
+            self.videos.push(newest.id);
+            self.name(
+                format!("{:?}", newest.id),
+                format!("v{}", self.videos.len()),
+            );
         }
     }
 
@@ -201,6 +224,9 @@ impl Player {
                 key: idempotency_key(args.word(0)),
                 operation: Box::new(self.operation(args.word(1), &args.after(2))),
             }),
+            "import" => Operation::Import(Import {
+                records: vec![old_record(args)],
+            }),
             _ => self.cluster_operation(word, args),
         }
     }
@@ -229,6 +255,7 @@ impl Player {
                 name: args.word(0).to_owned(),
                 value: args.word(1).to_owned(),
             }),
+            "change_settings" => Operation::ChangeSettings(change_settings(args)),
             "raise_level" => Operation::RaiseLevel(RaiseLevel {
                 to: args.word(0).parse().expect("a level"),
             }),
@@ -247,6 +274,7 @@ impl Player {
             "withdraw_join_token" => Operation::WithdrawJoinToken(WithdrawJoinToken {
                 token: token_of(args.option("token").unwrap()),
             }),
+            "report_traffic" => Operation::ReportTraffic(report_traffic(args)),
             other => panic!("there is no operation `{other}`"),
         }
     }
@@ -317,9 +345,17 @@ impl Player {
                 )
             }
             "chat" => self.chat(args, limit),
+            _ => self.cluster_query(word, args),
+        }
+    }
+
+    fn cluster_query(&self, word: &str, args: &Args) -> String {
+        let view = &self.world.memory;
+        match word {
             "bucket" => self.bucket(),
             "cluster" => self.cluster(),
             "tickets" => list(cluster::tickets(view).ok(), |it| format!("{it:?}")),
+            "traffic" => self.traffic(args),
             other => panic!("there is no query `{other}`"),
         }
     }
@@ -340,6 +376,12 @@ impl Player {
                 it.id, it.from, it.to, it.text, it.created.0
             )
         })
+    }
+
+    fn traffic(&self, args: &Args) -> String {
+        let first = args.word(0).parse().expect("an hour");
+        let summary = traffic::since(&self.world.memory, first).unwrap();
+        format!("{:?}\n{:?}", summary.hours, summary.traffic)
     }
 
     fn bucket(&self) -> String {
@@ -369,6 +411,67 @@ impl Player {
     }
 }
 
+/// Names and values in turn; `seen=` holds for all of them.
+fn change_settings(args: &Args) -> ChangeSettings {
+    let text = |name: &str| args.option(name).unwrap_or_default().to_owned();
+    let edits = args.words.chunks(2).map(|pair| SettingEdit {
+        name: pair[0].clone(),
+        value: pair[1].clone(),
+        seen: args.number("seen").unwrap_or(0),
+    });
+    ChangeSettings {
+        edits: edits.collect(),
+        author: text("author"),
+        reason: text("reason"),
+    }
+}
+
+/// Reads `NOUN OLD-ID … time=N`, with the ids of the other system.
+fn old_record(args: &Args) -> OldRecord {
+    let id = |place: usize| args.word(place).parse().expect("an old id");
+    let text = |place: usize| args.word(place).to_owned();
+    let time = || Timestamp(args.number("time").expect("a time"));
+    match args.word(0) {
+        "user" => OldRecord::User(OldUser {
+            old: id(1),
+            name: text(2),
+            password_hash: "$old".to_owned(),
+            registered: time(),
+        }),
+        "video" => OldRecord::Video(OldVideo {
+            old: id(1),
+            author: id(2),
+            title: text(3),
+            video: blob(&(text(3) + ".mp4"), "video/mp4"),
+            cover: blob(&(text(3) + ".jpg"), "image/jpeg"),
+            published: time(),
+        }),
+        "comment" => OldRecord::Comment(OldComment {
+            old: id(1),
+            video: id(2),
+            author: id(3),
+            text: text(4),
+            created: time(),
+        }),
+        "message" => OldRecord::Message(OldMessage {
+            old: id(1),
+            from: id(2),
+            to: id(3),
+            text: text(4),
+            created: time(),
+        }),
+        "like" => OldRecord::Like {
+            user: id(1),
+            video: id(2),
+        },
+        "follow" => OldRecord::Follow {
+            follower: id(1),
+            followee: id(2),
+        },
+        other => panic!("nothing imports a `{other}`"),
+    }
+}
+
 fn mark(number: &str) -> Mark {
     Mark([number.parse().expect("a number"); 16])
 }
@@ -389,6 +492,29 @@ fn list<T>(items: Option<Vec<T>>, line: impl Fn(&T) -> String) -> String {
                 .collect();
             lines.join("\n")
         }
+    }
+}
+
+/// Reads `report_traffic HOUR node=1 part=7 Jinan=3 unknown=2`.
+fn report_traffic(args: &Args) -> ReportTraffic {
+    let number = |name: &str| args.number(name).unwrap_or(0);
+    let place = |city: &str| Place {
+        city: city.to_owned(),
+        ..Place::default()
+    };
+    let cities = ["Jinan", "Lyon"].map(|city| (place(city), number(city)));
+    let places = cities.into_iter().filter(|(_, count)| *count > 0);
+    let mut traffic = Traffic {
+        unknown: number("unknown"),
+        places: places.collect(),
+        ..Traffic::default()
+    };
+    traffic.total = traffic.recount();
+    ReportTraffic {
+        hour: args.word(0).parse().expect("an hour"),
+        node: NodeId(number("node")),
+        part: number("part"),
+        traffic,
     }
 }
 

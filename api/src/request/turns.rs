@@ -1,8 +1,9 @@
-//! Decides which client's password is hashed next.
+//! Decides which client comes next where work takes a processor for long: password hashes, and the pages of
+//! long lists.
 //!
-//! A hash takes a processor for some 40 ms, on purpose. So the next turn goes to the client address with the
-//! fewest hashes lately, and those of its whole network count too. A hundred machines that log in without a
-//! pause wait for each other; a user with one login a week waits only for the running hash.
+//! A hash takes some 40 ms, on purpose. So the next turn goes to the client address with the fewest turns
+//! lately, and those of its whole network count too. A hundred machines that log in without a pause wait for
+//! each other; a user with one login a week waits only for the running hash.
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,14 +14,14 @@ use tokio::time::{self, Instant};
 
 use crate::request::address::subnet;
 
-/// A hash counts half after this time, and a quarter after twice this time.
+/// A turn counts half after this time, and a quarter after twice this time.
 const HALF_LIFE: Duration = Duration::from_secs(30);
 /// Counts below this are forgotten.
 const FORGOTTEN: f64 = 0.01;
 
 /// All turns of this node. Clones share them.
 #[derive(Clone)]
-pub(crate) struct HashScheduler(Arc<SchedulerInner>);
+pub(crate) struct TurnScheduler(Arc<SchedulerInner>);
 
 struct SchedulerInner {
     parallel: usize,
@@ -31,7 +32,7 @@ struct SchedulerInner {
 struct Queue {
     at_work: usize,
     waiting: Vec<QueuedCaller>,
-    hashes: HashMap<AddressScope, Hashes>,
+    turns: HashMap<AddressScope, RecentTurns>,
     forgot: Instant,
 }
 
@@ -42,7 +43,7 @@ struct QueuedCaller {
     turn: oneshot::Sender<Turn>,
 }
 
-/// Hashes are counted by address and by network.
+/// Turns are counted by address and by network.
 type Client = [AddressScope; 2];
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -53,17 +54,17 @@ enum AddressScope {
     Network(IpAddr),
 }
 
-/// How many hashes an address or a network had lately. Older ones count less.
-struct Hashes {
+/// How many turns an address or a network had lately. Older ones count less.
+struct RecentTurns {
     count: f64,
     at: Instant,
 }
 
-/// The right to make one hash. When this is dropped, the next request gets it.
-pub(crate) struct Turn(HashScheduler);
+/// The right to one piece of work. When this is dropped, the next request gets it.
+pub(crate) struct Turn(TurnScheduler);
 
-impl HashScheduler {
-    /// `parallel` hashes at a time, and `waiting_max` requests that wait.
+impl TurnScheduler {
+    /// `parallel` turns at a time, and `waiting_max` requests that wait.
     pub(crate) fn new(parallel: usize, waiting_max: usize) -> Self {
         Self(Arc::new(SchedulerInner {
             parallel,
@@ -71,13 +72,13 @@ impl HashScheduler {
             queue: Mutex::new(Queue {
                 at_work: 0,
                 waiting: Vec::new(),
-                hashes: HashMap::new(),
+                turns: HashMap::new(),
                 forgot: Instant::now(),
             }),
         }))
     }
 
-    /// Waits for a turn; `None` when it does not come in time, or when requests of clients with fewer hashes
+    /// Waits for a turn; `None` when it does not come in time, or when requests of clients with fewer turns
     /// fill the queue.
     pub(crate) async fn next(&self, address: IpAddr, wait: Duration) -> Option<Turn> {
         let client = client(address);
@@ -116,7 +117,7 @@ impl Drop for Turn {
 }
 
 impl Queue {
-    /// Takes the next one out, and counts its hash.
+    /// Takes the next one out, and counts its turn.
     fn first(&mut self) -> Option<QueuedCaller> {
         let now = Instant::now();
         self.waiting.retain(|waiting| !waiting.turn.is_closed());
@@ -128,7 +129,7 @@ impl Queue {
         Some(next)
     }
 
-    /// Queues a request. If the queue is full, it must replace one of a client with more hashes.
+    /// Queues a request. If the queue is full, it must replace one of a client with more turns.
     fn wait(&mut self, client: Client, waiting_max: usize) -> Option<oneshot::Receiver<Turn>> {
         self.waiting.retain(|waiting| !waiting.turn.is_closed());
         if self.waiting.len() >= waiting_max {
@@ -147,14 +148,14 @@ impl Queue {
     }
 
     fn load(&self, client: Client, now: Instant) -> f64 {
-        let of = |key| self.hashes.get(&key).map_or(0.0, |its| its.left(now));
+        let of = |key| self.turns.get(&key).map_or(0.0, |its| its.left(now));
         client.into_iter().map(of).sum()
     }
 
     fn count(&mut self, client: Client) {
         let now = Instant::now();
         for key in client {
-            let its = self.hashes.entry(key).or_insert(Hashes {
+            let its = self.turns.entry(key).or_insert(RecentTurns {
                 count: 0.0,
                 at: now,
             });
@@ -163,12 +164,12 @@ impl Queue {
         }
         if now - self.forgot >= HALF_LIFE {
             self.forgot = now;
-            self.hashes.retain(|_, its| its.left(now) > FORGOTTEN);
+            self.turns.retain(|_, its| its.left(now) > FORGOTTEN);
         }
     }
 }
 
-impl Hashes {
+impl RecentTurns {
     fn left(&self, now: Instant) -> f64 {
         let age = now.saturating_duration_since(self.at);
         self.count * (-age.div_duration_f64(HALF_LIFE)).exp2()
@@ -208,8 +209,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_address_with_the_fewest_hashes_is_next() {
-        let scheduler = HashScheduler::new(1, 10);
+    async fn the_address_with_the_fewest_turns_is_next() {
+        let scheduler = TurnScheduler::new(1, 10);
         let busy = address("10.0.0.1");
         for _ in 0..5 {
             drop(scheduler.next(busy, LONG).await.unwrap());
@@ -229,7 +230,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_had_the_most_makes_room() {
-        let scheduler = HashScheduler::new(1, 1);
+        let scheduler = TurnScheduler::new(1, 1);
         let busy = address("10.0.0.1");
         let at_work = scheduler.next(busy, LONG).await.unwrap();
         let mut first = Box::pin(scheduler.next(busy, LONG));
@@ -244,7 +245,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_that_left_passes_its_turn_on() {
-        let scheduler = HashScheduler::new(1, 10);
+        let scheduler = TurnScheduler::new(1, 10);
         let at_work = scheduler.next(address("10.0.0.1"), LONG).await.unwrap();
         let mut leaves = Box::pin(scheduler.next(address("10.0.1.1"), LONG));
         let mut stays = Box::pin(scheduler.next(address("10.0.2.1"), LONG));

@@ -1,0 +1,103 @@
+//! Takes passwords and videos of another system over. `yin import` asks for it through the admin socket.
+use std::fmt::Display;
+use std::net::{IpAddr, Ipv4Addr};
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use model::video::BlobRef;
+
+use crate::answer::error::ApiError;
+use crate::media::upload::Tee;
+use crate::request::password::{self, imported};
+use crate::request::trace::RequestTrace;
+use crate::server::app::App;
+
+/// Hashes take turns by the address of their client. All imports count as one client.
+const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+/// Does for imports what the API does for its clients, with the same limits.
+#[derive(Clone)]
+pub struct Importer(App);
+
+/// Why something was not taken over.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ImportError {
+    /// The data is not valid here: another try gets the same answer.
+    #[error("{0}")]
+    Refused(String),
+    /// This node cannot do it now.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// Returns what GoYin stored for `password`: the MD5 of password and salt, in lower-case hex.
+#[must_use]
+pub fn goyin_digest(password: &str, salt: &str) -> String {
+    imported::digest(password, salt.as_bytes())
+}
+
+impl Importer {
+    pub(crate) fn new(app: App) -> Self {
+        Self(app)
+    }
+
+    /// Hashes GoYin's MD5s ([`goyin_digest`]), in the same order. A login with the old password then
+    /// succeeds if one of `salts` is the right one.
+    ///
+    /// # Errors
+    /// [`ImportError`] when this node is too busy.
+    pub async fn hash(
+        &self,
+        digests: Vec<String>,
+        salts: &[String],
+    ) -> Result<Vec<String>, ImportError> {
+        let app = &self.0;
+        let random = &*app.parts.random;
+        let parallel = password::parallel(app.options().password.parallel_max);
+        let hashes = stream::iter(digests)
+            .map(|digest| async move { app.hasher.hash(HERE, &digest, random).await })
+            .buffered(parallel);
+        let hashes: Vec<String> = hashes.try_collect().await?;
+        let stored = hashes.iter().map(|hash| imported::stored_form(salts, hash));
+        Ok(stored.collect())
+    }
+
+    /// Stores a video and a new cover for it in the bucket, as an upload of a user. Returns both.
+    ///
+    /// # Errors
+    /// [`ImportError`] when this is no video that players can play, it is too large, or the bucket fails.
+    pub async fn store_video<E: Display>(
+        &self,
+        mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
+    ) -> Result<(BlobRef, BlobRef), ImportError> {
+        let app = &self.0;
+        let mut tee = Tee::new(app, None, true)?;
+        while let Some(chunk) = file.next().await {
+            let written = match chunk {
+                Ok(chunk) => tee.write(chunk).await.map_err(ImportError::from),
+                Err(error) => Err(ImportError::Unavailable(format!(
+                    "the video broke off: {error}"
+                ))),
+            };
+            if let Err(error) = written {
+                tee.abort().await;
+                return Err(error);
+            }
+        }
+        let stored = tee
+            .end()
+            .await?
+            .store(app, &RequestTrace::default())
+            .await?;
+        Ok((stored.video, stored.cover))
+    }
+}
+
+impl From<ApiError> for ImportError {
+    fn from(error: ApiError) -> Self {
+        if error.code.status().is_server_error() {
+            return Self::Unavailable(error.message);
+        }
+        Self::Refused(error.message)
+    }
+}

@@ -1,0 +1,90 @@
+//! What a request has to pass before this node works for it: the load of the node first, then its rate limits.
+use crate::answer::error::{ApiError, Code};
+use crate::request::address::subnet;
+use crate::request::call::Call;
+use crate::request::rate_limit::{Allowance, LimitKey, LimitScope};
+use crate::request::refusals::OVERLOAD;
+use crate::request::session::Caller;
+use crate::server::routes::{HttpRoute, RouteClass};
+
+impl Call {
+    /// Checks what can be checked without the body or the state, so that a refusal costs little.
+    ///
+    /// # Errors
+    /// [`Code::Overloaded`] when requests wait too long for this node, or it gets more than it should.
+    /// [`Code::TooOften`] when this client's address has to wait.
+    pub(super) fn admit(&self) -> Result<(), ApiError> {
+        let Some(route) = self.trace.steps().route else {
+            return Ok(());
+        };
+        let wait_max = self.app.options().overload_wait();
+        if self.app.waits.refuses(route.is_write(), wait_max) {
+            return Err(ApiError::from(Code::Overloaded).by(OVERLOAD));
+        }
+        // First the limit of this client alone. So what it refuses uses up nothing that all clients share.
+        if let Some(scope) = scope_per_address(route) {
+            self.limit_address(scope)?;
+        }
+        self.limit(LimitScope::Requests, LimitKey::AllClients)?;
+        let nodes = self.app.parts.edge.living();
+        let counted = self.app.options().limiter.count_route(route.path, nodes);
+        self.judge(counted, Code::Overloaded)
+    }
+
+    /// Counts this request for the client's address.
+    ///
+    /// # Errors
+    /// [`Code::TooOften`] when the client has to wait.
+    pub(crate) fn limit_address(&self, scope: LimitScope) -> Result<(), ApiError> {
+        self.limit(scope, LimitKey::Address(subnet(self.origin.address)))
+    }
+
+    /// Counts this request for its user.
+    ///
+    /// # Errors
+    /// [`Code::TooOften`] when the user has to wait.
+    pub(crate) fn limit_user(&self, scope: LimitScope, caller: Caller) -> Result<(), ApiError> {
+        self.limit(scope, LimitKey::User(caller.user))
+    }
+
+    fn limit(&self, scope: LimitScope, key: LimitKey) -> Result<(), ApiError> {
+        let nodes = self.app.parts.edge.living();
+        let counted = self.app.options().limiter.count(scope, key, nodes);
+        let code = match key {
+            LimitKey::AllClients => Code::Overloaded,
+            LimitKey::Address(_) | LimitKey::User(_) => Code::TooOften,
+        };
+        self.judge(counted, code)
+    }
+
+    fn judge(
+        &self,
+        counted: Result<Option<Allowance>, Allowance>,
+        code: Code,
+    ) -> Result<(), ApiError> {
+        match counted {
+            Ok(allowance) => {
+                if let Some(allowance) = allowance.filter(Allowance::is_low) {
+                    self.trace.set_allowance(allowance);
+                }
+                Ok(())
+            }
+            Err(refused) => {
+                self.trace.set_allowance(refused);
+                Err(ApiError::after(code, refused.wait).by(refused.limit))
+            }
+        }
+    }
+}
+
+/// Returns the limit for requests to this route from one address.
+fn scope_per_address(route: &HttpRoute) -> Option<LimitScope> {
+    match route.class {
+        RouteClass::Read => Some(LimitScope::ReadPerAddress),
+        RouteClass::Write => Some(LimitScope::WritePerAddress),
+        RouteClass::Login if route.is_registration() => Some(LimitScope::RegisterPerAddress),
+        RouteClass::Login => Some(LimitScope::LoginPerAddress),
+        RouteClass::Upload => Some(LimitScope::UploadPerAddress),
+        RouteClass::File | RouteClass::Health => None,
+    }
+}

@@ -1,0 +1,159 @@
+//! Counts which clients the limits of this node refuse most, for `yin limits`.
+use std::collections::HashMap;
+use std::mem;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::request::rate_limit::LimitKey;
+
+/// Requests wait too long for this node (`api.overload_wait_ms`).
+pub(crate) const OVERLOAD: &str = "overload";
+/// Too many requests at once (`api.requests_max`).
+pub(crate) const REQUESTS_MAX: &str = "requests_max";
+/// Connections that were closed for new ones (`api.connections_max`).
+pub(crate) const CONNECTIONS: &str = "connections";
+/// Too many bytes of bodies in memory.
+pub(crate) const BODIES: &str = "bodies";
+/// Too many wrong passwords for one name.
+pub(crate) const WRONG_PASSWORDS: &str = "wrong_passwords";
+
+/// Counts are forgotten after this time, or after twice as long.
+const WINDOW: Duration = Duration::from_secs(600);
+/// Entries in one window. If more clients are refused, the one with the least refusals makes room. The new one
+/// goes on with its count, so counts may then be too high, but no frequent client is missed.
+const ENTRIES_MAX: usize = 256;
+
+/// The refusals of this node in the last 10 to 20 minutes. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Refusals(Arc<Mutex<RefusalWindows>>);
+
+/// How often one limit refused one client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedClient {
+    /// The setting in `api.limits`, the path of a route, or the queue that was full.
+    pub limit: String,
+    /// An IPv4 address, the /64 of an IPv6 address, or a user, such as `user 42`.
+    pub client: String,
+    pub refused: u64,
+}
+
+type RefusalCounts = HashMap<(&'static str, LimitKey), u64>;
+
+#[derive(Debug)]
+struct RefusalWindows {
+    began: Instant,
+    present: RefusalCounts,
+    before: RefusalCounts,
+}
+
+impl Refusals {
+    pub(crate) fn count(&self, limit: &'static str, client: LimitKey) {
+        let mut windows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        windows.move_on();
+        let counts = &mut windows.present;
+        let entry = (limit, client);
+        let mut replaced = 0;
+        if counts.len() >= ENTRIES_MAX && !counts.contains_key(&entry) {
+            let least = counts.iter().min_by_key(|(_, count)| **count);
+            if let Some((&least, &count)) = least {
+                counts.remove(&least);
+                replaced = count;
+            }
+        }
+        *counts.entry(entry).or_insert(replaced) += 1;
+    }
+
+    /// Returns those that were refused most, at most `count`.
+    #[must_use]
+    pub fn most(&self, count: usize) -> Vec<RefusedClient> {
+        let mut windows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        windows.move_on();
+        let mut all = windows.before.clone();
+        for (entry, refused) in &windows.present {
+            *all.entry(*entry).or_default() += refused;
+        }
+        drop(windows);
+        let shapes = all
+            .into_iter()
+            .map(|((limit, client), refused)| RefusedClient {
+                limit: limit.to_owned(),
+                client: client.to_string(),
+                refused,
+            });
+        let mut shapes: Vec<RefusedClient> = shapes.collect();
+        shapes.sort_by(|one, other| {
+            let by_name = || (&one.limit, &one.client).cmp(&(&other.limit, &other.client));
+            other.refused.cmp(&one.refused).then_with(by_name)
+        });
+        shapes.truncate(count);
+        shapes
+    }
+}
+
+impl Default for RefusalWindows {
+    fn default() -> Self {
+        Self {
+            began: Instant::now(),
+            present: HashMap::new(),
+            before: HashMap::new(),
+        }
+    }
+}
+
+impl RefusalWindows {
+    fn move_on(&mut self) {
+        let age = self.began.elapsed();
+        if age < WINDOW {
+            return;
+        }
+        self.before = mem::take(&mut self.present);
+        if age >= 2 * WINDOW {
+            self.before.clear();
+        }
+        self.began = Instant::now();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::id::UserId;
+
+    use super::*;
+
+    fn user(number: u64) -> LimitKey {
+        LimitKey::User(UserId(number))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_most_refused_come_first_and_are_forgotten() {
+        let refusals = Refusals::default();
+        for _ in 0..3 {
+            refusals.count("uploads", user(1));
+        }
+        refusals.count(OVERLOAD, user(2));
+        let most = refusals.most(1);
+        assert_eq!((&*most[0].client, most[0].refused), ("user 1", 3));
+        tokio::time::advance(WINDOW).await;
+        refusals.count(OVERLOAD, user(2));
+        let counts: Vec<u64> = refusals.most(10).iter().map(|it| it.refused).collect();
+        assert_eq!(counts, [3, 2]);
+        tokio::time::advance(WINDOW).await;
+        assert_eq!(refusals.most(10).len(), 1);
+        tokio::time::advance(2 * WINDOW).await;
+        assert!(refusals.most(10).is_empty());
+    }
+
+    #[tokio::test]
+    async fn many_clients_take_little_memory_and_hide_no_frequent_one() {
+        let refusals = Refusals::default();
+        for number in 0..10_000 {
+            refusals.count(OVERLOAD, user(number));
+            refusals.count(OVERLOAD, user(77));
+        }
+        assert_eq!(refusals.most(usize::MAX).len(), ENTRIES_MAX);
+        assert_eq!(refusals.most(1)[0].client, "user 77");
+    }
+}

@@ -1,0 +1,467 @@
+//! The certificate for HTTPS. When its files change, new connections get the new one, and the others go on.
+//!
+//! Programs that renew certificates write the certificate and its key one after the other. So a change counts
+//! only when two looks at the files see the same. If the new pair is useless, clients get the former one.
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use rustls::crypto::ring;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use serde::Deserialize;
+use sha2::{Digest as _, Sha256};
+use tokio::time;
+use x509_parser::prelude::{ASN1Time, FromDer as _, X509Certificate};
+
+/// How often the files are read. This takes less than a millisecond.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+const DAY: Duration = Duration::from_secs(24 * 3_600);
+/// How long before its end operators are warned of a certificate. Most are renewed 30 days before, and those
+/// for 47 days 15 days before. For shorter ones, it is a quarter of their time.
+const WARN_BEFORE: Duration = Duration::from_secs(10 * 24 * 3_600);
+
+/// The node's `[https]` settings. Without them, the port for clients speaks only HTTP.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct HttpsFiles {
+    /// The certificate, and behind it those that signed it, as PEM.
+    pub certificate_file: Option<PathBuf>,
+    /// Its private key, as PEM. Default: `certificate_file` has it, too.
+    pub key_file: Option<PathBuf>,
+}
+
+/// Why a certificate cannot be used, and what to do about it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the HTTPS certificate cannot be used: {}: {why}", .file.display())]
+pub struct UnusableCertificate {
+    /// The file with the fault.
+    file: PathBuf,
+    why: String,
+}
+
+/// The certificate that clients get, and its files.
+#[derive(Debug)]
+pub(crate) struct UsedCertificate {
+    files: PemFiles,
+    used: ArcSwap<Certificate>,
+    /// What is wrong with a newer certificate in the files.
+    refused: ArcSwapOption<UnusableCertificate>,
+}
+
+#[derive(Debug)]
+struct PemFiles {
+    certificate: PathBuf,
+    key: PathBuf,
+}
+
+/// What is in the files.
+struct PemTexts {
+    certificate: Vec<u8>,
+    key: Vec<u8>,
+}
+
+/// A digest of both files, or why they cannot be read.
+type Seen = Result<[u8; 32], UnusableCertificate>;
+
+#[derive(Debug)]
+struct Certificate {
+    /// The digest of its files.
+    digest: [u8; 32],
+    key: Arc<CertifiedKey>,
+    /// The time since 1970.
+    begins: Duration,
+    ends: Duration,
+}
+
+impl HttpsFiles {
+    /// Returns whether clients can use HTTPS.
+    #[must_use]
+    pub fn is_set(&self) -> bool {
+        self.certificate_file.is_some()
+    }
+}
+
+impl UsedCertificate {
+    /// Reads the certificate. Returns `None` if the settings name none.
+    ///
+    /// # Errors
+    /// When a file cannot be read, or the key does not belong to the certificate.
+    pub(crate) fn open(files: &HttpsFiles) -> Result<Option<Self>, UnusableCertificate> {
+        let files = match (&files.certificate_file, &files.key_file) {
+            (None, None) => return Ok(None),
+            (None, Some(key)) => {
+                let why = "this is only the key: name the certificate in https.certificate_file";
+                return Err(unusable(key, why));
+            }
+            (Some(certificate), key) => PemFiles {
+                certificate: certificate.clone(),
+                key: key.as_ref().unwrap_or(certificate).clone(),
+            },
+        };
+        let certificate = files.parse(&files.read()?)?;
+        certificate.report();
+        if let Some(warning) = certificate.warning(&files.certificate, now()) {
+            tracing::warn!("{warning}");
+        }
+        Ok(Some(Self {
+            files,
+            used: ArcSwap::from_pointee(certificate),
+            refused: ArcSwapOption::const_empty(),
+        }))
+    }
+
+    /// Takes new certificates from the files, for ever.
+    pub(crate) async fn follow(self: Arc<Self>) {
+        let mut ticks = time::interval(LOOK_EVERY);
+        ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
+        let mut last = None;
+        loop {
+            ticks.tick().await;
+            let (used, before) = (Arc::clone(&self), last.take());
+            let looking = tokio::task::spawn_blocking(move || used.look(before.as_ref(), now()));
+            match looking.await {
+                Ok(seen) => last = Some(seen),
+                Err(error) => tracing::error!(%error, "looking for a new HTTPS certificate"),
+            }
+        }
+    }
+
+    /// Returns what operators should know about the certificate.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let refused = self.refused.load();
+        let refused = refused.as_deref();
+        let refused =
+            refused.map(|error| format!("{error}. Until then, clients get the former certificate"));
+        let ends = self.used.load().warning(&self.files.certificate, now());
+        refused.into_iter().chain(ends).collect()
+    }
+
+    /// Looks at the files, and takes a new certificate if `before`, the result of the last look, is the same.
+    /// Returns what it saw.
+    fn look(&self, before: Option<&Seen>, now: Duration) -> Seen {
+        let texts = self.files.read();
+        let seen = match &texts {
+            Ok(texts) => Ok(texts.digest()),
+            Err(error) => Err(error.clone()),
+        };
+        if before != Some(&seen) {
+            return seen;
+        }
+        match texts.and_then(|texts| self.newer(&texts, now)) {
+            Ok(newer) => {
+                self.refused.store(None);
+                if let Some(newer) = newer {
+                    let days = newer.ends.saturating_sub(now).as_secs() / DAY.as_secs();
+                    newer.report();
+                    self.used.store(Arc::new(newer));
+                    tracing::info!(days, "clients get the new HTTPS certificate");
+                }
+            }
+            Err(error) => self.refuse(error),
+        }
+        seen
+    }
+
+    /// Returns the certificate in `texts`, unless it is the present one.
+    fn newer(
+        &self,
+        texts: &PemTexts,
+        now: Duration,
+    ) -> Result<Option<Certificate>, UnusableCertificate> {
+        let used = self.used.load();
+        if texts.digest() == used.digest {
+            return Ok(None);
+        }
+        let newer = self.files.parse(texts)?;
+        if !newer.is_valid(now) && used.is_valid(now) {
+            let why = "today is not between its first and its last day: get a new one";
+            return Err(unusable(&self.files.certificate, why));
+        }
+        Ok(Some(newer))
+    }
+
+    /// Keeps the former certificate. Logs each reason once.
+    fn refuse(&self, error: UnusableCertificate) {
+        if self.refused.load().as_deref() != Some(&error) {
+            tracing::error!(%error, "clients still get the former HTTPS certificate");
+            self.refused.store(Some(Arc::new(error)));
+        }
+    }
+}
+
+impl ResolvesServerCert for UsedCertificate {
+    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        Some(Arc::clone(&self.used.load().key))
+    }
+}
+
+impl PemFiles {
+    fn read(&self) -> Result<PemTexts, UnusableCertificate> {
+        let read = |file: &Path| {
+            std::fs::read(file).map_err(|error| {
+                unusable(
+                    file,
+                    format!("{error}: the user of this node must be able to read it"),
+                )
+            })
+        };
+        Ok(PemTexts {
+            certificate: read(&self.certificate)?,
+            key: read(&self.key)?,
+        })
+    }
+
+    fn parse(&self, texts: &PemTexts) -> Result<Certificate, UnusableCertificate> {
+        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&texts.certificate).collect();
+        let chain = chain.map_err(|_| {
+            let why = "it is damaged or not complete: copy it again";
+            unusable(&self.certificate, why)
+        })?;
+        let first = chain.first().ok_or_else(|| {
+            let why = "it has no certificate, which begins with -----BEGIN CERTIFICATE-----";
+            unusable(&self.certificate, why)
+        })?;
+        let (begins, ends) = validity(first).map_err(|why| unusable(&self.certificate, why))?;
+        let key = PrivateKeyDer::from_pem_slice(&texts.key).map_err(|_| {
+            let why = "it has no private key, which begins with -----BEGIN PRIVATE KEY-----. A key with a \
+                       password cannot be used";
+            unusable(&self.key, why)
+        })?;
+        let key = CertifiedKey::from_der(chain, key, &ring::default_provider());
+        let key = key.map_err(|error| match error {
+            rustls::Error::InconsistentKeys(_) => {
+                let certificate = self.certificate.display();
+                let why = format!(
+                    "this key does not belong to the certificate in {certificate}: name the key that was made \
+                     for it in https.key_file"
+                );
+                unusable(&self.key, why)
+            }
+            error => unusable(&self.key, error.to_string()),
+        })?;
+        Ok(Certificate {
+            digest: texts.digest(),
+            key: Arc::new(key),
+            begins,
+            ends,
+        })
+    }
+}
+
+impl PemTexts {
+    fn digest(&self) -> [u8; 32] {
+        let both = Sha256::new().chain_update(&self.certificate);
+        both.chain_update(&self.key).finalize().into()
+    }
+}
+
+impl Certificate {
+    fn is_valid(&self, now: Duration) -> bool {
+        (self.begins..=self.ends).contains(&now)
+    }
+
+    fn report(&self) {
+        metrics::gauge!("yin_https_certificate_expires_seconds").set(self.ends);
+    }
+
+    /// Returns what to do if clients refuse this certificate from `file`, or soon will.
+    fn warning(&self, file: &Path, now: Duration) -> Option<String> {
+        let file = file.display();
+        if !self.is_valid(now) {
+            return Some(format!(
+                "clients refuse the HTTPS certificate in {file}, because today is not between its first and its \
+                 last day: replace the file, or set this machine's clock"
+            ));
+        }
+        let left = self.ends.saturating_sub(now);
+        let whole = self.ends.saturating_sub(self.begins);
+        (left < WARN_BEFORE.min(whole / 4)).then(|| {
+            let days = left.as_secs() / DAY.as_secs();
+            format!(
+                "the HTTPS certificate in {file} ends in {days} days: replace the file, and clients get the new \
+                 one within seconds"
+            )
+        })
+    }
+}
+
+fn unusable(file: &Path, why: impl Into<String>) -> UnusableCertificate {
+    UnusableCertificate {
+        file: file.to_owned(),
+        why: why.into(),
+    }
+}
+
+/// Returns when a certificate begins and ends, since 1970.
+fn validity(certificate: &[u8]) -> Result<(Duration, Duration), String> {
+    let parsed = X509Certificate::from_der(certificate);
+    let (_, parsed) = parsed.map_err(|error| format!("this is no certificate: {error}"))?;
+    let since_1970 =
+        |date: ASN1Time| Duration::from_secs(u64::try_from(date.timestamp()).unwrap_or(0));
+    let validity = parsed.validity();
+    Ok((
+        since_1970(validity.not_before),
+        since_1970(validity.not_after),
+    ))
+}
+
+/// Returns the time since 1970.
+fn now() -> Duration {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    now.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+
+    use super::*;
+
+    /// A day in 2027.
+    const NOW: Duration = Duration::from_secs(1_800_000_000);
+
+    /// Files for a certificate and its key.
+    struct Files {
+        _folder: tempfile::TempDir,
+        settings: HttpsFiles,
+    }
+
+    impl Files {
+        fn new() -> Self {
+            let folder = tempfile::tempdir().unwrap();
+            let place = |name: &str| Some(folder.path().join(name));
+            let settings = HttpsFiles {
+                certificate_file: place("tls.crt"),
+                key_file: place("tls.key"),
+            };
+            Self {
+                _folder: folder,
+                settings,
+            }
+        }
+
+        fn write(&self, certificate: &str, key: &str) {
+            let HttpsFiles {
+                certificate_file,
+                key_file,
+            } = &self.settings;
+            std::fs::write(certificate_file.as_ref().unwrap(), certificate).unwrap();
+            std::fs::write(key_file.as_ref().unwrap(), key).unwrap();
+        }
+
+        /// Returns why the node does not start with these files.
+        fn refusal(&self) -> String {
+            let opened = UsedCertificate::open(&self.settings);
+            opened.unwrap_err().to_string()
+        }
+    }
+
+    /// Returns a certificate from 2020 until the first day of `year`, and its key.
+    fn pair(year: i32) -> (String, String) {
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::new(["yin.example".to_owned()]).unwrap();
+        params.not_before = date_time_ymd(2020, 1, 1);
+        params.not_after = date_time_ymd(year, 1, 1);
+        let certificate = params.self_signed(&key).unwrap();
+        (certificate.pem(), key.serialize_pem())
+    }
+
+    #[test]
+    fn a_new_certificate_replaces_the_former_one_only_if_it_is_usable() {
+        let files = Files::new();
+        let (first, second, ended) = (pair(2100), pair(2101), pair(2021));
+        files.write(&first.0, &first.1);
+        let used = UsedCertificate::open(&files.settings).unwrap().unwrap();
+        let ends = || used.used.load().ends;
+        let looks = |count: usize| {
+            let mut before = None;
+            for _ in 0..count {
+                before = Some(used.look(before.as_ref(), NOW));
+            }
+        };
+        let before = ends();
+
+        let [new, ended] = [&second, &ended].map(|(pem, key)| (pem.as_str(), key.as_str()));
+        for (certificate, key, expected) in [
+            (new.0, first.1.as_str(), "does not belong"),
+            (&new.0[..new.0.len() / 2], new.1, "not complete"),
+            ("", new.1, "BEGIN CERTIFICATE"),
+            (new.0, "", "no private key"),
+            (ended.0, ended.1, "today is not between"),
+        ] {
+            files.write(certificate, key);
+            looks(2);
+            assert_eq!(ends(), before, "{expected}");
+            let warnings = used.warnings().concat();
+            assert!(warnings.contains(expected), "{warnings}");
+        }
+
+        files.write(&second.0, &second.1);
+        looks(1);
+        assert_eq!(ends(), before, "it may still be written");
+        looks(2);
+        assert!(ends() > before);
+        assert_eq!(used.warnings(), [""; 0]);
+        // A later failure is a new one, and taking the old files back mends it.
+        std::fs::remove_file(files.settings.key_file.as_ref().unwrap()).unwrap();
+        looks(2);
+        assert!(used.warnings().concat().contains("able to read it"));
+        files.write(&second.0, &second.1);
+        looks(2);
+        assert_eq!(used.warnings(), [""; 0]);
+    }
+
+    #[test]
+    fn a_node_with_a_wrong_pair_does_not_start_and_says_what_to_do() {
+        let files = Files::new();
+        assert!(files.refusal().contains("tls.crt"), "{}", files.refusal());
+        let ((certificate, _), (_, key)) = (pair(2100), pair(2100));
+        files.write(&certificate, &key);
+        let refusal = files.refusal();
+        assert!(refusal.contains("https.key_file"), "{refusal}");
+        let only_key = HttpsFiles {
+            certificate_file: None,
+            ..files.settings.clone()
+        };
+        let refusal = UsedCertificate::open(&only_key).unwrap_err().to_string();
+        assert!(refusal.contains("https.certificate_file"), "{refusal}");
+        let none = UsedCertificate::open(&HttpsFiles::default());
+        assert!(none.unwrap().is_none());
+    }
+
+    #[test]
+    fn one_file_may_have_both() {
+        let mut files = Files::new();
+        let (certificate, key) = pair(2100);
+        files.write(&(certificate + &key), "");
+        files.settings.key_file = None;
+        assert!(UsedCertificate::open(&files.settings).unwrap().is_some());
+    }
+
+    #[test]
+    fn operators_are_warned_before_the_end() {
+        let files = Files::new();
+        let (certificate, key) = pair(2030);
+        files.write(&certificate, &key);
+        let used = UsedCertificate::open(&files.settings).unwrap().unwrap();
+        let used = used.used.load();
+        let warning = |now: Duration| used.warning(Path::new("tls.crt"), now).unwrap_or_default();
+        assert_eq!(warning(used.ends - 11 * DAY), "");
+        assert!(warning(used.ends - 9 * DAY - DAY / 2).contains("ends in 9 days"));
+        assert!(warning(used.ends + DAY).contains("refuse"));
+        assert!(warning(used.begins - DAY).contains("refuse"));
+        let short = Certificate {
+            digest: used.digest,
+            key: Arc::clone(&used.key),
+            begins: used.ends - 6 * DAY,
+            ends: used.ends,
+        };
+        let warning = |now: Duration| short.warning(Path::new("tls.crt"), now);
+        assert_eq!(warning(used.ends - 3 * DAY), None);
+        assert!(warning(used.ends - DAY).is_some());
+    }
+}

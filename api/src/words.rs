@@ -1,0 +1,309 @@
+//! Sensitive words in names, titles, comments and messages: the operator's list, and how texts are searched.
+//!
+//! A list has one word or phrase a line. A line that begins with `+` is allowed, although it contains another
+//! one; `#` begins a comment:
+//!
+//! ```text
+//! # finds "spam", "SPAM", "ｓｐａｍ" and "s p a m", but not "spammer"
+//! spam
+//! # finds these characters anywhere
+//! 敏感词
+//! # says nothing about "不敏感词典"
+//! +敏感词典
+//! ```
+//!
+//! The node that gets a request decides. The command has the text as all nodes store it.
+mod folded;
+
+use std::fmt;
+use std::fs::File;
+use std::io::Read as _;
+use std::ops::Range;
+
+use aho_corasick::{AhoCorasick, AhoCorasickKind};
+
+use self::folded::FoldedText;
+use crate::options::WordOptions;
+
+/// The largest file with words: about a million.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// Finds the words of a list.
+#[derive(Default)]
+pub struct WordFilter {
+    /// `None` without words. The allowed ones come last.
+    words: Option<AhoCorasick>,
+    sensitive: usize,
+}
+
+impl fmt::Debug for WordFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WordFilter")
+            .field("sensitive", &self.sensitive)
+            .finish_non_exhaustive()
+    }
+}
+
+impl WordFilter {
+    /// Makes the filter for these lines. 100,000 of them take about 0.3 s and 20 MB.
+    ///
+    /// # Errors
+    /// Says why, when there are too many.
+    pub fn new<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
+        let (mut sensitive, mut allowed) = (Vec::new(), Vec::new());
+        for line in lines {
+            let line = line.trim();
+            let (words, word) = match line.strip_prefix('+') {
+                Some(word) => (&mut allowed, word),
+                None => (&mut sensitive, line),
+            };
+            let word = FoldedText::new(word).text;
+            // A word without letters would be found everywhere.
+            if !word.is_empty() && !line.starts_with('#') {
+                words.push(word);
+            }
+        }
+        for words in [&mut sensitive, &mut allowed] {
+            words.sort_unstable();
+            words.dedup();
+        }
+        if sensitive.is_empty() {
+            return Ok(Self::default());
+        }
+        let words = AhoCorasick::builder()
+            // The others take five times the memory, or much more.
+            .kind(Some(AhoCorasickKind::ContiguousNFA))
+            .build(sensitive.iter().chain(&allowed))
+            .map_err(|error| format!("the list of words cannot be used: {error}"))?;
+        Ok(Self {
+            words: Some(words),
+            sensitive: sensitive.len(),
+        })
+    }
+
+    /// Makes the filter for the words in the settings and in their file. This blocks the thread.
+    ///
+    /// # Errors
+    /// Says why the file cannot be used.
+    pub(crate) fn load(options: &WordOptions) -> Result<Self, String> {
+        let text = options.file.as_deref().map(read).transpose()?;
+        let text = text.unwrap_or_default();
+        let list = options.list.as_deref().unwrap_or_default();
+        Self::new(text.lines().chain(list.split([',', '，'])))
+    }
+
+    /// Returns the first sensitive word, as the text has it.
+    #[must_use]
+    pub fn find<'a>(&self, text: &'a str) -> Option<&'a str> {
+        let first = self.all(text).into_iter().min_by_key(|place| place.start)?;
+        text.get(first)
+    }
+
+    /// Returns the text with a `*` for each character of a sensitive word; `None` if it has none.
+    #[must_use]
+    pub fn masked(&self, text: &str) -> Option<String> {
+        let mut places = self.all(text);
+        if places.is_empty() {
+            return None;
+        }
+        places.sort_unstable_by_key(|place| place.start);
+        let mut places = places.into_iter().peekable();
+        let mut hidden_until = 0;
+        let letters = text.char_indices();
+        let masked = letters.map(|(at, letter)| {
+            while let Some(place) = places.next_if(|place| place.start <= at) {
+                hidden_until = hidden_until.max(place.end);
+            }
+            let is_shown = letter.is_whitespace() || at >= hidden_until;
+            if is_shown { letter } else { '*' }
+        });
+        Some(masked.collect())
+    }
+
+    /// Returns where the text has sensitive words, in bytes.
+    fn all(&self, text: &str) -> Vec<Range<usize>> {
+        let Some(words) = &self.words else {
+            return Vec::new();
+        };
+        let folded = FoldedText::new(text);
+        let (mut sensitive, mut allowed) = (Vec::new(), Vec::new());
+        for found in words.find_overlapping_iter(&folded.text) {
+            if let Some(place) = folded.word(found.range()) {
+                let is_sensitive = found.pattern().as_usize() < self.sensitive;
+                let places = if is_sensitive {
+                    &mut sensitive
+                } else {
+                    &mut allowed
+                };
+                places.push(place);
+            }
+        }
+        // For each allowed word: the furthest end of those that begin with it or before it.
+        allowed.sort_unstable_by_key(|place| place.start);
+        let mut furthest = 0;
+        for place in &mut allowed {
+            furthest = place.end.max(furthest);
+            place.end = furthest;
+        }
+        let is_allowed = |place: &Range<usize>| {
+            let count = allowed.partition_point(|other| other.start <= place.start);
+            let last = allowed[..count].last();
+            last.is_some_and(|other| place.end <= other.end)
+        };
+        sensitive.retain(|place| !is_allowed(place));
+        sensitive
+    }
+}
+
+/// Checks that this node can use a file with words. This blocks the thread.
+///
+/// # Errors
+/// Says why not.
+pub fn check_file(path: &str) -> Result<(), String> {
+    read(path).map(drop)
+}
+
+fn read(path: &str) -> Result<String, String> {
+    let fault = |error: std::io::Error| format!("{path} cannot be read on this node: {error}");
+    let file = File::open(path).map_err(fault)?;
+    let bytes = file.metadata().map_err(fault)?.len();
+    if bytes > FILE_BYTES_MAX {
+        return Err(format!(
+            "{path} has {bytes} bytes, and a list of words at most {FILE_BYTES_MAX}"
+        ));
+    }
+    let mut text = String::new();
+    let read = file.take(FILE_BYTES_MAX).read_to_string(&mut text);
+    read.map_err(|error| format!("{path} cannot be read as UTF-8: {error}"))?;
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn filter(lines: &str) -> WordFilter {
+        WordFilter::new(lines.lines()).unwrap()
+    }
+
+    #[test]
+    fn all_spellings_are_found() {
+        let filter = filter("spam\n敏感词\nbad word\n加vx\nnaïve\n# comment");
+        for (text, word) in [
+            ("buy SPAM now", "SPAM"),
+            ("ｓＰａｍ!", "ｓＰａｍ"),
+            ("𝓼𝓹𝓪𝓶", "𝓼𝓹𝓪𝓶"),
+            ("a s p a m b", "s p a m"),
+            ("s.p-a_m", "s.p-a_m"),
+            ("sp\u{200b}am", "sp\u{200b}am"),
+            ("spám", "spám"),
+            ("spa\u{301}m", "spa\u{301}m"),
+            ("这是敏感词吗", "敏感词"),
+            ("敏 感　词", "敏 感　词"),
+            ("敏*感*词", "敏*感*词"),
+            ("a Bad,  word.", "Bad,  word"),
+            ("请加VX", "加VX"),
+            ("Naive", "Naive"),
+        ] {
+            assert_eq!(filter.find(text), Some(word), "{text}");
+        }
+    }
+
+    #[test]
+    fn innocent_texts_pass() {
+        let filter = filter("spam\ncunt\nass\nab\n89\n敏感词\n+敏感词典\ntwat\n不吃");
+        for text in [
+            "",
+            "Scunthorpe",
+            "smartwatch",
+            "a classic assassin",
+            "spammer",
+            "1989",
+            "what wat",
+            "plan a b c",
+            "this pam",
+            "敏感",
+            "敏感的词",
+            "查敏感词典",
+            "他说不，吃了再走",
+            "comment",
+        ] {
+            assert_eq!(filter.find(text), None, "{text}");
+        }
+        // An allowed word says nothing about the same word elsewhere.
+        assert_eq!(filter.find("敏感词典和敏感词"), Some("敏感词"));
+        assert_eq!(WordFilter::default().find("spam"), None);
+        assert_eq!(
+            WordFilter::new(["", " ", "!", "+"]).unwrap().find("a !"),
+            None
+        );
+    }
+
+    #[test]
+    fn allowed_words_may_overlap() {
+        let filter = filter("bad\nword\n+a bad\n+bad word here\n+a bad word");
+        for (text, word) in [
+            ("a bad word, a bad", None),
+            ("a bad word here", None),
+            ("a bad word. Bad!", Some("Bad")),
+            ("a bad a word", Some("word")),
+            ("bad word", Some("bad")),
+        ] {
+            assert_eq!(filter.find(text), word, "{text}");
+        }
+    }
+
+    #[test]
+    fn masks_keep_the_length_and_the_spaces() {
+        let filter = filter("spam\n敏感词\nstraße\nii");
+        for (text, masked) in [
+            ("buy spam and SPAM", "buy **** and ****"),
+            ("这是敏感词吗", "这是***吗"),
+            ("s p a m", "* * * *"),
+            ("STRAẞE", "******"),
+            ("an İi", "an **"),
+        ] {
+            assert_eq!(filter.masked(text).as_deref(), Some(masked), "{text}");
+        }
+        assert_eq!(filter.masked("fine"), None);
+    }
+
+    #[test]
+    fn a_file_and_a_list_are_one() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "# ours\nspam\r\n敏感词\n").unwrap();
+        let path = file.path().to_str().unwrap().to_owned();
+        let options = WordOptions {
+            list: Some("scam, 坏词，worse".to_owned()),
+            file: Some(path.clone()),
+            ..WordOptions::default()
+        };
+        let filter = WordFilter::load(&options).unwrap();
+        for word in ["spam", "敏感词", "scam", "坏词", "worse"] {
+            assert_eq!(filter.find(word), Some(word));
+        }
+        assert_eq!(check_file(&path), Ok(()));
+        std::fs::write(file.path(), b"sp\xffam").unwrap();
+        let folder = std::env::temp_dir();
+        for wrong in ["/no/such/file", &path, folder.to_str().unwrap()] {
+            let why = check_file(wrong).unwrap_err();
+            assert!(why.contains(wrong), "{why}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+        /// Any text can be masked: places are those of the original, however long its folded form is.
+        #[test]
+        fn masks_fit_any_text(text in "(\\PC|[ a-cİẞﬁ敏感词\u{301}]){0,40}") {
+            let filter = filter("a\nfi\n敏感\nb c\nss");
+            if let Some(masked) = filter.masked(&text) {
+                prop_assert_eq!(masked.chars().count(), text.chars().count());
+                prop_assert!(filter.find(&text).is_some());
+            }
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Sensitive words: each kind of text is masked or refused, as its option says.
+use api::{WordAction, WordOptions};
+
+use crate::support::node::{Cluster, options};
+
+#[tokio::test]
+async fn sensitive_words_are_masked_or_refused() {
+    let mut options = options();
+    options.words = WordOptions {
+        list: Some("spam,敏感词".to_owned()),
+        titles: WordAction::Pass,
+        ..WordOptions::default()
+    };
+    let cluster = Cluster::with(1, options).await;
+    let client = cluster.client();
+    let refused = client.post("/douyin/user/register/?username=SPAM&password=x");
+    let why = refused.await.refused(1010);
+    let why = why["status_msg"].as_str().unwrap();
+    assert!(why.contains("username") && why.ends_with("SPAM"), "{why}");
+
+    let anna = client.register("spammer").await;
+    let berta = client.register("berta").await;
+    let video = client.publish(&anna, "spam").await;
+    let said = client
+        .comment(&anna, video, "no s p a m, 敏感词!")
+        .await
+        .ok();
+    assert_eq!(said["comment"]["content"], "no * * * *, ***!");
+    client.tell(&anna, berta.id, "ｓｐａｍ").await.ok();
+    let chat = client.chat(&berta, anna.id, "0").await;
+    assert_eq!(chat[0]["content"], "****");
+}

@@ -1,0 +1,225 @@
+{{- /*
+The pod of a node. Call it with (dict "root" $ "role" "voter" or "learner" "pods" the settings of that set).
+
+A pod with an empty disk can only join: `place` waits for the Secret with the join token. Only
+deploy/kubernetes.sh founds a cluster, once.
+*/}}
+{{- define "yin.pod" }}
+{{- $root := .root }}
+{{- $values := .root.Values }}
+{{- $name := include "yin.name" $root }}
+{{- $repository := required "image.repository: build deploy/Dockerfile, push the image, and name it here" $values.image.repository }}
+{{- $image := printf "%s:%s" $repository ($values.image.tag | default $root.Chart.AppVersion) }}
+{{- $drain := int $values.drainSeconds }}
+{{- $join := list }}
+{{- range $number := until (int $values.voters.replicas) }}
+{{- $join = append $join (printf "%s-%d.%s-nodes.%s.svc:7001" $name $number $name $root.Release.Namespace) }}
+{{- end }}
+metadata:
+  # No version: a new chart with the same image must not restart the pods.
+  labels: {{ include "yin.pods" . }}
+  annotations:
+    # Changed settings restart the pods, one after the other.
+    checksum/config: {{ $values.config | sha256sum }}
+spec:
+  # Otherwise Kubernetes adds variables with the names of services, such as YIN_PORT.
+  enableServiceLinks: false
+  automountServiceAccountToken: false
+  # The drain, 5 s for the hand-over, 30 s for running uploads, and some to spare.
+  terminationGracePeriodSeconds: {{ add $drain 60 }}
+  {{- with $values.image.pullSecrets }}
+  imagePullSecrets:
+    {{- range . }}
+    - name: {{ . }}
+    {{- end }}
+  {{- end }}
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 10001
+    runAsGroup: 10001
+    fsGroup: 10001
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: { type: RuntimeDefault }
+  {{- with .pods.nodeSelector }}
+  nodeSelector:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with .pods.tolerations }}
+  tolerations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  topologySpreadConstraints:
+    - maxSkew: 1
+      topologyKey: kubernetes.io/hostname
+      whenUnsatisfiable: DoNotSchedule
+      labelSelector: { matchLabels: &pods {{ include "yin.pods" . }} }
+    # Only if possible: a full zone must not stop a pod.
+    - maxSkew: 1
+      topologyKey: topology.kubernetes.io/zone
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector: { matchLabels: *pods }
+  initContainers:
+    - name: place
+      image: {{ $image | quote }}
+      imagePullPolicy: {{ $values.image.pullPolicy }}
+      command: [tini, --, bash, -euc]
+      args:
+        - |
+          if [ ! -e "$YIN_DATA/identity.json" ] && [ ! -s "$YIN_TOKEN_FILE" ]; then
+            echo "This pod has no data, and there is no Secret {{ $name }}-join with a join token."
+            echo "For a new cluster, run deploy/kubernetes.sh. It makes the Secret."
+            until [ -e "$YIN_DATA/identity.json" ] || [ -s "$YIN_TOKEN_FILE" ]; do sleep 1; done
+          fi
+          # The name of a new pod may take half a minute to lead to it.
+          host=${YIN_CLUSTER_ADVERTISE%:*}
+          until getent ahosts "$host" | grep -qwF "$POD_IP"; do sleep 1; done
+      env: &env
+        - name: POD_NAME
+          valueFrom: { fieldRef: { fieldPath: metadata.name } }
+        - name: POD_IP
+          valueFrom: { fieldRef: { fieldPath: status.podIP } }
+        {{- if not (hasKey $values.env "YIN_ZONE") }}
+        # Kubernetes copies this label from the machine since 1.35. Before, `env` can set one YIN_ZONE for all pods.
+        - name: YIN_ZONE
+          valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+        {{- end }}
+        # Not the volume itself: its owner is root.
+        - name: YIN_DATA
+          value: /var/lib/yin/node
+        - name: YIN_HTTP_LISTEN
+          value: ":8080"
+        - name: YIN_CLUSTER_LISTEN
+          value: ":7001"
+        # The name stays when the pod gets another address.
+        - name: YIN_CLUSTER_ADVERTISE
+          value: "$(POD_NAME).{{ $name }}-nodes.{{ $root.Release.Namespace }}.svc:7001"
+        - name: YIN_JOIN
+          value: {{ join "," $join | quote }}
+        - name: YIN_TOKEN_FILE
+          value: /run/yin/join/token
+        - name: YIN_MAY_VOTE
+          value: {{ eq .role "voter" | quote }}
+        {{- with $values.s3.endpoint }}
+        - name: YIN_S3_ENDPOINT
+          value: {{ . | quote }}
+        {{- end }}
+        - name: YIN_S3_BUCKET
+          value: {{ $values.s3.bucket | quote }}
+        - name: YIN_S3_REGION
+          value: {{ $values.s3.region | quote }}
+        - name: YIN_S3_PATH_STYLE
+          value: {{ $values.s3.pathStyle | quote }}
+        - name: YIN_S3_ACCESS_KEY_FILE
+          value: /run/yin/s3/access-key
+        - name: YIN_S3_SECRET_KEY_FILE
+          value: /run/yin/s3/secret-key
+        {{- if $values.https.existingSecret }}
+        - name: YIN_HTTPS_CERTIFICATE_FILE
+          value: /run/yin/https/tls.crt
+        - name: YIN_HTTPS_KEY_FILE
+          value: /run/yin/https/tls.key
+        {{- end }}
+        {{- if $values.admin.existingSecret }}
+        - name: YIN_ADMIN_LISTEN
+          value: ":9180"
+        - name: YIN_ADMIN_TOKEN_FILE
+          value: /run/yin/admin/token
+        {{- end }}
+        {{- range $key, $value := $values.env }}
+        - name: {{ $key }}
+          value: {{ $value | quote }}
+        {{- end }}
+      securityContext: &restricted
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: { drop: [ALL] }
+      resources:
+        requests: { cpu: 10m, memory: 32Mi }
+        limits: { memory: 128Mi }
+      volumeMounts: &mounts
+        - name: data
+          mountPath: /var/lib/yin
+        - name: tmp
+          mountPath: /tmp
+        - name: config
+          mountPath: /etc/yin
+        # Whole folders, not `subPath`: only these get new secrets while the pod runs.
+        - name: join
+          mountPath: /run/yin/join
+        - name: s3
+          mountPath: /run/yin/s3
+        {{- if $values.https.existingSecret }}
+        - name: https
+          mountPath: /run/yin/https
+        {{- end }}
+        {{- if $values.admin.existingSecret }}
+        - name: admin
+          mountPath: /run/yin/admin
+        {{- end }}
+  containers:
+    - name: yin
+      image: {{ $image | quote }}
+      imagePullPolicy: {{ $values.image.pullPolicy }}
+      args: [serve, --config, /etc/yin/yin.toml]
+      env: *env
+      securityContext: *restricted
+      volumeMounts: *mounts
+      resources:
+        {{- toYaml .pods.resources | nindent 8 }}
+      ports:
+        - { name: http, containerPort: 8080 }
+        - { name: cluster, containerPort: 7001, protocol: UDP }
+        {{- if $values.admin.existingSecret }}
+        - { name: admin, containerPort: 9180 }
+        {{- end }}
+      lifecycle:
+        preStop:
+          exec:
+            # Only a drain: the node stays a member. If it hangs, SIGTERM comes in time.
+            command: [timeout, {{ add $drain 45 | quote }}, yin, drain, --wait-s, {{ $drain | quote }}]
+      # A new pod is ready once it caught up with a leader, so a rollout waits for it. It may take a day to copy
+      # the data, and is not restarted meanwhile.
+      startupProbe:
+        httpGet: { path: /readyz, port: http }
+        periodSeconds: 10
+        timeoutSeconds: 5
+        failureThreshold: 8640
+      readinessProbe:
+        httpGet: { path: {{ eq $values.readyFor "reads" | ternary "/readyz?for=reads" "/readyz" | quote }}, port: http }
+        periodSeconds: 10
+        timeoutSeconds: 5
+        failureThreshold: 3
+      # Whether the process answers, whatever the majority, the bucket and the load do.
+      livenessProbe:
+        httpGet: { path: /healthz, port: http }
+        periodSeconds: 30
+        timeoutSeconds: 10
+        failureThreshold: 3
+  volumes:
+    - name: tmp
+      emptyDir: {}
+    - name: config
+      configMap: { name: {{ $name }} }
+    - name: join
+      secret:
+        secretName: {{ $name }}-join
+        # It is made when the cluster is founded.
+        optional: true
+        defaultMode: 0440
+    - name: s3
+      secret:
+        secretName: {{ required "s3.existingSecret: name a Secret with the keys access-key and secret-key" $values.s3.existingSecret }}
+        defaultMode: 0440
+    {{- with $values.https.existingSecret }}
+    - name: https
+      secret: { secretName: {{ . }}, defaultMode: 0440 }
+    {{- end }}
+    {{- with $values.admin.existingSecret }}
+    - name: admin
+      secret: { secretName: {{ . }}, defaultMode: 0440 }
+    {{- end }}
+    {{- if eq .role "learner" }}
+    - name: data
+      emptyDir: { sizeLimit: {{ .pods.storageLimit }} }
+    {{- end }}
+{{- end }}

@@ -1,0 +1,109 @@
+# The settings of the chart. README.md has the commands. `image.repository` and `s3` have no useful defaults.
+
+image:
+  # Where you pushed the image of deploy/Dockerfile, for example registry.example/yin.
+  repository: ""
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+s3:
+  # Leave `endpoint` empty for AWS. Nearly every other server needs `pathStyle: true`.
+  endpoint: ""
+  bucket: yin
+  region: us-east-1
+  pathStyle: false
+  # Name of a Secret with the keys `access-key` and `secret-key`. The chart never makes or stores secrets.
+  existingSecret: ""
+
+# These pods have all data on disks of their own, and three of them vote. They do not scale with the load: see
+# README.md. 1 is for a trial: its loss stops the cluster.
+voters:
+  replicas: 3
+  storage:
+    size: 20Gi
+    # Default: the storage class of the Kubernetes cluster.
+    className: ""
+  resources:
+    # Without a limit for the processor: a node that is throttled looks dead to the others.
+    requests: { cpu: 500m, memory: 1Gi }
+    limits: { memory: 2Gi }
+  nodeSelector: {}
+  tolerations: []
+
+# These pods only serve clients. They never vote, so they can come and go with the load. They have no volume:
+# each copies all data when it starts.
+learners:
+  enabled: false
+  autoscaling:
+    enabled: true
+    minReplicas: 1
+    maxReplicas: 10
+    # Percent of the requested processor time.
+    targetCPU: 60
+  # Only without autoscaling.
+  replicas: 1
+  # The most disk space that a learner may use.
+  storageLimit: 20Gi
+  resources:
+    requests: { cpu: 500m, memory: 1Gi }
+    limits: { memory: 2Gi }
+  nodeSelector: {}
+  tolerations: []
+
+# How long a stopping pod still serves clients, until all balancers have noticed: 5 s are enough behind nginx,
+# Azure's gateway needs 40.
+drainSeconds: 15
+
+# What makes a pod ready. `reads`: a pod that lost the majority still gets requests, and shows what it has.
+# `writes`: it gets none, so without a majority there is no pod for any request.
+readyFor: reads
+
+# More settings, in the form of deploy/yin.toml. The chart sets data, addresses, zone and bucket itself.
+config: ""
+#  [api]
+#  trusted_proxies = ["10.0.0.0/8"]
+
+# More environment variables, for example YIN_TRACE_ENDPOINT.
+env: {}
+
+# The service for clients. It sends each request to any ready pod.
+service:
+  type: ClusterIP
+  port: 80
+  annotations: {}
+
+ingress:
+  enabled: false
+  className: ""
+  host: ""
+  # Name of a Secret with the certificate. Empty: plain HTTP.
+  tlsSecret: ""
+  # For nginx: videos of any size, sent on while they arrive. Other controllers ignore these.
+  annotations:
+    nginx.ingress.kubernetes.io/proxy-body-size: "0"
+    nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
+
+# HTTPS and HTTP/2 at the pods themselves, for clients that come without an Ingress. Then set `service.port: 443`.
+https:
+  # Name of a Secret of the type kubernetes.io/tls, for example one of cert-manager. The pods take renewed
+  # certificates without a restart.
+  existingSecret: ""
+
+admin:
+  # Name of a Secret with the key `token`. With it, the pods open the admin port, where Prometheus reads metrics.
+  existingSecret: ""
+  # Needs the Prometheus Operator.
+  serviceMonitor:
+    enabled: false
+    interval: 15s
+    # Labels by which your Prometheus finds it.
+    labels: {}
+
+# Lets only the cluster's own pods reach the port between nodes.
+networkPolicy:
+  enabled: true
+  # Peers that may reach the HTTP port, and the admin port (`from` of a NetworkPolicy). Empty: all.
+  clients: []
+  monitoring: []

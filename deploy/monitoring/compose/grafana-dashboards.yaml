@@ -1,0 +1,5 @@
+apiVersion: 1
+providers:
+  - name: yin
+    type: file
+    options: { path: /etc/yin-dashboards }

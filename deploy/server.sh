@@ -1,0 +1,94 @@
+#!/usr/bin/env bash
+# Installs a node as a systemd service on this machine, and upgrades it. Run it as root.
+#
+#   deploy/server.sh YIN                                    upgrades the node to this binary (make release)
+#   deploy/server.sh YIN --found                            first start of the first machine: founds a cluster
+#   YIN_TOKEN=TOKEN deploy/server.sh YIN --join HOST:PORT   first start of each other machine
+#
+# The first start needs /etc/yin/yin.toml and the files access-key and secret-key in /etc/yin/credentials. Without
+# them, it puts an example there and ends.
+set -euo pipefail
+
+deploy=$(dirname "${BASH_SOURCE[0]}")
+data=/var/lib/yin
+say() { echo "server: $*" >&2; }
+fail() {
+    say "$*"
+    exit 1
+}
+
+[ -x "${1:-}" ] || fail "name the yin binary to install: $0 YIN [--found | --join HOST:PORT]"
+# Without a folder in front, the shell would run an installed one instead.
+binary=$(realpath "$1")
+version=$("$binary" --version)
+
+# ready: waits until the node can serve clients. A node that copies much data may take hours.
+ready() {
+    say "waiting until the node is ready. Its log: journalctl -u yin -f"
+    until yin status --ready --data "$data" >/dev/null 2>&1; do
+        if systemctl is-failed --quiet yin; then
+            journalctl -u yin -n 20 --no-pager >&2
+            return 1
+        fi
+        sleep 1
+    done
+    say "ready: $version"
+}
+
+if [ $# -eq 1 ]; then
+    [ -e "$data/identity.json" ] || fail "there is no node on this machine yet: add --found or --join HOST:PORT"
+    # The old binary runs, so it is moved, not written. It may also be the one to install.
+    install -m 0755 "$binary" /usr/local/bin/yin.new
+    # After a second try with the same build, the way back must still lead to the one before it.
+    cmp -s "$binary" /usr/local/bin/yin || mv /usr/local/bin/yin /usr/local/bin/yin.old
+    mv /usr/local/bin/yin.new /usr/local/bin/yin
+    unit=/etc/systemd/system/yin.service
+    if [ -e "$unit" ] && ! cmp -s "$deploy/yin.service" "$unit"; then
+        cp -p "$unit" "$unit.old"
+        say "the unit is replaced. Did you change it ($unit.old)? Then put your lines into $unit.d/own.conf"
+    fi
+    install -m 0644 "$deploy/yin.service" "$unit"
+    systemctl daemon-reload
+    # This also drains the node, if http.drain_s is set.
+    if ! systemctl restart yin || ! ready; then
+        fail "the new build does not start (journalctl -u yin). To go back: $0 /usr/local/bin/yin.old"
+    fi
+    exit
+fi
+
+[ ! -e "$data/identity.json" ] || fail "this machine has a node already. To upgrade it: $0 $binary"
+if [ ! -e /etc/yin/yin.toml ]; then
+    install -D -m 0644 "$deploy/yin.toml" /etc/yin/yin.toml
+    fail "edit /etc/yin/yin.toml (cluster.advertise and [s3]), then run this again"
+fi
+for key in access-key secret-key; do
+    [ -s "/etc/yin/credentials/$key" ] || fail "write the bucket's $key to /etc/yin/credentials/$key (mode 0600)"
+done
+
+install -m 0755 "$binary" /usr/local/bin/yin
+install -D -m 0644 "$deploy/yin.sysusers" /usr/lib/sysusers.d/yin.conf
+systemd-sysusers yin.conf
+install -m 0644 "$deploy/yin.service" /etc/systemd/system/yin.service
+install -d -o yin -g yin -m 0700 "$data"
+case $2 in
+    --found)
+        say "this token admits 20 more machines within a day of the first start:"
+        runuser -u yin -- yin init --data "$data" --uses 20 --ttl-hours 24
+        ;;
+    --join)
+        [ -n "${3:-}" ] || fail "--join needs HOST:PORT of a node"
+        [ -n "${YIN_TOKEN:-}" ] || fail "set YIN_TOKEN to a join token: \`yin token\` at a running node prints one"
+        # Only for this start. Afterwards the node knows its cluster.
+        install -o yin -g yin -m 0600 /dev/null /run/yin-join-token
+        printf '%s' "$YIN_TOKEN" >/run/yin-join-token
+        mkdir -p /run/systemd/system/yin.service.d
+        printf '[Service]\nEnvironment=YIN_JOIN=%s YIN_TOKEN_FILE=/run/yin-join-token\n' "$3" \
+            >/run/systemd/system/yin.service.d/join.conf
+        ;;
+    *) fail "unknown: $2" ;;
+esac
+systemctl daemon-reload
+systemctl enable --now yin
+ready
+rm -f /run/systemd/system/yin.service.d/join.conf /run/yin-join-token
+systemctl daemon-reload

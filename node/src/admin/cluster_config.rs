@@ -1,0 +1,564 @@
+//! `yin config`: shows and changes the settings of the whole cluster.
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use model::setting;
+
+use crate::admin::client;
+use crate::admin::settings::{
+    ChangeRequest, EditShape, HistoryRequest, NodeSettingsShape, RevisionShape, SettingOrigin,
+    SettingShape, SettingsShape, SpreadShape,
+};
+use crate::admin::shapes::StatusShape;
+use crate::admin::table::table;
+use crate::config::cli::config::{ChangeNote, ConfigCommand, ConfigSetArgs};
+use crate::config::cli::{AdminArgs, Output};
+
+/// How often `yin config watch` asks the node.
+const WATCH_EVERY: Duration = Duration::from_millis(500);
+/// More changes than one command makes.
+const ONE_CHANGE_MAX: usize = 1_000;
+
+/// Runs one of the commands.
+///
+/// # Errors
+/// When no node is running there, or it refuses.
+pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
+    match command {
+        ConfigCommand::List(admin) => {
+            let all = settings(&admin.data).await?;
+            crate::print(admin, &all, list)
+        }
+        ConfigCommand::Get { admin, name } => {
+            let mut all = settings(&admin.data).await?.settings.into_iter();
+            let Some(setting) = all.find(|setting| setting.name == *name) else {
+                bail!("{name} is no setting of the cluster: `yin config list` shows all");
+            };
+            crate::print(admin, &setting, describe)
+        }
+        ConfigCommand::Set(flags) => set(flags).await,
+        ConfigCommand::Edit { admin, note } => edit(admin, note).await,
+        ConfigCommand::History { admin, name, limit } => {
+            let asked = HistoryRequest {
+                name: name.clone(),
+                after: 0,
+                limit: *limit,
+            };
+            let changes = history(&admin.data, &asked).await?;
+            crate::print(admin, &changes, |changes| revisions(changes))
+        }
+        ConfigCommand::Diff { admin, from, to } => {
+            let to = match to {
+                Some(to) => *to,
+                None => settings(&admin.data).await?.revision,
+            };
+            let (old, new) = (
+                as_of(&admin.data, *from).await?,
+                as_of(&admin.data, to).await?,
+            );
+            crate::print(admin, &differences(&old, &new), difference_table)
+        }
+        ConfigCommand::Rollback { admin, note, to } => rollback(admin, note, *to).await,
+        ConfigCommand::Watch(admin) => watch(admin).await,
+        ConfigCommand::Status(admin) => {
+            let spread: SpreadShape =
+                client::request(&admin.data, "/config/status", None::<&()>).await?;
+            crate::print(admin, &spread, each_node)
+        }
+    }
+}
+
+async fn settings(data: &Path) -> Result<SettingsShape> {
+    client::request(data, "/config", None::<&()>).await
+}
+
+async fn history(data: &Path, asked: &HistoryRequest) -> Result<Vec<RevisionShape>> {
+    client::request(data, "/config/history", Some(asked)).await
+}
+
+async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
+    client::request(data, "/config/as-of", Some(&revision)).await
+}
+
+async fn set(flags: &ConfigSetArgs) -> Result<()> {
+    let value = flags.value.clone().unwrap_or_default();
+    if !flags.default && value.trim().is_empty() {
+        bail!("give a value, or `--default` to take the cluster's value back");
+    }
+    let name = match flags.canary {
+        Some(node) => format!("{}@{node}", flags.name),
+        None => flags.name.clone(),
+    };
+    let edit = EditShape {
+        name,
+        value,
+        seen: None,
+    };
+    change(&flags.admin, &flags.note, vec![edit]).await
+}
+
+async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditShape>) -> Result<()> {
+    let user = |name: &str| std::env::var(name).ok().filter(|user| !user.is_empty());
+    let author = note.author.clone();
+    let author = author
+        .or_else(|| user("SUDO_USER"))
+        .or_else(|| user("USER"));
+    let asked = ChangeRequest {
+        edits,
+        author: author.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw())),
+        reason: note.reason.clone(),
+    };
+    let spread: SpreadShape = client::request(&admin.data, "/config", Some(&asked)).await?;
+    crate::print(admin, &spread, nodes)
+}
+
+async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Result<()> {
+    let to = match to {
+        Some(to) => to,
+        None => before_latest(&admin.data).await?,
+    };
+    let now = settings(&admin.data).await?.revision;
+    let (old, new) = (
+        as_of(&admin.data, now).await?,
+        as_of(&admin.data, to).await?,
+    );
+    let status: StatusShape = client::request(&admin.data, "/status", None::<&()>).await?;
+    let members: BTreeSet<u64> = status.voters.into_iter().chain(status.learners).collect();
+    // All of them: a value for all nodes would end one that a single node had at that revision, too.
+    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let edits = names.into_iter().map(|name| {
+        // A node that has left since needs no value of its own.
+        let node = setting::split_node(name).1;
+        let is_needed = node.is_none_or(|node| members.contains(&node.0));
+        let value = new.get(name).filter(|_| is_needed);
+        EditShape {
+            name: name.clone(),
+            value: value.cloned().unwrap_or_default(),
+            seen: None,
+        }
+    });
+    let edits = edits.collect();
+    let reason = match note.reason.as_str() {
+        "" => format!("rollback to revision {to}"),
+        reason => reason.to_owned(),
+    };
+    let author = note.author.clone();
+    let note = ChangeNote { reason, author };
+    change(admin, &note, edits).await
+}
+
+/// Returns the revision before the latest change. A change of several settings has several revisions.
+async fn before_latest(data: &Path) -> Result<u64> {
+    let asked = HistoryRequest {
+        limit: ONE_CHANGE_MAX,
+        ..HistoryRequest::default()
+    };
+    let changes = history(data, &asked).await?;
+    let Some(latest) = changes.first() else {
+        bail!("no setting was ever changed");
+    };
+    let is_same = |change: &&RevisionShape| {
+        (change.changed_ms, &change.author, &change.reason)
+            == (latest.changed_ms, &latest.author, &latest.reason)
+    };
+    let first = changes.iter().take_while(is_same).last();
+    Ok(first.map_or(latest.revision, |first| first.revision) - 1)
+}
+
+async fn watch(admin: &AdminArgs) -> Result<()> {
+    let mut asked = HistoryRequest {
+        name: None,
+        after: settings(&admin.data).await?.revision,
+        limit: ONE_CHANGE_MAX,
+    };
+    loop {
+        tokio::time::sleep(WATCH_EVERY).await;
+        let changes = history(&admin.data, &asked).await?;
+        for change in changes.iter().rev() {
+            asked.after = change.revision;
+            match admin.output {
+                Output::Table => println!("{}", revision(change).join("  ")),
+                Output::Json => println!("{}", serde_json::to_string(change)?),
+            }
+        }
+    }
+}
+
+/// Lets an editor change the settings. If the node refuses, the text stays in its file.
+async fn edit(admin: &AdminArgs, note: &ChangeNote) -> Result<()> {
+    let all = settings(&admin.data).await?;
+    let text = to_text(&all);
+    let file = write_text(&text)?;
+    let changed = async {
+        open_editor(&file)?;
+        let edited = std::fs::read_to_string(&file).context("reading the edited settings")?;
+        let edits = to_edits(&all, &edited)?;
+        if edits.is_empty() {
+            eprintln!("nothing was changed");
+            return Ok(());
+        }
+        change(admin, note, edits).await
+    };
+    let changed = changed.await;
+    if changed.is_err() {
+        return changed.with_context(|| format!("your text is kept in {}", file.display()));
+    }
+    std::fs::remove_file(&file).with_context(|| format!("deleting {}", file.display()))
+}
+
+fn write_text(text: &str) -> Result<PathBuf> {
+    let number = u64::from_ne_bytes(crate::random::bytes());
+    let path = std::env::temp_dir().join(format!("yin-config-{number:016x}.txt"));
+    let mut options = std::fs::OpenOptions::new();
+    let file = options.write(true).create_new(true).mode(0o600).open(&path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.with_context(|| format!("writing {}", path.display()))?;
+    Ok(path)
+}
+
+fn open_editor(file: &Path) -> Result<()> {
+    let named = |name: &str| std::env::var(name).ok().filter(|it| !it.trim().is_empty());
+    let editor = named("VISUAL").or_else(|| named("EDITOR"));
+    let editor = editor.unwrap_or_else(|| "vi".to_owned());
+    // The variable may have flags, as in `code --wait`.
+    let mut shell = Command::new("sh");
+    shell.arg("-c").arg(format!("{editor} \"$1\"")).arg("sh");
+    let ended = shell.arg(file).status();
+    let ended = ended.with_context(|| format!("starting the editor {editor}"))?;
+    if !ended.success() {
+        bail!("the editor {editor} failed ({ended}), so nothing was changed");
+    }
+    Ok(())
+}
+
+/// Writes each setting as a line `name = value`. Those without a value of the cluster are comments.
+fn to_text(all: &SettingsShape) -> String {
+    let mut text = "# Settings of the whole cluster. Lines have the form `name = value`.\n\
+                    # Without a line, the default holds.\n"
+        .to_owned();
+    for setting in &all.settings {
+        let unit = match setting.unit.as_str() {
+            "" => String::new(),
+            unit => format!(" ({unit})"),
+        };
+        text.push_str(&format!(
+            "\n# {}\n# Allowed{unit}: {}\n",
+            setting.purpose, setting.range
+        ));
+        match &setting.cluster_value {
+            Some(value) => text.push_str(&format!("{} = {value}\n", setting.name)),
+            None => text.push_str(&format!("# {} = {}\n", setting.name, setting.default)),
+        }
+    }
+    text
+}
+
+/// Returns what differs from `all` in an edited text.
+fn to_edits(all: &SettingsShape, text: &str) -> Result<Vec<EditShape>> {
+    let mut values = BTreeMap::new();
+    for line in text.lines().map(str::trim) {
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let Some((name, value)) = line.split_once('=') else {
+            bail!("{line:?} has not the form `name = value`");
+        };
+        let (name, value) = (name.trim(), value.trim());
+        if all.settings.iter().all(|setting| setting.name != name) {
+            bail!("{name} is no setting of the cluster: `yin config list` shows all");
+        }
+        if values.insert(name, value).is_some() {
+            bail!("{name} is there twice");
+        }
+    }
+    let edits = all.settings.iter().filter_map(|setting| {
+        let new = values
+            .get(setting.name.as_str())
+            .copied()
+            .unwrap_or_default();
+        let old = setting.cluster_value.as_deref().unwrap_or_default();
+        (new != old).then(|| EditShape {
+            name: setting.name.clone(),
+            value: new.to_owned(),
+            seen: Some(setting.revision),
+        })
+    });
+    Ok(edits.collect())
+}
+
+fn list(all: &SettingsShape) -> String {
+    let header = ["setting", "value", "origin"].map(str::to_owned);
+    let rows = all.settings.iter().map(|setting| {
+        [
+            setting.name.clone(),
+            with_unit(setting),
+            origin(setting).to_owned(),
+        ]
+    });
+    table(std::iter::once(header).chain(rows))
+}
+
+fn with_unit(setting: &SettingShape) -> String {
+    let value = &setting.value;
+    match (value.as_str(), setting.unit.as_str()) {
+        ("", _) => "-".to_owned(),
+        (_, "") => value.clone(),
+        (_, unit) => format!("{value} {unit}"),
+    }
+}
+
+fn origin(setting: &SettingShape) -> &'static str {
+    match setting.origin {
+        SettingOrigin::Default => "default",
+        SettingOrigin::Node => "this node's file, environment or flags",
+        SettingOrigin::Cluster => "cluster",
+        SettingOrigin::Canary => "cluster, for this node only",
+        SettingOrigin::OwnLimit => "`yin limits --set` at this node",
+    }
+}
+
+fn describe(setting: &SettingShape) -> String {
+    let mut rows = vec![
+        ["value".to_owned(), with_unit(setting)],
+        ["origin".to_owned(), origin(setting).to_owned()],
+        ["default".to_owned(), setting.default.clone()],
+        ["allowed".to_owned(), setting.range.clone()],
+        ["purpose".to_owned(), setting.purpose.clone()],
+    ];
+    if setting.revision > 0 {
+        let revision = format!("revision {}", setting.revision);
+        rows.push(["last change".to_owned(), revision]);
+    }
+    let canaries = setting.canaries.iter();
+    rows.extend(canaries.map(|(node, value)| [format!("on node {node}"), value.clone()]));
+    let mut text = table(rows);
+    if let Some(problem) = &setting.problem {
+        text.push_str("\nwarning: this node cannot use the cluster's value: ");
+        text.push_str(problem);
+    }
+    text
+}
+
+fn revisions(changes: &[RevisionShape]) -> String {
+    if changes.is_empty() {
+        return "no setting was changed".to_owned();
+    }
+    let header = ["revision", "time", "author", "change", "reason"].map(str::to_owned);
+    table(std::iter::once(header).chain(changes.iter().map(revision)))
+}
+
+fn revision(change: &RevisionShape) -> [String; 5] {
+    let time = i64::try_from(change.changed_ms).ok();
+    let time = time.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "default".to_owned());
+    [
+        change.revision.to_string(),
+        time.map_or_else(|| "-".to_owned(), |time| format!("{time:.0}")),
+        change.author.clone(),
+        format!(
+            "{}: {} -> {}",
+            change.name,
+            value(&change.old),
+            value(&change.new)
+        ),
+        change.reason.clone(),
+    ]
+}
+
+/// By name: the value before and after; `None` is the default.
+type Differences = BTreeMap<String, [Option<String>; 2]>;
+
+fn differences(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Differences {
+    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let pairs = names.into_iter().map(|name| {
+        (
+            name.clone(),
+            [old, new].map(|values| values.get(name).cloned()),
+        )
+    });
+    pairs.filter(|(_, [old, new])| old != new).collect()
+}
+
+fn difference_table(differences: &Differences) -> String {
+    if differences.is_empty() {
+        return "no difference".to_owned();
+    }
+    let header = ["setting", "before", "after"].map(str::to_owned);
+    let rows = differences.iter().map(|(name, values)| {
+        let [old, new] = values.clone();
+        let text = |value: Option<String>| value.unwrap_or_else(|| "default".to_owned());
+        [name.clone(), text(old), text(new)]
+    });
+    table(std::iter::once(header).chain(rows))
+}
+
+/// Lists which revision each node uses.
+fn each_node(spread: &SpreadShape) -> String {
+    let header = ["node", "revision", ""].map(str::to_owned);
+    let rows = spread.nodes.iter().map(|node| {
+        let revision = node.revision.map(|revision| revision.to_string());
+        let standing = if node.is_current {
+            "the latest".to_owned()
+        } else {
+            why_late(node)
+        };
+        [
+            node.node.to_string(),
+            revision.unwrap_or_else(|| "-".to_owned()),
+            standing,
+        ]
+    });
+    let mut text = table(std::iter::once(header).chain(rows));
+    for problem in problems(spread) {
+        text.push('\n');
+        text.push_str(&problem);
+    }
+    text
+}
+
+/// Says whether all nodes use a change, and names those that do not.
+fn nodes(spread: &SpreadShape) -> String {
+    let late = spread.nodes.iter().filter(|node| !node.is_current);
+    let mut lines = match late.clone().count() {
+        0 => vec![format!("all nodes use revision {}", spread.revision)],
+        late => vec![format!(
+            "{late} of {} nodes do not use revision {} yet",
+            spread.nodes.len(),
+            spread.revision
+        )],
+    };
+    lines.extend(late.map(|node| format!("node {}: {}", node.node, why_late(node))));
+    lines.extend(problems(spread));
+    lines.join("\n")
+}
+
+fn problems(spread: &SpreadShape) -> impl Iterator<Item = String> {
+    spread.nodes.iter().flat_map(|node| {
+        let problems = node.problems.iter();
+        problems.map(move |(name, why)| {
+            format!(
+                "warning: node {} cannot use the value of {name}: {why}",
+                node.node
+            )
+        })
+    })
+}
+
+fn why_late(node: &NodeSettingsShape) -> String {
+    match (&node.error, node.revision) {
+        (Some(error), _) => error.clone(),
+        (None, Some(revision)) => format!("it still uses revision {revision}"),
+        (None, None) => "it is starting".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn setting(name: &str, value: Option<&str>, revision: u64) -> SettingShape {
+        SettingShape {
+            name: name.to_owned(),
+            value: value.unwrap_or("7").to_owned(),
+            origin: SettingOrigin::Cluster,
+            cluster_value: value.map(str::to_owned),
+            default: "7".to_owned(),
+            range: "1 to 9".to_owned(),
+            unit: String::new(),
+            purpose: "A test.".to_owned(),
+            revision,
+            canaries: BTreeMap::new(),
+            problem: None,
+        }
+    }
+
+    fn all() -> SettingsShape {
+        SettingsShape {
+            revision: 4,
+            settings: vec![
+                setting("a", Some("1"), 4),
+                setting("b", None, 0),
+                setting("c", Some("3"), 2),
+            ],
+        }
+    }
+
+    #[test]
+    fn an_unchanged_text_changes_nothing() {
+        let all = all();
+        assert!(to_edits(&all, &to_text(&all)).unwrap().is_empty());
+    }
+
+    #[test]
+    fn an_edited_text_says_what_was_seen() {
+        let edits = to_edits(&all(), "a = 2\n# c = 3\n b=5 \n").unwrap();
+        let edits: Vec<_> = edits
+            .iter()
+            .map(|edit| (edit.name.as_str(), edit.value.as_str(), edit.seen))
+            .collect();
+        assert_eq!(
+            edits,
+            [("a", "2", Some(4)), ("b", "5", Some(0)), ("c", "", Some(2))]
+        );
+        for wrong in ["a", "a = 1\na = 2", "d = 1"] {
+            assert!(to_edits(&all(), wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn differences_name_what_was_added_and_removed() {
+        let values = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
+            let pairs = pairs.iter();
+            pairs
+                .map(|(name, value)| ((*name).into(), (*value).into()))
+                .collect()
+        };
+        let found = differences(
+            &values(&[("a", "1"), ("b", "2"), ("c", "3")]),
+            &values(&[("b", "2"), ("c", "4"), ("d", "5")]),
+        );
+        let names: Vec<_> = found.keys().map(String::as_str).collect();
+        assert_eq!(names, ["a", "c", "d"]);
+        assert_eq!(found["a"], [Some("1".to_owned()), None]);
+    }
+
+    #[test]
+    fn nodes_that_are_late_are_named() {
+        let node = |node: u64, revision: Option<u64>, error: Option<&str>| NodeSettingsShape {
+            node,
+            is_current: revision == Some(4),
+            revision,
+            problems: BTreeMap::new(),
+            error: error.map(str::to_owned),
+        };
+        let spread = SpreadShape {
+            revision: 4,
+            nodes: vec![
+                node(1, Some(4), None),
+                node(2, Some(3), None),
+                node(3, None, Some("gone")),
+            ],
+        };
+        assert_eq!(
+            nodes(&spread),
+            "2 of 3 nodes do not use revision 4 yet\nnode 2: it still uses revision 3\nnode 3: gone"
+        );
+        let text = each_node(&spread);
+        let lines: Vec<Vec<&str>> = text
+            .lines()
+            .map(|line| line.split_whitespace().take(3).collect())
+            .collect();
+        let expected = [
+            vec!["node", "revision"],
+            vec!["1", "4", "the"],
+            vec!["2", "3", "it"],
+            vec!["3", "-", "gone"],
+        ];
+        assert_eq!(lines, expected, "{text}");
+    }
+}

@@ -1,0 +1,105 @@
+//! The node's side of `yin import`: hashes old passwords, stores videos, and writes records to the log.
+use std::time::Duration;
+
+use api::import::{ImportError, Importer};
+use axum::body::Body;
+use axum::extract::{DefaultBodyLimit, State};
+use axum::response::Response;
+use axum::routing::post;
+use axum::{Json, Router};
+use futures_util::StreamExt as _;
+use model::command::{Operation, Reply};
+use model::import::{Import, ImportResult, OldNoun, OldRecord};
+use model::video::BlobRef;
+use raft::interface::Consistency;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::server::{AdminState, ReadyNode, unavailable};
+
+const WITHIN: Duration = Duration::from_secs(10);
+
+/// The longest request without a video. Some hundred long texts need more than the 2 MB that axum allows.
+const RECORDS_BYTES_MAX: usize = 32 << 20;
+
+/// Asks which objects were imported before.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct KnownRequest {
+    pub(crate) noun: OldNoun,
+    pub(crate) old: Vec<u64>,
+}
+
+/// Asks for the stored form of GoYin's password hashes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct DigestsRequest {
+    pub(crate) digests: Vec<String>,
+    pub(crate) salts: Vec<String>,
+}
+
+/// What became of a video's file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum VideoAnswer {
+    Stored { video: BlobRef, cover: BlobRef },
+    Refused(String),
+}
+
+pub(crate) fn routes() -> Router<AdminState> {
+    Router::new()
+        .route("/import", post(records))
+        .route("/import/known", post(known))
+        .route("/import/digests", post(digests))
+        .route("/import/video", post(video))
+        .layer(DefaultBodyLimit::max(RECORDS_BYTES_MAX))
+}
+
+async fn records(
+    ReadyNode(admin): ReadyNode,
+    Json(records): Json<Vec<OldRecord>>,
+) -> Result<Json<Vec<ImportResult>>, Response> {
+    match admin.write(Operation::Import(Import { records })).await? {
+        Reply::Imported { results } => Ok(Json(results)),
+        other => Err(unavailable(format!("the log answered {other:?}"))),
+    }
+}
+
+async fn known(
+    ReadyNode(admin): ReadyNode,
+    Json(request): Json<KnownRequest>,
+) -> Result<Json<Vec<bool>>, Response> {
+    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
+    let view = reading.map_err(unavailable)?.view;
+    let known = model::import::known(&view, request.noun, &request.old);
+    known.map(Json).map_err(unavailable)
+}
+
+async fn digests(
+    State(state): State<AdminState>,
+    Json(request): Json<DigestsRequest>,
+) -> Result<Json<Vec<String>>, Response> {
+    let DigestsRequest { digests, salts } = request;
+    let hashes = importer(&state)
+        .map_err(unavailable)?
+        .hash(digests, &salts)
+        .await;
+    hashes.map(Json).map_err(unavailable)
+}
+
+async fn video(State(state): State<AdminState>, body: Body) -> Result<Json<VideoAnswer>, Response> {
+    let importer = importer(&state).map_err(unavailable)?;
+    let mut file = body.into_data_stream();
+    let stored = importer.store_video(&mut file).await;
+    if stored.is_err() {
+        // The command reads no answer before it has sent the whole file.
+        while let Some(Ok(_)) = file.next().await {}
+    }
+    match stored {
+        Ok((video, cover)) => Ok(Json(VideoAnswer::Stored { video, cover })),
+        Err(ImportError::Refused(why)) => Ok(Json(VideoAnswer::Refused(why))),
+        Err(ImportError::Unavailable(why)) => Err(unavailable(why)),
+    }
+}
+
+/// Returns what takes videos and passwords over. The error says what a starting node is doing.
+fn importer(state: &AdminState) -> Result<Importer, String> {
+    let importer = state.importer().cloned();
+    importer.ok_or_else(|| state.startup_progress())
+}

@@ -1,0 +1,153 @@
+//! The node's side of `yin logs` and `yin log-level`: it reads its own log, asks the other nodes for theirs,
+//! and changes the filter.
+use std::path::PathBuf;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use gossip::members::MemberView;
+use model::id::NodeId;
+use tokio::sync::Semaphore;
+use transport::network::{Handler, HandlerError, PeerId, Service, TrafficClass};
+
+use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure};
+use crate::admin::status;
+use crate::logs::disk;
+use crate::logs::merge::{ClusterLogRequest, NodeLogPage};
+use crate::logs::page::{self, LogPage, LogQuery};
+use crate::telemetry;
+
+/// Reads a page of another node's log. An older build refuses it, and `yin logs` says so.
+pub(crate) const LOGS: Service = Service {
+    number: 72,
+    class: TrafficClass::Bulk,
+    name: "logs",
+};
+
+/// How long reading a page may take.
+const WITHIN: Duration = Duration::from_secs(5);
+
+/// Each read takes a thread, for as long as the disk takes to answer.
+static READS: Semaphore = Semaphore::const_new(2);
+
+/// Lets other nodes read this node's log.
+pub(crate) struct LogHandler {
+    /// Where its files are.
+    pub(crate) folder: PathBuf,
+}
+
+#[async_trait]
+impl Handler for LogHandler {
+    async fn handle(
+        &self,
+        _from: PeerId,
+        body: Bytes,
+        _left: Duration,
+    ) -> Result<Bytes, HandlerError> {
+        let refuse = |error: serde_json::Error| HandlerError(error.to_string());
+        let query = serde_json::from_slice(&body).map_err(refuse)?;
+        let page = read(self.folder.clone(), query).await;
+        let page = serde_json::to_vec(&page.map_err(HandlerError)?);
+        Ok(page.map_err(refuse)?.into())
+    }
+}
+
+/// Returns the next page of every node's log.
+pub(crate) async fn show(
+    ReadyNode(admin): ReadyNode,
+    Json(request): Json<ClusterLogRequest>,
+) -> Json<Vec<NodeLogPage>> {
+    let retired = status::if_readable(admin.observer.retired()).await;
+    let members = status::present(&admin, &retired);
+    let (admin, request) = (&admin, &request);
+    let asked = members.values();
+    let asked = asked.filter(|member| !request.without.contains(&member.peer.0));
+    let pages = asked.map(|member| async move {
+        let node = member.peer.0;
+        let query = LogQuery {
+            level: request.level.clone(),
+            since: request.since.clone(),
+            after: request.after.get(&node).copied().unwrap_or_default(),
+        };
+        let (page, problem) = match ask(admin, member, query).await {
+            Ok(page) => (page, None),
+            Err(why) => (
+                LogPage::default(),
+                Some(format!("the log of node {node} is missing here: {why}")),
+            ),
+        };
+        NodeLogPage {
+            node,
+            page,
+            problem,
+        }
+    });
+    let pages: Vec<_> = pages.collect();
+    Json(join_all(pages).await)
+}
+
+/// Returns the present filter of the log.
+pub(crate) async fn level() -> Json<String> {
+    Json(telemetry::filter_in_use())
+}
+
+/// Changes the filter of this node's log until it ends, or until the cluster's setting `log.filter` changes. An
+/// empty one stands for that setting or, if there is none, for the filter of the start.
+pub(crate) async fn set_level(
+    State(state): State<AdminState>,
+    Json(mut filter): Json<String>,
+) -> Result<Json<String>, Response> {
+    if filter.trim().is_empty()
+        && let Some(admin) = state.running()
+    {
+        filter = admin.settings.used().log_filter.clone().unwrap_or_default();
+    }
+    let refuse = |error: anyhow::Error| failure(StatusCode::BAD_REQUEST, format!("{error:#}"));
+    telemetry::set_filter(&filter).map_err(refuse)?;
+    Ok(Json(telemetry::filter_in_use()))
+}
+
+async fn ask(
+    admin: &AdminContext,
+    member: &MemberView,
+    query: LogQuery,
+) -> Result<LogPage, String> {
+    if NodeId(member.peer.0) == admin.me {
+        return read(admin.directory.path().join(disk::FOLDER), query).await;
+    }
+    if !member.is_alive {
+        return Err("it is not alive; run `yin logs` on its machine".to_owned());
+    }
+    let body = serde_json::to_vec(&query).map_err(|error| error.to_string())?;
+    let answer = admin
+        .network
+        .request(member.peer, LOGS, body.into(), 2 * WITHIN);
+    let answer = answer.await.map_err(|error| error.to_string())?;
+    serde_json::from_slice(&answer).map_err(|error| error.to_string())
+}
+
+/// Reads a page from this disk.
+async fn read(folder: PathBuf, query: LogQuery) -> Result<LogPage, String> {
+    let reading = async {
+        let permit = READS.acquire().await.map_err(|error| error.to_string())?;
+        let read = tokio::task::spawn_blocking(move || {
+            let page = page::read(&folder, &query);
+            drop(permit);
+            page
+        });
+        let page = read.await.map_err(|error| error.to_string())?;
+        page.map_err(|error| error.to_string())
+    };
+    let page = tokio::time::timeout(WITHIN, reading).await;
+    page.unwrap_or_else(|_| {
+        Err(format!(
+            "its disk gave no answer within {} s",
+            WITHIN.as_secs()
+        ))
+    })
+}

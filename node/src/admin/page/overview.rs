@@ -1,0 +1,411 @@
+//! The JSON behind the page. Its parts are what `yin status`, `members`, `traffic`, `trace`, `config` and `backup`
+//! show, and what the nodes tell each other for the page.
+//!
+//! Open pages ask every 5 s. They share one answer, and get "not modified" if it is the one they have. So the page
+//! costs a node little, however many people look at it.
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use api::MinuteCount;
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::http::header::{
+    ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderName, IF_NONE_MATCH,
+};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use ring::digest::{SHA256, digest};
+use serde::Serialize;
+use tokio::sync::Mutex;
+
+use crate::admin::page::VERSION;
+use crate::admin::page::part::{self, NodePart};
+use crate::admin::server::{AdminContext, AdminState, ReadyNode, unavailable};
+use crate::admin::settings::{self, HistoryRequest, RevisionShape, SettingsShape};
+use crate::admin::shapes::{MemberShape, StatusShape};
+use crate::admin::traffic::{self, TrafficQuery, TrafficShape};
+use crate::admin::{status, traces};
+use crate::backup::make::BackupProgress;
+use crate::backup::safety::BackupRecord;
+use crate::logs::summary::{self, ProblemCount};
+use crate::logs::tally::LogTally;
+use crate::traces::cluster::RecentTraces;
+
+/// Pages that ask within this time share an answer.
+const FRESH: Duration = Duration::from_secs(4);
+/// How often the slower parts are gathered again: see [`DetailShape`].
+const DETAILS_EVERY: Duration = Duration::from_secs(20);
+/// How many slow requests, failed ones and changed settings are shown.
+const SLOWEST_SHOWN: usize = 10;
+const FAILED_SHOWN: usize = 5;
+const REVISIONS_SHOWN: usize = 20;
+/// Free space is rounded down to a multiple of this, so that it does not change the answer each time.
+const DISK_STEP_BYTES: u64 = 128 << 20;
+
+/// What the pages of a node share.
+#[derive(Default)]
+pub(crate) struct PageState {
+    /// The problems in this node's log, for the pages of all nodes.
+    pub(crate) log: Arc<Mutex<LogTally>>,
+    latest: Mutex<LatestOverview>,
+}
+
+#[derive(Default)]
+struct LatestOverview {
+    answer: Timed<OverviewAnswer>,
+    details: Timed<DetailShape>,
+}
+
+/// A value, and when it was made.
+#[derive(Default)]
+struct Timed<T> {
+    made: Option<Instant>,
+    value: T,
+}
+
+/// The answer in the forms in which clients get it.
+#[derive(Default)]
+struct OverviewAnswer {
+    /// Differs if the answer does.
+    tag: String,
+    json: Bytes,
+    gzip: Bytes,
+}
+
+/// The whole cluster, as the asked node sees it.
+#[derive(Debug, Serialize)]
+struct OverviewShape<'a> {
+    /// Differs if the files of the page do.
+    files: &'a str,
+    /// The asked node.
+    node: u64,
+    cluster_id: String,
+    /// Its data directory, which the commands need.
+    data: String,
+    leader: Option<u64>,
+    failures_left: i64,
+    warnings: Vec<WarningShape>,
+    nodes: Vec<NodeShape>,
+    /// The requests to all nodes in the last hour.
+    minutes: Vec<MinuteCount>,
+    /// The problems in all logs in the last day, by kind.
+    problems: Vec<ProblemCount>,
+    backups: BackupShape,
+    /// Living nodes that did not tell their requests, problems and warnings.
+    silent: Vec<u64>,
+    details: &'a DetailShape,
+}
+
+/// Something that needs an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct WarningShape {
+    /// Has commands between backquotes.
+    text: String,
+    /// The nodes that it is about; empty if it is about the cluster.
+    nodes: Vec<u64>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct NodeShape {
+    node: u64,
+    zone: String,
+    is_alive: bool,
+    role: String,
+    /// Why it votes or not.
+    why: Option<String>,
+    version: String,
+    /// How many log entries it has not applied that another node has. `None` for a dead node.
+    lag: Option<u64>,
+    /// Requests in flight.
+    load: u32,
+    disk_free_bytes: u64,
+    /// Its requests of the last hour; `None` if it did not tell them.
+    requests: Option<u64>,
+    failed: Option<u64>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct BackupShape {
+    /// Where the scheduled ones are; `None` if there are none.
+    place: Option<String>,
+    every_h: u64,
+    keep: usize,
+    latest: Option<BackupRecord>,
+    /// The latest one that an operator asked the node for.
+    progress: BackupProgress,
+}
+
+/// The parts that cost more, or change seldom. `None` stands for one that could not be read.
+#[derive(Debug, Default, Serialize)]
+struct DetailShape {
+    traffic: Option<TrafficShape>,
+    traces: RecentTraces,
+    settings: Option<SettingsShape>,
+    history: Option<Vec<RevisionShape>>,
+}
+
+/// `GET /overview`
+pub(crate) async fn show(
+    State(state): State<AdminState>,
+    headers: HeaderMap,
+    ReadyNode(admin): ReadyNode,
+) -> Result<Response, Response> {
+    let mut latest = state.page.latest.lock().await;
+    if latest.details.is_older(DETAILS_EVERY) {
+        latest.details = Timed::new(details(&state, &admin).await);
+    }
+    if latest.answer.is_older(FRESH) {
+        let answer = OverviewAnswer::new(&gather(&state, &admin, &latest.details.value).await);
+        latest.answer = Timed::new(answer.map_err(unavailable)?);
+    }
+    Ok(latest.answer.value.for_client(&headers))
+}
+
+async fn details(state: &AdminState, admin: &AdminContext) -> DetailShape {
+    let node = || ReadyNode(admin.clone());
+    let day = Query(TrafficQuery::default());
+    let changes = HistoryRequest {
+        limit: REVISIONS_SHOWN,
+        ..HistoryRequest::default()
+    };
+    let (traffic, Json(mut traces), settings, history) = tokio::join!(
+        traffic::show(State(state.clone()), day, node()),
+        traces::show(node()),
+        settings::list(node()),
+        settings::history(node(), Json(changes)),
+    );
+    traces.slowest.truncate(SLOWEST_SHOWN);
+    traces.failed.truncate(FAILED_SHOWN);
+    DetailShape {
+        traffic: if_answered(traffic),
+        traces,
+        settings: if_answered(settings),
+        history: if_answered(history),
+    }
+}
+
+fn if_answered<T>(answer: Result<Json<T>, Response>) -> Option<T> {
+    match answer {
+        Ok(Json(answer)) => Some(answer),
+        Err(refusal) => {
+            let status = refusal.status().as_u16();
+            tracing::debug!(status, "a part of the operators' page is missing");
+            None
+        }
+    }
+}
+
+async fn gather<'a>(
+    state: &AdminState,
+    admin: &AdminContext,
+    details: &'a DetailShape,
+) -> OverviewShape<'a> {
+    let (Json(status), Json(members), own, others) = tokio::join!(
+        status::show(State(state.clone()), ReadyNode(admin.clone())),
+        status::members(ReadyNode(admin.clone())),
+        part::own(state, admin),
+        part::of_others(admin),
+    );
+    let silent = others.iter().filter(|(_, part)| part.is_none());
+    let silent = silent.map(|(node, _)| *node).collect();
+    let others = others
+        .into_iter()
+        .filter_map(|(node, part)| Some((node, part?)));
+    let parts: BTreeMap<u64, NodePart> = others.chain([(admin.me.0, own)]).collect();
+    let options = admin.settings.used().backup.clone();
+    OverviewShape {
+        files: &VERSION,
+        node: admin.me.0,
+        cluster_id: admin.cluster_id.clone(),
+        data: admin.directory.path().display().to_string(),
+        leader: status.leader,
+        failures_left: status.failures_left,
+        warnings: warnings(&status.warnings, &parts),
+        nodes: nodes(&members, &status, &parts),
+        minutes: minutes(&parts),
+        problems: summary::by_kind(parts.into_values().flat_map(|part| part.problems)),
+        backups: BackupShape {
+            place: options.to,
+            every_h: options.every_h,
+            keep: options.keep,
+            latest: status.backup,
+            progress: admin.backups.progress(),
+        },
+        silent,
+        details,
+    }
+}
+
+/// Joins the warnings of the asked node with those that each node has of itself.
+fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<WarningShape> {
+    let of_asked = of_asked.iter().map(|text| WarningShape {
+        text: text.clone(),
+        nodes: Vec::new(),
+    });
+    let mut all: Vec<WarningShape> = of_asked.collect();
+    for (node, part) in parts {
+        for text in &part.warnings {
+            match all.iter_mut().find(|it| it.text == *text) {
+                Some(same) => same.nodes.push(*node),
+                None => all.push(WarningShape {
+                    text: text.clone(),
+                    nodes: vec![*node],
+                }),
+            }
+        }
+    }
+    all
+}
+
+fn nodes(
+    members: &[MemberShape],
+    status: &StatusShape,
+    parts: &BTreeMap<u64, NodePart>,
+) -> Vec<NodeShape> {
+    let living = members.iter().filter(|it| it.is_alive);
+    let furthest = living.map(|it| it.applied).max().unwrap_or(0);
+    let nodes = members.iter().map(|it| {
+        let sum = |count: fn(&MinuteCount) -> u64| {
+            let part = parts.get(&it.node)?;
+            Some(part.minutes.iter().map(count).sum::<u64>())
+        };
+        NodeShape {
+            node: it.node,
+            zone: it.zone.clone(),
+            is_alive: it.is_alive,
+            role: it.role.clone(),
+            why: status.roles.get(&it.node).cloned(),
+            version: it.version.clone(),
+            lag: it.is_alive.then(|| furthest.saturating_sub(it.applied)),
+            load: it.load,
+            disk_free_bytes: it.disk_free_bytes / DISK_STEP_BYTES * DISK_STEP_BYTES,
+            requests: sum(|minute| minute.requests),
+            failed: sum(|minute| minute.failed),
+        }
+    });
+    nodes.collect()
+}
+
+/// Adds up the requests of all nodes.
+fn minutes(parts: &BTreeMap<u64, NodePart>) -> Vec<MinuteCount> {
+    let mut sums: BTreeMap<u64, MinuteCount> = BTreeMap::new();
+    for count in parts.values().flat_map(|part| &part.minutes) {
+        let sum = sums.entry(count.minute).or_default();
+        sum.minute = count.minute;
+        sum.requests += count.requests;
+        sum.failed += count.failed;
+    }
+    sums.into_values().collect()
+}
+
+impl<T> Timed<T> {
+    fn new(value: T) -> Self {
+        let made = Some(Instant::now());
+        Self { made, value }
+    }
+
+    fn is_older(&self, than: Duration) -> bool {
+        self.made.is_none_or(|made| made.elapsed() >= than)
+    }
+}
+
+impl OverviewAnswer {
+    fn new(overview: &OverviewShape<'_>) -> anyhow::Result<Self> {
+        let json = serde_json::to_vec(overview)?;
+        let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+        gzip.write_all(&json)?;
+        let hash = digest(&SHA256, &json);
+        let hash = URL_SAFE_NO_PAD.encode(&hash.as_ref()[..9]);
+        Ok(Self {
+            tag: format!("W/\"{hash}\""),
+            gzip: gzip.finish()?.into(),
+            json: json.into(),
+        })
+    }
+
+    fn for_client(&self, headers: &HeaderMap) -> Response {
+        let has = |name: HeaderName, part: &str| {
+            let value = headers.get(name).and_then(|value| value.to_str().ok());
+            value.is_some_and(|value| value.contains(part))
+        };
+        let tag = [(ETAG, self.tag.clone())];
+        if has(IF_NONE_MATCH, &self.tag) {
+            return (StatusCode::NOT_MODIFIED, tag).into_response();
+        }
+        let kind = [(CONTENT_TYPE, "application/json")];
+        if has(ACCEPT_ENCODING, "gzip") {
+            let encoding = [(CONTENT_ENCODING, "gzip")];
+            return (tag, kind, encoding, self.gzip.clone()).into_response();
+        }
+        (tag, kind, self.json.clone()).into_response()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn part(warnings: &[&str], minutes: &[(u64, u64, u64)]) -> NodePart {
+        let minutes = minutes.iter().map(|count| MinuteCount {
+            minute: count.0,
+            requests: count.1,
+            failed: count.2,
+        });
+        NodePart {
+            minutes: minutes.collect(),
+            warnings: warnings.iter().map(|it| (*it).to_owned()).collect(),
+            ..NodePart::default()
+        }
+    }
+
+    #[test]
+    fn a_warning_of_several_nodes_is_shown_once() {
+        let of_asked = ["node 3 is dead".to_owned(), "full".to_owned()];
+        let parts = [(1, part(&["full"], &[])), (2, part(&["full", "slow"], &[]))];
+        let shown = warnings(&of_asked, &parts.into());
+        let shown: Vec<(&str, &[u64])> = shown.iter().map(|it| (&*it.text, &*it.nodes)).collect();
+        let expected: [(&str, &[u64]); 3] =
+            [("node 3 is dead", &[]), ("full", &[1, 2]), ("slow", &[2])];
+        assert_eq!(shown, expected);
+    }
+
+    #[test]
+    fn requests_are_added_up_by_minute() {
+        let parts = [
+            (1, part(&[], &[(7, 10, 1), (8, 5, 0)])),
+            (2, part(&[], &[(6, 1, 0), (8, 2, 2)])),
+        ];
+        let sums = minutes(&parts.into());
+        let sums: Vec<_> = sums
+            .iter()
+            .map(|it| (it.minute, it.requests, it.failed))
+            .collect();
+        assert_eq!(sums, [(6, 1, 0), (7, 10, 1), (8, 7, 2)]);
+    }
+
+    #[test]
+    fn a_page_that_has_the_answer_gets_no_other() {
+        let answer = OverviewAnswer {
+            tag: "W/\"a\"".to_owned(),
+            json: Bytes::from_static(b"{}"),
+            gzip: Bytes::from_static(b"packed"),
+        };
+        let asked = |name: HeaderName, value: &str| {
+            let headers = [(name, value.parse().unwrap())];
+            answer.for_client(&headers.into_iter().collect())
+        };
+        assert_eq!(asked(IF_NONE_MATCH, "W/\"a\"").status(), 304);
+        assert_eq!(asked(IF_NONE_MATCH, "W/\"b\"").status(), 200);
+        let packed = asked(ACCEPT_ENCODING, "gzip, br");
+        assert_eq!(packed.headers()[CONTENT_ENCODING], "gzip");
+        let plain = answer.for_client(&HeaderMap::new());
+        assert!(!plain.headers().contains_key(CONTENT_ENCODING));
+    }
+}

@@ -1,0 +1,110 @@
+//! What only a node itself knows of what the page shows: its requests, the problems in its log, and its warnings.
+//! The nodes tell each other.
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::MinuteCount;
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use jiff::Timestamp;
+use raft::clock::{Clock as _, SystemClock};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use transport::network::{Handler, HandlerError, PeerId, Service, TrafficClass};
+
+use crate::admin::server::{AdminContext, AdminState};
+use crate::admin::status;
+use crate::logs::disk;
+use crate::logs::summary::ProblemCount;
+
+/// Asks a node for its [`NodePart`]. An older build refuses it.
+const PAGE: Service = Service {
+    number: 96,
+    class: TrafficClass::Bulk,
+    name: "page",
+};
+/// How long another node may take to answer.
+const WITHIN: Duration = Duration::from_secs(2);
+/// How long the disk may take to give the log. Then the answer has no problems.
+const LOG_WITHIN: Duration = Duration::from_secs(1);
+
+/// What a node adds to the page. It travels as JSON, so builds may add fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct NodePart {
+    /// The requests of the last hour.
+    pub(crate) minutes: Vec<MinuteCount>,
+    /// The problems in its log in the last day, by kind.
+    pub(crate) problems: Vec<ProblemCount>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Tells other nodes what this one adds to their page.
+struct PartHandler(AdminState);
+
+/// Returns the service through which other nodes ask.
+pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
+    (PAGE, Arc::new(PartHandler(state.clone())))
+}
+
+/// Returns what this node adds.
+pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> NodePart {
+    let requests = state.recent_requests();
+    let minutes = requests.map(|requests| requests.by_minute(SystemClock.now()));
+    NodePart {
+        minutes: minutes.unwrap_or_default(),
+        problems: status::if_readable(problems(state, admin)).await,
+        warnings: status::warnings_of_node(admin),
+    }
+}
+
+/// Asks all other living nodes at once. `None` stands for those that gave no answer.
+pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<NodePart>)> {
+    let members = admin.members.borrow().clone();
+    let me = PeerId(admin.me.0);
+    let others = members.values().filter(|it| it.is_alive && it.peer != me);
+    let others: Vec<PeerId> = others.map(|it| it.peer).collect();
+    let asked = others.into_iter().map(|peer| async move {
+        let part = ask(admin, peer).await;
+        if let Err(error) = &part {
+            tracing::debug!(%error, "asking for a part of the operators' page");
+        }
+        (peer.0, part.ok())
+    });
+    let asked: Vec<_> = asked.collect();
+    join_all(asked).await
+}
+
+async fn ask(admin: &AdminContext, peer: PeerId) -> anyhow::Result<NodePart> {
+    let answer = admin.network.request(peer, PAGE, Bytes::new(), WITHIN);
+    Ok(serde_json::from_slice(&answer.await?)?)
+}
+
+async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Vec<ProblemCount>> {
+    let folder = admin.directory.path().join(disk::FOLDER);
+    let (log, node) = (Arc::clone(&state.page.log), admin.me.0);
+    let counting = async {
+        // While the disk hangs, only one thread waits for it.
+        let mut log = log.lock_owned().await;
+        let count = move || log.count(&folder, node, Timestamp::now());
+        tokio::task::spawn_blocking(count).await
+    };
+    Ok(timeout(LOG_WITHIN, counting).await???)
+}
+
+#[async_trait]
+impl Handler for PartHandler {
+    async fn handle(
+        &self,
+        _from: PeerId,
+        _body: Bytes,
+        _left: Duration,
+    ) -> Result<Bytes, HandlerError> {
+        let admin = self.0.running();
+        let admin = admin.ok_or_else(|| HandlerError(self.0.startup_progress()))?;
+        let part = serde_json::to_vec(&own(&self.0, admin).await);
+        let part = part.map_err(|error| HandlerError(error.to_string()))?;
+        Ok(part.into())
+    }
+}

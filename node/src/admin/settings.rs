@@ -1,0 +1,437 @@
+//! Settings of the whole cluster for operators: the node's side of `yin config`.
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::Response;
+use model::command::Operation;
+use model::id::NodeId;
+use model::record::Setting;
+use model::setting::{self, APPLIED, ChangeSettings, SettingEdit, SettingSpec};
+use raft::interface::Consistency;
+use serde::{Deserialize, Serialize};
+use storage::state::SharedView;
+
+use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
+use crate::config::cluster_options::{self, ClusterOptions};
+use crate::config::cluster_settings::{self, SETTINGS};
+use crate::serve::settings::UsedSettings;
+
+const WITHIN: Duration = Duration::from_secs(10);
+/// How long the cluster may take to say what is committed, before an operator gets what this node has.
+const NEWEST_WITHIN: Duration = Duration::from_secs(1);
+
+/// All settings of the cluster, as the asked node uses them.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SettingsShape {
+    /// Counts the changes of all settings.
+    pub(crate) revision: u64,
+    pub(crate) settings: Vec<SettingShape>,
+}
+
+/// One setting.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SettingShape {
+    pub(crate) name: String,
+    /// The value that the asked node uses; empty if there is none.
+    pub(crate) value: String,
+    pub(crate) origin: SettingOrigin,
+    /// The value for the cluster; `None` if it has none.
+    pub(crate) cluster_value: Option<String>,
+    /// What holds without a value for the cluster, on the asked node.
+    pub(crate) default: String,
+    /// Which values are allowed.
+    pub(crate) range: String,
+    pub(crate) unit: String,
+    pub(crate) purpose: String,
+    /// The last change of the value for the cluster; 0 if there was none.
+    pub(crate) revision: u64,
+    /// Values that hold for one node only, by node.
+    pub(crate) canaries: BTreeMap<u64, String>,
+    /// Why the asked node does not use the cluster's value.
+    pub(crate) problem: Option<String>,
+}
+
+/// Where a value comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SettingOrigin {
+    /// The program.
+    Default,
+    /// The file, the environment or the flags of the asked node.
+    Node,
+    /// The cluster's value.
+    Cluster,
+    /// A value of the cluster for the asked node only.
+    Canary,
+    /// `yin limits --set` at the asked node.
+    OwnLimit,
+}
+
+/// Asks to change settings: all of them or none.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ChangeRequest {
+    pub(crate) edits: Vec<EditShape>,
+    pub(crate) author: String,
+    pub(crate) reason: String,
+}
+
+/// The new value of one setting.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct EditShape {
+    /// `NAME`, or `NAME@NODE` for one node only.
+    pub(crate) name: String,
+    /// Empty: the default holds again.
+    pub(crate) value: String,
+    /// The revision of the value that the author saw. `None`: the present one.
+    pub(crate) seen: Option<u64>,
+}
+
+/// Which nodes use the latest settings.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SpreadShape {
+    pub(crate) revision: u64,
+    pub(crate) nodes: Vec<NodeSettingsShape>,
+}
+
+/// The settings that one node uses.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct NodeSettingsShape {
+    pub(crate) node: u64,
+    pub(crate) is_current: bool,
+    /// `None`: it has not read any yet, or did not answer.
+    pub(crate) revision: Option<u64>,
+    /// Why it does not use a stored value, by its name.
+    pub(crate) problems: BTreeMap<String, String>,
+    /// Why it did not answer.
+    pub(crate) error: Option<String>,
+}
+
+/// Asks for the latest changes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct HistoryRequest {
+    /// Only those of this setting.
+    pub(crate) name: Option<String>,
+    /// Only later ones than this revision.
+    pub(crate) after: u64,
+    pub(crate) limit: usize,
+}
+
+/// One change of one setting.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RevisionShape {
+    pub(crate) revision: u64,
+    pub(crate) name: String,
+    /// `None`: the default held.
+    pub(crate) old: Option<String>,
+    /// `None`: the default holds again.
+    pub(crate) new: Option<String>,
+    /// By the cluster's own time, in milliseconds since 1970.
+    pub(crate) changed_ms: u64,
+    pub(crate) author: String,
+    pub(crate) reason: String,
+}
+
+pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsShape>, Response> {
+    let view = newest_view(&admin).await?;
+    let revision = setting::revision(&view).map_err(unavailable)?;
+    let stored = setting::stored(&view).map_err(unavailable)?;
+    let (own, used) = (admin.settings.own(), admin.settings.used());
+    let program = ClusterOptions::of_program();
+    let applied = APPLIED.iter().map(|spec| {
+        let default = spec.default.unwrap_or_default();
+        let mut shape = shape(spec, default.to_owned(), &stored);
+        if let Some(value) = shape.cluster_value.clone() {
+            (shape.value, shape.origin) = (value, SettingOrigin::Cluster);
+        }
+        shape
+    });
+    let of_nodes = SETTINGS.iter().map(|row| {
+        let mut shape = shape(&row.spec, own.value(row), &stored);
+        shape.value = used.value(row);
+        let for_me = setting::on_node(row.spec.name, admin.me);
+        let problems = [for_me.as_str(), row.spec.name].map(|name| used.problems.get(name));
+        shape.problem = problems.into_iter().flatten().next().cloned();
+        shape.origin = if used.own_limits.contains_key(row.spec.name) {
+            SettingOrigin::OwnLimit
+        } else if shape.canaries.contains_key(&admin.me.0) {
+            SettingOrigin::Canary
+        } else if shape.cluster_value.is_some() {
+            SettingOrigin::Cluster
+        } else if shape.default != program.value(row) {
+            SettingOrigin::Node
+        } else {
+            SettingOrigin::Default
+        };
+        shape
+    });
+    let mut settings: Vec<SettingShape> = applied.chain(of_nodes).collect();
+    settings.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(Json(SettingsShape { revision, settings }))
+}
+
+/// Returns a setting with its default in force.
+fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>) -> SettingShape {
+    let its = stored.get(spec.name);
+    let value = its.map(|setting| setting.value.clone());
+    SettingShape {
+        name: spec.name.to_owned(),
+        value: default.clone(),
+        origin: SettingOrigin::Default,
+        cluster_value: value.filter(|value| !value.is_empty()),
+        default,
+        range: spec.kind.range(),
+        unit: spec.unit.to_owned(),
+        purpose: spec.purpose.to_owned(),
+        revision: its.map_or(0, |setting| setting.revision),
+        canaries: canaries(spec.name, stored)
+            .map(|(node, _, setting)| (node.0, setting.value.clone()))
+            .collect(),
+        problem: None,
+    }
+}
+
+/// Returns the values of a setting that hold for one node only, with their stored names.
+fn canaries<'a>(
+    name: &'a str,
+    stored: &'a BTreeMap<String, Setting>,
+) -> impl Iterator<Item = (NodeId, &'a String, &'a Setting)> {
+    let set = stored
+        .iter()
+        .filter(|(_, setting)| !setting.value.is_empty());
+    set.filter_map(
+        move |(stored_name, setting)| match setting::split_node(stored_name) {
+            (its, Some(node)) if its == name => Some((node, stored_name, setting)),
+            _ => None,
+        },
+    )
+}
+
+pub(crate) async fn change(
+    ReadyNode(admin): ReadyNode,
+    Json(request): Json<ChangeRequest>,
+) -> Result<Json<SpreadShape>, Response> {
+    let view = newest_view(&admin).await?;
+    let stored = setting::stored(&view).map_err(unavailable)?;
+    let ChangeRequest {
+        edits: asked,
+        author,
+        reason,
+    } = request;
+    let members = admin.replica.status().addresses.into_keys();
+    let members: BTreeSet<NodeId> = members.collect();
+    // A file with sensitive words is read for that.
+    let checked = tokio::task::spawn_blocking(move || edits(&members, &asked, &stored));
+    let checked = checked.await.map_err(unavailable)?;
+    let edits = checked.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
+    let names: Vec<String> = edits.iter().map(|edit| edit.name.clone()).collect();
+    let changing = Operation::ChangeSettings(ChangeSettings {
+        edits,
+        author: author.clone(),
+        reason: reason.clone(),
+    });
+    admin.propose(changing).await?;
+    tracing::info!(
+        target: "audit",
+        author,
+        reason,
+        settings = names.join(" "),
+        "settings of the cluster were changed"
+    );
+    spread(&admin).await
+}
+
+/// Checks what an operator asks for. A value for all nodes ends those that one node tried before.
+fn edits(
+    members: &BTreeSet<NodeId>,
+    asked: &[EditShape],
+    stored: &BTreeMap<String, Setting>,
+) -> Result<Vec<SettingEdit>, String> {
+    let latest = |name: &str| stored.get(name).map_or(0, |setting| setting.revision);
+    let mut edits = BTreeMap::new();
+    for EditShape { name, value, seen } in asked {
+        let (setting, node) = setting::split_node(name);
+        // What stays as it is needs no check. A rollback has such edits, and perhaps only other builds know the
+        // setting, or the node that tried the value has left.
+        let stays = stored.get(name).is_some_and(|it| it.value == *value);
+        let value = if stays {
+            value.clone()
+        } else if value.trim().is_empty() {
+            // The value of a setting that only other builds know can be taken back, too.
+            let is_known = cluster_settings::specs().any(|spec| spec.name == setting);
+            if !is_known && !stored.contains_key(name) {
+                return Err(cluster_settings::unknown(name));
+            }
+            String::new()
+        } else {
+            cluster_options::check(setting, value)?
+        };
+        if let Some(node) = node.filter(|_| !stays && !value.is_empty()) {
+            check_canary(members, setting, node)?;
+        }
+        let seen = seen.unwrap_or_else(|| latest(name));
+        edits.insert(name.clone(), (value, seen));
+    }
+    for EditShape { name, .. } in asked {
+        for (_, tried, setting) in canaries(name, stored) {
+            let end = (String::new(), setting.revision);
+            edits.entry(tried.clone()).or_insert(end);
+        }
+    }
+    let edits = edits.into_iter();
+    let edits = edits.map(|(name, (value, seen))| SettingEdit { name, value, seen });
+    Ok(edits.collect())
+}
+
+fn check_canary(members: &BTreeSet<NodeId>, setting: &str, node: NodeId) -> Result<(), String> {
+    if APPLIED.iter().any(|spec| spec.name == setting) {
+        return Err(format!(
+            "{setting} cannot be tried on one node: commands read it, and every node must apply them alike"
+        ));
+    }
+    if !members.contains(&node) {
+        return Err(format!(
+            "node {node} is not in the cluster: `yin members` shows all"
+        ));
+    }
+    Ok(())
+}
+
+pub(crate) async fn status(ReadyNode(admin): ReadyNode) -> Result<Json<SpreadShape>, Response> {
+    spread(&admin).await
+}
+
+/// Asks all members which settings they use, and gives them some seconds for the latest ones.
+async fn spread(admin: &AdminContext) -> Result<Json<SpreadShape>, Response> {
+    let view = newest_view(admin).await?;
+    let revision = setting::revision(&view).map_err(unavailable)?;
+    let members = admin.members.borrow().clone();
+    let nodes = admin.replica.status().addresses.into_keys();
+    let (alive, silent): (Vec<NodeId>, Vec<NodeId>) =
+        nodes.partition(|node| admin.is_alive(*node, &members));
+    let answers = admin.settings.used_by(alive, revision).await;
+    let answers = answers.into_iter().map(|(node, answer)| match answer {
+        Ok(UsedSettings {
+            revision: used,
+            problems,
+        }) => NodeSettingsShape {
+            node: node.0,
+            is_current: used >= Some(revision),
+            revision: used,
+            problems,
+            error: None,
+        },
+        Err(error) => without_answer(node, format!("{error:#}")),
+    });
+    let why = "it is not alive, and gets the settings when it is back";
+    let silent = silent.into_iter();
+    let silent = silent.map(|node| without_answer(node, why.to_owned()));
+    let mut nodes: Vec<NodeSettingsShape> = answers.chain(silent).collect();
+    nodes.sort_by_key(|shape| shape.node);
+    Ok(Json(SpreadShape { revision, nodes }))
+}
+
+fn without_answer(node: NodeId, error: String) -> NodeSettingsShape {
+    NodeSettingsShape {
+        node: node.0,
+        is_current: false,
+        revision: None,
+        problems: BTreeMap::new(),
+        error: Some(error),
+    }
+}
+
+/// Returns the latest changes, the latest first.
+pub(crate) async fn history(
+    ReadyNode(admin): ReadyNode,
+    Json(request): Json<HistoryRequest>,
+) -> Result<Json<Vec<RevisionShape>>, Response> {
+    let view = newest_view(&admin).await?;
+    let latest = setting::revision(&view).map_err(unavailable)?;
+    let newer = usize::try_from(latest.saturating_sub(request.after)).unwrap_or(usize::MAX);
+    // All changes ever may be much to read, and the page for operators asks often.
+    let newer = if request.name.is_none() {
+        newer.min(request.limit)
+    } else {
+        newer
+    };
+    let changes = model::cluster::history(&view, newer).map_err(unavailable)?;
+    let is_asked = |name: &str| match &request.name {
+        None => true,
+        Some(asked) => name == asked || setting::split_node(name).0 == asked,
+    };
+    let changes = changes.into_iter().filter(|change| is_asked(&change.name));
+    let shapes = changes.take(request.limit).map(|change| RevisionShape {
+        revision: change.revision,
+        name: change.name,
+        old: change.old,
+        new: Some(change.new).filter(|value| !value.is_empty()),
+        changed_ms: change.changed.0,
+        author: change.author,
+        reason: change.reason,
+    });
+    Ok(Json(shapes.collect()))
+}
+
+/// Returns the values that the cluster had at a revision, by their stored names.
+pub(crate) async fn as_of(
+    ReadyNode(admin): ReadyNode,
+    Json(revision): Json<u64>,
+) -> Result<Json<BTreeMap<String, String>>, Response> {
+    let view = newest_view(&admin).await?;
+    let latest = setting::revision(&view).map_err(unavailable)?;
+    if revision > latest {
+        let why = format!("there is no revision {revision} yet: the latest is {latest}");
+        return Err(failure(StatusCode::BAD_REQUEST, why));
+    }
+    let values = setting::as_of(&view, revision).map_err(unavailable)?;
+    Ok(Json(values))
+}
+
+/// Returns all changes that are committed, also those that were just made at another node. Without a quorum, an
+/// operator can still read what this node has.
+async fn newest_view(admin: &AdminContext) -> Result<SharedView, Response> {
+    let newest = admin.replica.read(Consistency::Linearizable, NEWEST_WITHIN);
+    if let Ok(reading) = newest.await {
+        return Ok(reading.view);
+    }
+    let reading = admin.replica.read(Consistency::Local, WITHIN).await;
+    Ok(reading.map_err(unavailable)?.view)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_stays_as_it_is_needs_no_check() {
+        let stored = [("api.friends_max@3", "50"), ("later.setting", "x")];
+        let stored = stored.map(|(name, value)| {
+            let (value, revision) = (value.to_owned(), 7);
+            (name.to_owned(), Setting { value, revision })
+        });
+        let stored: BTreeMap<String, Setting> = stored.into();
+        let ask = |name: &str, value: &str| {
+            let asked = EditShape {
+                name: name.to_owned(),
+                value: value.to_owned(),
+                seen: None,
+            };
+            let members = BTreeSet::from([NodeId(1), NodeId(2)]);
+            edits(&members, &[asked], &stored).map(|edits| edits.len())
+        };
+        assert_eq!(ask("api.friends_max@3", "50"), Ok(1), "node 3 has left");
+        assert_eq!(ask("later.setting", "x"), Ok(1));
+        assert_eq!(ask("later.setting", ""), Ok(1), "it is taken back");
+        assert_eq!(ask("api.friends_max@2", "60"), Ok(1));
+        assert_eq!(ask("api.friends_max", "60"), Ok(2), "that ends the trial");
+        for (name, value) in [
+            ("api.friends_max@3", "60"),
+            ("later.setting", "y"),
+            ("unknown", ""),
+        ] {
+            assert!(ask(name, value).is_err(), "{name}: {value:?}");
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! The state of a node and its cluster, and what needs an operator: `yin status` and `yin members`.
+use std::collections::BTreeSet;
+
+use axum::Json;
+use axum::extract::State;
+use gossip::members::{MemberList, MemberView, NodeReport};
+use model::id::NodeId;
+use raft::role_reason;
+use storage::breaker::BreakerStatus;
+use transport::network::PeerId;
+
+use crate::admin::server::{AdminContext, AdminState, ReadyNode};
+use crate::admin::shapes::{MemberShape, StatusShape};
+use crate::admin::{backups, blobs, clocks};
+use crate::data::disk_space;
+use crate::serve::gossip_reporter::role_name;
+
+/// Returns the members and the nodes in gossip, except `retired` ones that are silent. Gossip forgets a dead
+/// node after 15 minutes, but its vote still counts.
+pub(crate) fn present(admin: &AdminContext, retired: &BTreeSet<NodeId>) -> MemberList {
+    let mut members = MemberList::clone(&admin.members.borrow());
+    for (node, address) in admin.replica.status().addresses {
+        let peer = PeerId(node.0);
+        members.entry(peer).or_insert_with(|| MemberView {
+            peer,
+            address,
+            is_alive: node == admin.me,
+            report: NodeReport::default(),
+            round_trip: None,
+        });
+    }
+    members.retain(|peer, member| member.is_alive || !retired.contains(&NodeId(peer.0)));
+    members
+}
+
+/// Returns what this node reads in its state; nothing while it cannot read it.
+pub(crate) async fn if_readable<T: Default>(reading: impl Future<Output = anyhow::Result<T>>) -> T {
+    reading.await.unwrap_or_else(|error| {
+        tracing::debug!(
+            error = format!("{error:#}"),
+            "reading the state of the cluster"
+        );
+        T::default()
+    })
+}
+
+pub(crate) async fn show(
+    State(state): State<AdminState>,
+    ReadyNode(admin): ReadyNode,
+) -> Json<StatusShape> {
+    let status = admin.replica.status();
+    let standing = if_readable(admin.observer.standing()).await;
+    let members = present(&admin, &standing.retired);
+    let voters = status.voters.iter();
+    let voters_alive = voters.filter(|it| admin.is_alive(**it, &members)).count();
+    let majority = status.voters.len() / 2 + 1;
+    let failures_left =
+        i64::try_from(voters_alive).unwrap_or(0) - i64::try_from(majority).unwrap_or(0);
+    let disk = disk_space::check(&admin.reserve);
+    let survey = admin.replica.survey();
+    let mut shape = StatusShape {
+        cluster_id: admin.cluster_id.clone(),
+        node: admin.me.0,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        role: role_name(status.role, *admin.draining.borrow()).to_owned(),
+        leader: status.leader.map(|id| id.0),
+        term: status.term,
+        last_log_index: status.last_log_index,
+        committed_index: status.committed_index,
+        applied_index: status.applied_index,
+        snapshot_index: status.snapshot_index,
+        purged_index: status.purged_index,
+        voters: status.voters.iter().map(|id| id.0).collect(),
+        learners: status.learners.iter().map(|id| id.0).collect(),
+        roles: role_reason::explain(&standing)
+            .into_iter()
+            .map(|(node, why)| (node.0, why))
+            .collect(),
+        voters_alive,
+        failures_left,
+        disk_free_bytes: disk.free_bytes,
+        is_disk_low: disk.is_low,
+        bucket_problem: admin.bucket.problem(),
+        breakers: admin
+            .breakers()
+            .map(|it| (it.name().to_owned(), it.status().name().to_owned()))
+            .collect(),
+        stopped: status.stopped.clone(),
+        warnings: Vec::new(),
+        // The survey is some seconds old, and a new cluster has none yet.
+        level: admin.replica.level().unwrap_or(survey.level),
+        level_waits_for: survey.waits_for().iter().map(|id| id.0).collect(),
+        backup: admin.backups.latest(),
+        page: state.page_address(&admin.address),
+    };
+    shape.warnings = warnings_of_cluster(&shape, &members);
+    shape.warnings.extend(clocks::warnings(&survey));
+    shape.warnings.extend(warnings_of_node(&admin));
+    Json(shape)
+}
+
+/// Returns what an operator should know of the cluster, most urgent first.
+fn warnings_of_cluster(status: &StatusShape, members: &MemberList) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if status.leader.is_none() {
+        warnings.push(
+            "no leader is known, so writes wait: `yin members` shows which nodes are dead"
+                .to_owned(),
+        );
+    }
+    match status.failures_left {
+        ..0 => warnings.push(
+            "no quorum of voters is alive: writes wait. Start the others again, or, if they are gone for \
+             good, go on from this node with `yin recover`"
+                .to_owned(),
+        ),
+        // A cluster of one or two voters is like that when all is well.
+        0 if status.voters_alive < status.voters.len() => warnings.push(
+            "one more failed voter stops all writes: `yin members` shows which nodes are dead"
+                .to_owned(),
+        ),
+        0.. => {}
+    }
+    for member in members.values().filter(|member| !member.is_alive) {
+        let peer = member.peer;
+        warnings.push(format!(
+            "node {peer} is not alive: start it again, or, if it is gone for good, add a node and run \
+             `yin retire {peer}`"
+        ));
+    }
+    warnings
+}
+
+/// Returns what an operator should know of this node itself. The page for operators shows that of all nodes.
+pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
+    let status = admin.replica.status();
+    let data = admin.directory.path().display();
+    let mut warnings = Vec::new();
+    if let Some(why) = &status.stopped {
+        warnings.push(format!(
+            "this replica has stopped: {why}. `yin logs --level error` says more"
+        ));
+    }
+    let open = admin
+        .breakers()
+        .filter(|it| it.status() == BreakerStatus::Open);
+    warnings.extend(open.map(|it| {
+        format!(
+            "the {} is too slow: requests that need it fail at once, until one that tries is answered. \
+             `yin trace` shows how long they waited",
+            it.name()
+        )
+    }));
+    if disk_space::check(&admin.reserve).is_low {
+        warnings.push(format!(
+            "little room on this node's disk, so it refuses writes: `du -h --max-depth=1 {data}` shows what \
+             takes it"
+        ));
+    }
+    warnings.extend(admin.misplaced.borrow().clone());
+    let refused = status.refused.iter();
+    warnings.extend(refused.map(|what| {
+        format!("this node's disk refuses reads: {what}. `sudo dmesg` may show its errors")
+    }));
+    warnings.extend(warnings_of_damage(admin));
+    warnings.extend(blobs::warnings(admin));
+    warnings.extend(backups::warnings(admin));
+    warnings.extend(admin.https.iter().flat_map(api::Https::warnings));
+    warnings
+}
+
+/// Warns about damaged data that was kept. It takes space until an operator deletes it.
+fn warnings_of_damage(admin: &AdminContext) -> Vec<String> {
+    match admin.directory.kept_damage() {
+        Ok(kept) => kept
+            .iter()
+            .map(|path| {
+                let path = path.display();
+                format!("damaged data is kept for an analysis: `rm -r {path}` gives its room back")
+            })
+            .collect(),
+        Err(error) => vec![format!("{error:#}")],
+    }
+}
+
+pub(crate) async fn members(ReadyNode(admin): ReadyNode) -> Json<Vec<MemberShape>> {
+    let retired = if_readable(admin.observer.retired()).await;
+    let members = present(&admin, &retired);
+    let survey = admin.replica.survey();
+    let shapes = members
+        .values()
+        .map(|member| MemberShape {
+            node: member.peer.0,
+            is_alive: member.is_alive,
+            role: member.report.role.clone(),
+            cluster_address: member.address.to_string(),
+            http_url: member.report.http_url.clone(),
+            zone: member.report.zone.clone(),
+            version: member.report.version.clone(),
+            applied: member.report.applied,
+            load: member.report.load,
+            disk_free_bytes: member.report.disk_free_bytes,
+            round_trip_ms: member.round_trip.map(|rtt| rtt.as_secs_f64() * 1_000.0),
+            clock_offset_ms: survey
+                .members
+                .get(&NodeId(member.peer.0))
+                .map(|seen| seen.ahead_ms),
+        })
+        .collect();
+    Json(shapes)
+}

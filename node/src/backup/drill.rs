@@ -1,0 +1,257 @@
+//! Proves that a backup can be restored: restores it beside a running node, asks the restored cluster, and
+//! deletes it again. It has no bucket, so it cannot change the videos.
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use tokio::process::{Child, Command};
+use tokio::time::{Instant, sleep};
+
+use crate::admin::client;
+use crate::admin::shapes::VerifyShape;
+use crate::backup::founder::Restored;
+use crate::backup::place::BackupPlace;
+use crate::backup::restore::{self, RestoreOrder, RestoreSource};
+use crate::config::settings::S3Config;
+use crate::data::directory::is_there;
+
+/// Tells a node that it is part of a drill, and makes no backups.
+const DRILL: &str = "YIN_DRILL";
+/// Below the data directory: where a running node restores, and where the command does.
+const SCHEDULED: &str = "drill";
+pub(crate) const ON_DEMAND: &str = "restore-test";
+const LOG: &str = "drill.log";
+/// A busy machine is no reason to call a backup bad.
+const READY_WITHIN: Duration = Duration::from_secs(300);
+const ASK_EVERY: Duration = Duration::from_millis(100);
+/// Any free port of this machine, which no other machine reaches.
+const ANY_PORT: &str = "127.0.0.1:0";
+/// No S3 server listens there.
+const NO_SERVER: &str = "http://127.0.0.1:1";
+const LAST_LINES: usize = 5;
+/// Leads to the running program even if its file was replaced meanwhile.
+const THIS_PROGRAM: &str = "/proc/self/exe";
+
+/// A folder in a data directory that is removed in the end.
+struct DrillFolder {
+    path: PathBuf,
+    /// The data directory, if it was made for the drill.
+    around: Option<PathBuf>,
+}
+
+impl Drop for DrillFolder {
+    fn drop(&mut self) {
+        let removed = std::fs::remove_dir_all(&self.path);
+        let removed = removed.and_then(|()| self.around.iter().try_for_each(std::fs::remove_dir));
+        if let Err(error) = removed {
+            tracing::warn!(%error, "the data of a drill stays until the next one");
+        }
+    }
+}
+
+/// Returns whether this process is the restored node of a drill. Then it also ends as soon as the process that
+/// started it is gone, even if that was killed.
+///
+/// # Errors
+/// When the system refuses a thread.
+pub(crate) fn is_drilled() -> std::io::Result<bool> {
+    if std::env::var_os(DRILL).is_none() {
+        return Ok(false);
+    }
+    let watch = std::thread::Builder::new().name("drill-end".to_owned());
+    let watching = watch.spawn(|| {
+        // The other end is open as long as that process lives. Nothing is ever written there.
+        drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
+        std::process::exit(0);
+    })?;
+    // It goes on without its handle.
+    drop(watching);
+    Ok(true)
+}
+
+/// Removes what a drill left behind whose node was killed.
+///
+/// # Errors
+/// When the disk refuses.
+pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
+    remove(&data.join(SCHEDULED))
+}
+
+fn remove(path: &Path) -> Result<()> {
+    match std::fs::remove_dir_all(path) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            Err(error).with_context(|| format!("removing {}", path.display()))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Restores the latest backup of the cluster in `place` beside the node in `data`, and asks it. `spare_bytes` have
+/// to stay free on the disk.
+///
+/// # Errors
+/// When it cannot be restored, or its counters are wrong.
+pub(crate) async fn run(
+    data: &Path,
+    place: &BackupPlace,
+    cluster_id: &str,
+    s3: &S3Config,
+    mib_per_s: u64,
+    spare_bytes: u64,
+) -> Result<()> {
+    let order = RestoreOrder {
+        from: RestoreSource::Backups(place.clone()),
+        cluster: Some(cluster_id.to_owned()),
+        backup: None,
+        target: None,
+        with_blobs: false,
+        despite_damage: false,
+        mib_per_s: Some(mib_per_s),
+        spare_bytes,
+        zone: String::new(),
+        tell: |text| tracing::info!("{text}"),
+    };
+    let began = Instant::now();
+    let restored = rehearse(data, SCHEDULED, &order, s3, true).await?;
+    tracing::info!(
+        index = restored.index,
+        seconds = began.elapsed().as_secs(),
+        "the latest backup was restored beside this node, and is sound"
+    );
+    Ok(())
+}
+
+/// Restores into the folder `name` in `data`, starts the result if `is_drill`, and deletes it.
+///
+/// # Errors
+/// As [`run`].
+pub(crate) async fn rehearse(
+    data: &Path,
+    name: &str,
+    order: &RestoreOrder,
+    s3: &S3Config,
+    is_drill: bool,
+) -> Result<Restored> {
+    let path = data.join(name);
+    remove(&path)?;
+    let around = (!is_there(data)?).then(|| data.to_owned());
+    std::fs::create_dir_all(&path).with_context(|| format!("making {}", path.display()))?;
+    let folder = DrillFolder { path, around };
+    let order = RestoreOrder {
+        with_blobs: false,
+        ..order.clone()
+    };
+    let rehearsed = rehearse_in(&folder.path, data, &order, s3, is_drill).await;
+    // Many files are deleted, and the node goes on meanwhile.
+    let deleted = tokio::task::spawn_blocking(move || drop(folder)).await;
+    deleted.context("deleting what was restored")?;
+    rehearsed
+}
+
+/// Restores into the empty folder `path`, and asks the result if `is_drill`. `data` is that of the running node.
+async fn rehearse_in(
+    path: &Path,
+    data: &Path,
+    order: &RestoreOrder,
+    s3: &S3Config,
+    is_drill: bool,
+) -> Result<Restored> {
+    let restored = restore::restore(path, order, s3).await?;
+    let count = restored.report.difference_count;
+    ensure!(count == 0, "the restored data has {count} wrong counters");
+    if is_drill {
+        let found = ask_restored(path).await?;
+        compare(&found, &restored)?;
+        if let Ok(live) = client::recount::<VerifyShape>(data, "/verify").await {
+            compare_with_running(&found, &live)?;
+        }
+    }
+    Ok(restored)
+}
+
+/// Starts the restored node and lets it recount its state.
+async fn ask_restored(data: &Path) -> Result<VerifyShape> {
+    let log = data.join(LOG);
+    let mut node = start(data, &log)?;
+    let began = Instant::now();
+    loop {
+        if let Ok(readiness) = client::readiness(data).await
+            && readiness.ready
+        {
+            break;
+        }
+        let ended = node.try_wait().context("watching the restored node")?;
+        if ended.is_some() || began.elapsed() > READY_WITHIN {
+            let log = std::fs::read_to_string(&log).unwrap_or_default();
+            let lines: Vec<&str> = log.lines().collect();
+            let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n");
+            bail!("the restored node does not serve. Its last lines:\n{last}");
+        }
+        sleep(ASK_EVERY).await;
+    }
+    let found = client::recount(data, "/verify").await;
+    node.kill().await.context("ending the restored node")?;
+    found
+}
+
+fn start(data: &Path, log: &Path) -> Result<Child> {
+    let output = std::fs::File::create(log).context("making the log of the drill")?;
+    let mut command = Command::new(THIS_PROGRAM);
+    // These configure the running node.
+    for (name, _) in std::env::vars_os() {
+        if name.to_string_lossy().starts_with("YIN_") {
+            command.env_remove(name);
+        }
+    }
+    command
+        .arg0("yin")
+        .env(DRILL, "1")
+        .env("YIN_S3_ACCESS_KEY", "none")
+        .env("YIN_S3_SECRET_KEY", "none")
+        .args(["serve", "--http-listen", ANY_PORT, "--cluster-listen"])
+        .args([ANY_PORT, "--s3-path-style", "--s3-endpoint", NO_SERVER])
+        .args(["--disk-reserve-bytes", "0", "--data"])
+        .arg(data)
+        // Its end tells the restored node that this process is gone.
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(output)
+        .kill_on_drop(true);
+    command.spawn().context("starting the restored node")
+}
+
+/// Compares what the restored node counted with what was counted before its start.
+fn compare(found: &VerifyShape, restored: &Restored) -> Result<()> {
+    let report = &restored.report;
+    let counted = [found.users, found.videos, found.comments, found.messages];
+    let expected = [
+        report.users,
+        report.videos,
+        report.comments,
+        report.messages,
+    ];
+    ensure!(
+        found.difference_count == 0 && counted == expected,
+        "the restored node counts {counted:?} users, videos, comments and messages, and has {} wrong counters; \
+         the backup has {expected:?}",
+        found.difference_count
+    );
+    Ok(())
+}
+
+/// Users, videos and messages are never deleted, so the running cluster has at least as many.
+fn compare_with_running(found: &VerifyShape, live: &VerifyShape) -> Result<()> {
+    let nouns = [
+        ("users", found.users, live.users),
+        ("videos", found.videos, live.videos),
+        ("messages", found.messages, live.messages),
+    ];
+    for (noun, restored, running) in nouns {
+        ensure!(
+            restored <= running,
+            "the backup has {restored} {noun}, and the running cluster only {running}"
+        );
+    }
+    Ok(())
+}

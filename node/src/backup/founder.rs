@@ -1,0 +1,299 @@
+//! Makes the first node of a new cluster from a copy of another cluster's state.
+use std::ffi::OsString;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use anyhow::{Context as _, Result, ensure};
+use model::cluster::{self, Identity, NodeInfo};
+use model::error::Fault;
+use model::id::NodeId;
+use model::verify::{self, Report};
+use model::{level, refounding, time};
+use raft::refounding::{LeftOut, Replay, ReplayTarget, found};
+use storage::directory_owner::DirectoryOwner;
+use storage::log::LogStore as _;
+use storage::log::segment::SegmentLog;
+use storage::state::rocks::RocksState;
+use storage::state::{SharedView, StateStore};
+use tokio::task::block_in_place;
+use transport::identity::{Authority, CertificateRequest, SealKey};
+use transport::network::PeerId;
+
+use crate::backup::archive::LogPart;
+use crate::backup::manifest;
+use crate::backup::store::BackupStore;
+use crate::data::directory::{Base64, DataDirectory, StoredIdentity};
+use crate::membership::init;
+use crate::random;
+
+/// There while a directory is incomplete. A restore that broke off can begin again in it.
+const UNFINISHED: &str = "restoring";
+/// So many bytes of a log are read at once.
+const READ_BYTES: usize = 8 << 20;
+/// The new log is empty, so its first file need not be large.
+const SEGMENT_BYTES: u64 = 8 << 20;
+/// Most systems allow 1,024.
+const OPEN_FILES: u32 = 256;
+/// What lies in directories without any data. All but the first two come from a start that failed, for example that
+/// of a service on a new machine.
+const NO_DATA: [&str; 8] = [
+    "lock",
+    "lost+found",
+    "admin.path",
+    "admin.sock",
+    "admin.token",
+    "failures.json",
+    "logs",
+    "pprof.token",
+];
+
+/// A data directory that had no data when this command began.
+pub(crate) struct NewDirectory(pub(crate) DataDirectory);
+
+/// The entries after those in the copied state.
+pub(crate) enum LaterEntries {
+    /// Kept beside the backup.
+    Kept(BackupStore, Vec<LogPart>),
+    /// In the log of the node that was copied.
+    OfNode(Arc<SegmentLog>),
+}
+
+/// What the new cluster begins with.
+pub(crate) struct Restored {
+    pub(crate) cluster_id: String,
+    /// The last entry that was taken, and when the last write in it happened.
+    pub(crate) index: u64,
+    pub(crate) written_ms: u64,
+    pub(crate) left_out: Option<LeftOut>,
+    pub(crate) report: Report,
+}
+
+impl NewDirectory {
+    /// Checks that a directory is missing or empty, or holds the remains of a restore. Changes nothing.
+    ///
+    /// # Errors
+    /// When there is anything else in it.
+    pub(crate) fn check(path: &Path) -> Result<()> {
+        let shown = path.display();
+        let entries = match std::fs::read_dir(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            entries => entries.with_context(|| format!("reading {shown}"))?,
+        };
+        let mut names = Vec::new();
+        for entry in entries {
+            names.push(entry?.file_name());
+        }
+        let has = |wanted: &str| names.iter().any(|name| name == wanted);
+        let has_remains = has(UNFINISHED) && !has("identity.json");
+        let is_data = |name: &OsString| NO_DATA.iter().all(|known| name != known);
+        ensure!(
+            has_remains || !names.iter().any(is_data),
+            "{shown} is not empty: name a new directory, or move away what is in this one"
+        );
+        Ok(())
+    }
+
+    /// Locks such a directory, and removes the remains of a restore.
+    ///
+    /// # Errors
+    /// As [`NewDirectory::check`].
+    pub(crate) fn begin(path: &Path) -> Result<Self> {
+        let directory = DataDirectory::lock(path)?;
+        Self::check(path)?;
+        for folder in [directory.log(), directory.state()] {
+            match std::fs::remove_dir_all(&folder) {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(error).context("removing what an earlier restore left behind");
+                }
+                _ => {}
+            }
+        }
+        directory.write(UNFINISHED, b"")?;
+        Ok(Self(directory))
+    }
+
+    /// Applies `later` entries to the state that was copied here, up to `target`. Then makes the identity of
+    /// a new cluster, whose first node owns this directory. `owner` is the node that was copied.
+    ///
+    /// # Errors
+    /// When the copy is damaged, the log ends before `target`, or the disk fails.
+    pub(crate) async fn found(
+        &self,
+        owner: &DirectoryOwner,
+        zone: &str,
+        later: &LaterEntries,
+        target: Option<ReplayTarget>,
+    ) -> Result<Restored> {
+        let directory = &self.0;
+        let options = storage::state::options::Options {
+            open_files_max: OPEN_FILES,
+            ..Default::default()
+        };
+        // A node that runs a drill goes on meanwhile.
+        let state =
+            block_in_place(|| RocksState::open(&directory.state(), owner, options.clone()))?;
+        let state: Arc<dyn StateStore> = Arc::new(state);
+        let left_out = match target {
+            Some(target) => replay(state.clone(), later, target).await?,
+            None => None,
+        };
+        let copied = state.read()?;
+        let index = raft::refounding::last_index(&copied.marker)?;
+        let written_ms = time::last_stamp(&copied.view)?.0;
+        let new = NewIdentity::make(&copied.view, zone)?;
+        let changes = refounding::refound(&copied.view, &new.cluster, new.info)?;
+        drop(copied);
+
+        let new_owner = new.stored.owner()?;
+        let log_options = storage::log::segment::Options {
+            segment_bytes: SEGMENT_BYTES,
+            ..Default::default()
+        };
+        let log = SegmentLog::create(&directory.log(), &new_owner, log_options)?;
+        found(NodeId(new.stored.node), changes, &state, &log).await?;
+        log.close()?;
+        let view = state.read()?.view;
+        let counting = tokio::task::spawn_blocking(move || verify::recount(&view));
+        let report = counting.await??;
+        block_in_place(|| {
+            // This closes the state.
+            drop(state);
+            RocksState::hand_over(&directory.state(), owner, &new_owner, &options)
+        })?;
+        directory.save_seal_key(&new.seal)?;
+        // Written last, because with this file the directory belongs to a node.
+        directory.save_identity(&new.stored)?;
+        directory.remove(UNFINISHED)?;
+        Ok(Restored {
+            cluster_id: new.stored.cluster_id,
+            index,
+            written_ms,
+            left_out,
+            report,
+        })
+    }
+}
+
+/// What distinguishes the new cluster and its first node.
+struct NewIdentity {
+    cluster: Identity,
+    info: NodeInfo,
+    stored: StoredIdentity,
+    seal: SealKey,
+}
+
+impl NewIdentity {
+    fn make(view: &SharedView, zone: &str) -> Result<Self> {
+        let old = cluster::identity(view)?.context("the copy has no cluster in it")?;
+        let node = refounding::founder(view)?;
+        let cluster_id = init::new_cluster_id();
+        let authority = Authority::generate(&cluster_id).context("making the cluster's CA")?;
+        let seal = SealKey::generate();
+        let request = CertificateRequest::generate().context("making the node's key")?;
+        let certificate = authority
+            .renew(&request.csr, PeerId(node.0), 0, SystemTime::now())
+            .context("signing the first node's certificate")?;
+        let incarnation = random::bytes::<16>();
+        // Two clusters that were restored from the same backup must not take each other's positions.
+        let now_s = u32::try_from(manifest::now_ms() / 1_000).unwrap_or(u32::MAX);
+        let cluster = Identity {
+            cluster_id: cluster_id.clone(),
+            epoch: now_s.max(old.epoch.saturating_add(1)),
+            // With the old key, nodes can tell an old position from a forged one.
+            position_key: old.position_key,
+            ca_certificate: authority.certificate(),
+            sealed_ca_key: authority.seal(&seal),
+        };
+        let info = NodeInfo {
+            incarnation,
+            zone: zone.to_owned(),
+        };
+        let stored = StoredIdentity {
+            cluster_id,
+            node: node.0,
+            incarnation: Base64(incarnation.to_vec()),
+            zone: zone.to_owned(),
+            ca_certificate: Base64(authority.certificate()),
+            certificate: Base64(certificate),
+            key: Base64(request.key),
+            is_established: true,
+            peers: Vec::new(),
+            level: level::of(view)?,
+            generation: 0,
+        };
+        Ok(Self {
+            cluster,
+            info,
+            stored,
+            seal,
+        })
+    }
+}
+
+/// Applies `later` entries up to `target`. Returns the first one that was left out.
+async fn replay(
+    state: Arc<dyn StateStore>,
+    later: &LaterEntries,
+    target: ReplayTarget,
+) -> Result<Option<LeftOut>> {
+    let mut replay = Replay::new(state, target)?;
+    match later {
+        LaterEntries::Kept(store, parts) => {
+            for part in parts {
+                if part.last <= replay.index() {
+                    continue;
+                }
+                if part.first > replay.index() || replay.left_out().is_some() {
+                    break;
+                }
+                let entries = part.read(store).await?;
+                if replay.fits(&entries)? {
+                    apply(&mut replay, entries)?;
+                }
+            }
+        }
+        LaterEntries::OfNode(log) => {
+            while replay.left_out().is_none() {
+                let entries = log.read(replay.index() + 1..u64::MAX, READ_BYTES)?;
+                if entries.is_empty() {
+                    break;
+                }
+                apply(&mut replay, entries)?;
+            }
+        }
+    }
+    let end = replay.index();
+    if let ReplayTarget::Index(index) = target {
+        ensure!(
+            end == index,
+            "the log that was kept ends with entry {end}, so entry {index} cannot be restored: name that one, \
+             or use --latest"
+        );
+    }
+    Ok(replay.left_out())
+}
+
+/// A fault here is no fault of a running replica, so its words are left out.
+fn apply(replay: &mut Replay, entries: Vec<(u64, bytes::Bytes)>) -> Result<()> {
+    let applied = block_in_place(|| replay.apply(entries));
+    applied.map_err(|Fault(why)| anyhow::anyhow!("applying the log: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_that_failed_left_no_data() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in NO_DATA {
+            std::fs::write(dir.path().join(name), "").unwrap();
+        }
+        NewDirectory::check(dir.path()).unwrap();
+        std::fs::write(dir.path().join("joining.json"), "").unwrap();
+        let error = NewDirectory::check(dir.path()).unwrap_err().to_string();
+        assert!(error.contains("is not empty"), "{error}");
+    }
+}

@@ -1,0 +1,394 @@
+//! What a node uses: its own configuration, and over it the settings of the whole cluster.
+//!
+//! Where both have the same setting, the cluster's value wins, under the same name.
+use std::collections::BTreeMap;
+
+use model::error::Fault;
+use model::id::NodeId;
+use model::setting::{self, SettingKind};
+use model::view::View;
+
+use crate::backup::options::BackupOptions;
+use crate::config::breakers::BreakerOptions;
+use crate::config::cluster_settings::{Effect, SETTINGS, SettingRow, specs, unknown};
+use crate::config::named_option;
+use crate::telemetry;
+
+/// Limits of a single node, such as `20/2000`, by the name of their setting.
+pub(crate) type OwnLimits = BTreeMap<String, String>;
+
+/// The settings of clients' limits begin with this.
+const LIMITS: &str = "api.limits.";
+/// What the nodes log without `YIN_LOG`.
+const USUAL_LOG_FILTER: &str = "info";
+
+/// The options in use.
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterOptions {
+    /// The revision of the settings from which this follows; `None` until the node has read them.
+    pub(crate) revision: Option<u64>,
+    pub(crate) api: api::Options,
+    pub(crate) backup: BackupOptions,
+    pub(crate) breakers: BreakerOptions,
+    /// `None`: the process's own filter.
+    pub(crate) log_filter: Option<String>,
+    /// What an operator limited on this node only.
+    pub(crate) own_limits: OwnLimits,
+    /// Why this node does not use a stored value, by its name. It uses the latest one that it can.
+    pub(crate) problems: BTreeMap<String, String>,
+}
+
+impl ClusterOptions {
+    /// Returns what holds without any setting of the cluster.
+    pub(crate) fn new(own: api::Options) -> Self {
+        Self {
+            revision: None,
+            api: own,
+            backup: BackupOptions::default(),
+            breakers: BreakerOptions::default(),
+            log_filter: None,
+            own_limits: OwnLimits::new(),
+            problems: BTreeMap::new(),
+        }
+    }
+
+    /// Returns what holds without any configuration at all.
+    pub(crate) fn of_program() -> Self {
+        Self {
+            log_filter: Some(USUAL_LOG_FILTER.to_owned()),
+            ..Self::new(api::Options::default())
+        }
+    }
+
+    /// Returns what node `me` uses with the settings in `view`.
+    ///
+    /// # Errors
+    /// [`Fault`] when this machine could not read its state.
+    pub(crate) fn read(own: &api::Options, me: NodeId, view: &impl View) -> Result<Self, Fault> {
+        let mut options = Self::new(own.clone());
+        options.revision = Some(setting::revision(view)?);
+        let mut stored = setting::stored(view)?;
+        stored.retain(|_, setting| !setting.value.is_empty());
+        for row in &SETTINGS {
+            let name = row.spec.name;
+            for name in [setting::on_node(name, me), name.to_owned()] {
+                if let Some(setting) = stored.get(&name)
+                    && options.take(row, &name, &setting.value, view)?
+                {
+                    break;
+                }
+            }
+        }
+        for name in stored.into_keys() {
+            let (setting, _) = setting::split_node(&name);
+            if specs().all(|spec| spec.name != setting) {
+                let why = "this build does not know it".to_owned();
+                options.problems.insert(name, why);
+            }
+        }
+        Ok(options)
+    }
+
+    /// Makes limits stricter. Of two, the lower rate and the lower burst hold.
+    pub(crate) fn tighten(&mut self, own_limits: &OwnLimits) {
+        for row in &SETTINGS {
+            let name = row.spec.name;
+            let Some(limit) = own_limits.get(name) else {
+                continue;
+            };
+            let limit = stricter(&self.value(row), limit);
+            if let Err(why) = self.set(row, &limit) {
+                self.problems.insert(name.to_owned(), why);
+            }
+        }
+        self.own_limits.clone_from(own_limits);
+    }
+
+    /// Returns the value in use, as text; empty if there is none.
+    pub(crate) fn value(&self, row: &SettingRow) -> String {
+        match row.effect {
+            Effect::ApiOption => named_option::get(&self.api, path(row)),
+            Effect::Backup => named_option::get(&self.backup, path(row)),
+            Effect::BreakerRule => named_option::get(&self.breakers, path(row)),
+            Effect::LogFilter => {
+                let set = self.log_filter.clone();
+                set.unwrap_or_else(own_log_filter)
+            }
+        }
+    }
+
+    /// Uses a stored value, or else the latest one before it that this build can use. Returns false if there
+    /// is none.
+    fn take(
+        &mut self,
+        row: &SettingRow,
+        name: &str,
+        value: &str,
+        view: &impl View,
+    ) -> Result<bool, Fault> {
+        let Err(why) = self.set(row, value) else {
+            return Ok(true);
+        };
+        self.problems.insert(name.to_owned(), why);
+        // An empty value was the default: what was there before does not come back.
+        let is_usable = |value: &str| value.is_empty() || self.clone().set(row, value).is_ok();
+        let usable = setting::latest_that(view, name, is_usable)?;
+        Ok(usable.is_some_and(|value| self.set(row, &value).is_ok()))
+    }
+
+    fn set(&mut self, row: &SettingRow, value: &str) -> Result<(), String> {
+        let kind = row.spec.kind;
+        let checked = kind.check(value);
+        let value = checked.ok_or_else(|| format!("it is {}", kind.range()))?;
+        if row.spec.name == "api.words.file" {
+            api::words::check_file(&value)?;
+        }
+        match row.effect {
+            Effect::ApiOption => {
+                let changed = named_option::with(&self.api, path(row), kind, value)?;
+                changed.check().map_err(|error| error.to_string())?;
+                self.api = changed;
+            }
+            Effect::Backup => {
+                let changed = named_option::with(&self.backup, path(row), kind, value)?;
+                changed.check()?;
+                self.backup = changed;
+            }
+            Effect::BreakerRule => {
+                self.breakers = named_option::with(&self.breakers, path(row), kind, value)?;
+            }
+            Effect::LogFilter => {
+                telemetry::parse_filter(&value).map_err(|error| format!("{error:#}"))?;
+                self.log_filter = Some(value);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checks a new value before it is proposed. Returns its standard spelling.
+///
+/// # Errors
+/// Says which values are allowed.
+pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
+    let known = specs().find(|spec| spec.name == name);
+    let kind = known.ok_or_else(|| unknown(name))?.kind;
+    let Some(normal) = kind.check(value) else {
+        return Err(format!("{name} is {}, and not {value:?}", kind.range()));
+    };
+    if let Some(row) = SETTINGS.iter().find(|row| row.spec.name == name) {
+        let tried = ClusterOptions::new(api::Options::default()).set(row, &normal);
+        tried.map_err(|why| format!("{name} cannot be {value:?}: {why}"))?;
+    }
+    Ok(normal)
+}
+
+/// Checks limits for a single node, whose names may lack `api.limits.`.
+///
+/// # Errors
+/// Says which values are allowed.
+pub(crate) fn check_own_limits(asked: OwnLimits) -> Result<OwnLimits, String> {
+    let checked = asked.into_iter().map(|(name, limit)| {
+        let name = format!("{LIMITS}{}", name.strip_prefix(LIMITS).unwrap_or(&name));
+        let is_limit = |row: &SettingRow| matches!(row.spec.kind, SettingKind::Rate { .. });
+        let mut rows = SETTINGS.iter().filter(|row| is_limit(row));
+        if !rows.any(|row| row.spec.name == name) {
+            return Err(unknown(&name));
+        }
+        let limit = check(&name, &limit)?;
+        Ok((name, limit))
+    });
+    checked.collect()
+}
+
+/// Returns the stricter of two limits, such as `20/2000`. A rate of 0 is no limit.
+fn stricter(one: &str, other: &str) -> String {
+    let parts = |limit: &str| -> Option<(u32, u32)> {
+        let (rate, burst) = limit.split_once('/')?;
+        Some((rate.parse().ok()?, burst.parse().ok()?))
+    };
+    let [one, other] = [one, other].map(|limit| parts(limit).filter(|(rate, _)| *rate > 0));
+    let (rate, burst) = match (one, other) {
+        (Some(one), Some(other)) => (one.0.min(other.0), one.1.min(other.1)),
+        (only, None) | (None, only) => only.unwrap_or_default(),
+    };
+    format!("{rate}/{burst}")
+}
+
+/// Returns the filter of this process's own environment.
+fn own_log_filter() -> String {
+    let text = std::env::var("YIN_LOG").ok();
+    let text = text.filter(|text| !text.trim().is_empty());
+    text.unwrap_or_else(|| USUAL_LOG_FILTER.to_owned())
+}
+
+/// Returns where an option stands within its struct: what follows the first word of its name.
+fn path(row: &SettingRow) -> &'static str {
+    let name = row.spec.name;
+    name.split_once('.').map_or(name, |(_, path)| path)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::command::{Command, Operation, Reply, RequestId};
+    use model::level;
+    use model::memory::Memory;
+    use model::setting::{ChangeSettings, SettingEdit};
+    use model::time::Timestamp;
+
+    use super::*;
+
+    /// Stores settings under their stored names, without the checks of a node.
+    fn state(values: &[(&str, &str)]) -> Memory {
+        let (mut memory, mut now) = (Memory::default(), 0_u8);
+        let mut apply = |operation: Operation| {
+            let view = memory.clone();
+            now += 1;
+            let command = Command {
+                request: RequestId([now; 16]),
+                issued: Timestamp(now.into()),
+                stamp: Timestamp(now.into()),
+                actor: None,
+                operation,
+            };
+            let outcome = model::apply::apply(&view, command).unwrap();
+            assert_eq!(outcome.reply, Reply::Done);
+            memory.commit(outcome.changes);
+        };
+        apply(level::raise(level::LATEST));
+        let mut seen = BTreeMap::new();
+        for (revision, (name, value)) in (1..).zip(values) {
+            let edit = SettingEdit {
+                name: (*name).to_owned(),
+                value: (*value).to_owned(),
+                seen: seen.insert(*name, revision).unwrap_or(0),
+            };
+            apply(Operation::ChangeSettings(ChangeSettings {
+                edits: vec![edit],
+                author: String::new(),
+                reason: (*value).to_owned(),
+            }));
+        }
+        memory
+    }
+
+    fn read(values: &[(&str, &str)]) -> ClusterOptions {
+        let own = api::Options::default();
+        ClusterOptions::read(&own, NodeId(2), &state(values)).unwrap()
+    }
+
+    #[test]
+    fn each_row_changes_what_it_names() {
+        for row in &SETTINGS {
+            let value = match row.spec.kind {
+                SettingKind::Switch => "true".to_owned(),
+                SettingKind::Number { min, .. } => min.to_string(),
+                SettingKind::Choice(choices) => choices[0].to_string(),
+                SettingKind::Rate { .. } => "7/77".to_owned(),
+                SettingKind::Word(words) => words[0].to_owned(),
+                SettingKind::Text { .. } => match row.spec.name {
+                    "api.cdn_url" => "https://cdn.example".to_owned(),
+                    "api.limits.per_route" => "/douyin/feed=7/77".to_owned(),
+                    "api.words.file" => "/dev/null".to_owned(),
+                    "api.words.list" => "spam".to_owned(),
+                    "backup.to" => "/backups".to_owned(),
+                    _ => "warn".to_owned(),
+                },
+            };
+            let mut options = ClusterOptions::new(api::Options::default());
+            assert_ne!(options.value(row), value, "{}", row.spec.name);
+            options.set(row, &value).unwrap();
+            assert_eq!(options.value(row), value, "{}", row.spec.name);
+            assert_eq!(check(row.spec.name, &value), Ok(value));
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_range() {
+        for (name, value, expected) in [
+            ("api.list_items_max", "0", "1 to 10000000"),
+            ("cluster.voters", "4", "1, 3 or 5"),
+            ("api.limits.write_per_user", "7", "RATE/BURST"),
+            ("api.cdn_url", "cdn.example", "https"),
+            ("log.filter", "loud", "neither a level"),
+            ("api.words.titles", "hide", "pass, mask or refuse"),
+            ("api.words.names", "mask", "pass or refuse"),
+            ("api.words.file", "/no/such/file", "cannot be read"),
+            ("backup.to", "backups", "s3://BUCKET"),
+            ("api.colour", "red", "yin config list"),
+        ] {
+            let why = check(name, value).unwrap_err();
+            assert!(why.contains(expected), "{why}");
+        }
+    }
+
+    #[test]
+    fn an_operator_can_only_make_limits_of_one_node_stricter() {
+        let mut options = read(&[
+            ("api.limits.write_per_user", "10/500"),
+            ("api.limits.requests", "100/300"),
+        ]);
+        let asked = [
+            ("write_per_user", "20/40"),
+            ("api.limits.read_per_user", "5/6"),
+            ("requests", "0/0"),
+        ];
+        let asked = asked.map(|(name, limit)| (name.to_owned(), limit.to_owned()));
+        options.tighten(&check_own_limits(asked.into()).unwrap());
+        let limits = &options.api.limits;
+        let used = [limits.write_per_user, limits.read_per_user, limits.requests];
+        let used = used.map(|rate| (rate.per_second, rate.burst));
+        assert_eq!(used, [(10, 40), (5, 6), (100, 300)]);
+        for (name, limit) in [("requests", "5"), ("per_route", "5/6"), ("colour", "5/6")] {
+            let asked = OwnLimits::from([(name.to_owned(), limit.to_owned())]);
+            assert!(check_own_limits(asked).is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_value_for_this_node_wins_over_the_one_for_all() {
+        let options = read(&[
+            ("api.friends_max", "50"),
+            ("api.friends_max@2", "60"),
+            ("api.friends_max@3", "70"),
+            ("api.chat_messages_max", "10"),
+        ]);
+        let used = (options.api.friends_max, options.api.chat_messages_max);
+        assert_eq!(used, (60, 10));
+        assert_eq!((options.revision, options.problems.len()), (Some(4), 0));
+    }
+
+    #[test]
+    fn the_last_value_that_a_node_can_use_stays() {
+        let name = "api.friends_max";
+        let options = read(&[(name, "50"), (name, "many"), (name, "none")]);
+        assert_eq!(options.api.friends_max, 50);
+        assert_eq!(options.problems.len(), 1);
+        let options = read(&[(name, "50"), (name, ""), (name, "many")]);
+        assert_eq!(options.api, api::Options::default());
+    }
+
+    #[test]
+    fn what_a_node_cannot_use_changes_nothing_and_is_told() {
+        let options = read(&[
+            ("api.friends_max", "many"),
+            ("api.chat_messages_max", "10"),
+            ("api.chat_messages_max@2", "few"),
+            ("later.setting", "1"),
+        ]);
+        let expected = api::Options {
+            chat_messages_max: 10,
+            ..api::Options::default()
+        };
+        assert_eq!(options.api, expected);
+        let names: Vec<_> = options.problems.keys().map(String::as_str).collect();
+        assert_eq!(
+            names,
+            [
+                "api.chat_messages_max@2",
+                "api.friends_max",
+                "later.setting"
+            ]
+        );
+    }
+}

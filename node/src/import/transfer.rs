@@ -1,0 +1,354 @@
+//! Sends GoYin's records to the node, in an order in which each finds those that it names.
+//!
+//! Every step asks first what the cluster has already. So a second run sends only what is new.
+use std::io::{IsTerminal as _, stderr};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Result;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use model::error::Rejection;
+use model::import::{ImportResult, OldNoun, OldRecord, OldUser, OldVideo};
+use model::text::is_visible;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
+
+use crate::admin::client;
+use crate::admin::imports::{DigestsRequest, KnownRequest, VideoAnswer};
+use crate::import::goyin::{GoyinData, GoyinUser, GoyinVideo, Ordered};
+use crate::import::report::{ImportReport, ImportTally};
+use crate::import::video_files::VideoFiles;
+
+/// Records in one entry of the log.
+const RECORDS: usize = 200;
+/// Users of one request. Each needs a hash, which takes some 50 ms.
+const USERS: usize = 50;
+const VIDEOS: usize = 16;
+/// Videos that are stored at the same time.
+const VIDEOS_PARALLEL: usize = 4;
+/// How many names are tried for a user whose name is taken.
+const NAMES_MAX: u32 = 100;
+/// The longest name, in characters. Logins refuse much longer ones.
+const NAME_CHARACTERS_MAX: usize = 100;
+/// The first pause after a failure. It doubles each time up to the last one, so that a new leader is found.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(16);
+
+/// The way to the cluster.
+pub(crate) struct Transfer<'a> {
+    /// The data directory of the running node.
+    pub(crate) node: &'a Path,
+    pub(crate) salts: &'a [String],
+    pub(crate) files: &'a VideoFiles,
+}
+
+impl Transfer<'_> {
+    /// Sends everything and returns what became of it.
+    ///
+    /// # Errors
+    /// When the node or the source of the videos does not answer for half a minute.
+    pub(crate) async fn run(&self, mut data: GoyinData) -> Result<ImportReport> {
+        let mut report = ImportReport::default();
+        let users = self.users(data.users(), &mut report).await?;
+        report.tallies.push(users);
+        report.tallies.push(self.videos(data.videos()).await?);
+        report.tallies.push(self.records(data.comments()).await?);
+        report.tallies.push(self.records(data.likes()).await?);
+        let (follows, doubt) = data.follows();
+        if let Some(doubt) = doubt {
+            report.note(doubt.to_owned());
+        }
+        report.tallies.push(self.records(follows).await?);
+        report.tallies.push(self.records(data.messages()).await?);
+        Ok(report)
+    }
+
+    async fn records(&self, records: Ordered<OldRecord>) -> Result<ImportTally> {
+        let Ordered { rows, mut tally } = records;
+        let mut progress = ImportProgress::new(tally.noun(), rows.len());
+        for records in rows.chunks(RECORDS) {
+            for result in self.send(records).await? {
+                tally.add(&result);
+            }
+            progress.add(records.len());
+        }
+        Ok(tally)
+    }
+
+    async fn users(
+        &self,
+        users: Ordered<GoyinUser>,
+        report: &mut ImportReport,
+    ) -> Result<ImportTally> {
+        let Ordered { rows, mut tally } = users;
+        let mut progress = ImportProgress::new(tally.noun(), rows.len());
+        let mut rows = rows.into_iter();
+        loop {
+            let users: Vec<_> = rows.by_ref().take(USERS).collect();
+            if users.is_empty() {
+                return Ok(tally);
+            }
+            let count = users.len();
+            let new = self
+                .unknown(OldNoun::User, users, |user| user.old, &mut tally)
+                .await?;
+            let request = DigestsRequest {
+                digests: new.iter().map(|user| user.digest.clone()).collect(),
+                salts: self.salts.to_vec(),
+            };
+            let hashes: Vec<String> = self.ask("/import/digests", &request).await?;
+            let new = new.into_iter().zip(hashes).map(|(user, hash)| {
+                let new = OldUser {
+                    old: user.old,
+                    name: usable_name(&user.name),
+                    password_hash: hash,
+                    registered: user.registered,
+                };
+                (user.name, new)
+            });
+            self.name_users(new.collect(), &mut tally, report).await?;
+            progress.add(count);
+        }
+    }
+
+    /// Sends users with their names in GoYin. If a name is taken, its user gets a number behind it: `ann-2`.
+    async fn name_users(
+        &self,
+        mut users: Vec<(String, OldUser)>,
+        tally: &mut ImportTally,
+        report: &mut ImportReport,
+    ) -> Result<()> {
+        for number in 2..=NAMES_MAX {
+            let records = users.iter().map(|(_, user)| OldRecord::User(user.clone()));
+            let results = self.send(&records.collect::<Vec<_>>()).await?;
+            let mut taken = Vec::new();
+            for ((name, mut user), result) in users.into_iter().zip(results) {
+                if result == ImportResult::Refused(Rejection::NameTaken) && number < NAMES_MAX {
+                    user.name = format!("{}-{number}", usable_name(&name));
+                    taken.push((name, user));
+                    continue;
+                }
+                if result == ImportResult::Taken && user.name != name {
+                    report.note(format!(
+                        "GoYin's user {} with the name {name:?} logs in as {:?} here",
+                        user.old, user.name
+                    ));
+                }
+                tally.add(&result);
+            }
+            users = taken;
+            if users.is_empty() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn videos(&self, videos: Ordered<GoyinVideo>) -> Result<ImportTally> {
+        let Ordered { rows, mut tally } = videos;
+        let mut progress = ImportProgress::new(tally.noun(), rows.len());
+        let mut rows = rows.into_iter();
+        loop {
+            let videos: Vec<_> = rows.by_ref().take(VIDEOS).collect();
+            if videos.is_empty() {
+                return Ok(tally);
+            }
+            let count = videos.len();
+            let new = self
+                .unknown(OldNoun::Video, videos, |video| video.old, &mut tally)
+                .await?;
+            let new = self.with_author(new, &mut tally).await?;
+            let stored = stream::iter(new).map(|video| self.store(video));
+            let stored: Vec<_> = stored.buffered(VIDEOS_PARALLEL).try_collect().await?;
+            let mut records = Vec::new();
+            for video in stored {
+                match video {
+                    Ok(video) => records.push(OldRecord::Video(video)),
+                    Err(why) => tally.refuse(&why),
+                }
+            }
+            for result in self.send(&records).await? {
+                tally.add(&result);
+            }
+            progress.add(count);
+        }
+    }
+
+    /// Returns the videos whose author is here, so that no file is stored in vain.
+    async fn with_author(
+        &self,
+        videos: Vec<GoyinVideo>,
+        tally: &mut ImportTally,
+    ) -> Result<Vec<GoyinVideo>> {
+        let authors = videos.iter().map(|video| video.author).collect();
+        let known = self.known(OldNoun::User, authors).await?;
+        let mut rest = Vec::new();
+        for (video, is_known) in videos.into_iter().zip(known) {
+            if is_known {
+                rest.push(video);
+            } else {
+                tally.add(&ImportResult::Refused(Rejection::UserNotFound));
+            }
+        }
+        Ok(rest)
+    }
+
+    /// Stores the video's file. The error inside says why the cluster does not take it.
+    async fn store(&self, video: GoyinVideo) -> Result<std::result::Result<OldVideo, String>> {
+        let mut pause = PAUSE_MIN;
+        loop {
+            let Some(file) = self.files.read(&video.file).await? else {
+                return Ok(Err("its file is missing".to_owned()));
+            };
+            match client::upload(self.node, "/import/video", file).await {
+                Ok(VideoAnswer::Refused(why)) => return Ok(Err(why)),
+                Ok(VideoAnswer::Stored { video: blob, cover }) => {
+                    return Ok(Ok(OldVideo {
+                        old: video.old,
+                        author: video.author,
+                        title: video.title,
+                        video: blob,
+                        cover,
+                        published: video.published,
+                    }));
+                }
+                Err(error) => pause = pause_after(error, pause).await?,
+            }
+        }
+    }
+
+    /// Returns those of `rows` that were not imported before, and counts the others.
+    async fn unknown<T>(
+        &self,
+        noun: OldNoun,
+        rows: Vec<T>,
+        id: impl Fn(&T) -> u64,
+        tally: &mut ImportTally,
+    ) -> Result<Vec<T>> {
+        let known = self.known(noun, rows.iter().map(id).collect()).await?;
+        let mut new = Vec::new();
+        for (row, is_known) in rows.into_iter().zip(known) {
+            if is_known {
+                tally.add(&ImportResult::Known);
+            } else {
+                new.push(row);
+            }
+        }
+        Ok(new)
+    }
+
+    /// Asks which of these old ids the cluster knows.
+    async fn known(&self, noun: OldNoun, old: Vec<u64>) -> Result<Vec<bool>> {
+        let request = KnownRequest { noun, old };
+        self.ask("/import/known", &request).await
+    }
+
+    /// Writes records to the log. A record that is sent twice is taken once.
+    async fn send(&self, records: &[OldRecord]) -> Result<Vec<ImportResult>> {
+        if records.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.ask("/import", &records).await
+    }
+
+    async fn ask<A: Serialize, T: DeserializeOwned>(&self, path: &str, body: &A) -> Result<T> {
+        let mut pause = PAUSE_MIN;
+        loop {
+            match client::request(self.node, path, Some(body)).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => pause = pause_after(error, pause).await?,
+            }
+        }
+    }
+}
+
+/// Waits after a failure, and returns the next pause. After the longest one, returns the error.
+async fn pause_after(error: anyhow::Error, pause: Duration) -> Result<Duration> {
+    if pause > PAUSE_MAX {
+        return Err(error.context(
+            "the import stopped here. What it took stays: run the same command again, and it goes on",
+        ));
+    }
+    eprintln!("trying again in {} s: {error:#}", pause.as_secs());
+    sleep(pause).await;
+    Ok(2 * pause)
+}
+
+/// Returns the name as a login finds it: without spaces at its ends, and not too long.
+fn usable_name(name: &str) -> String {
+    let name: String = name.trim().chars().take(NAME_CHARACTERS_MAX).collect();
+    if is_visible(&name) {
+        return name.trim_end().to_owned();
+    }
+    "user".to_owned()
+}
+
+/// Prints how far an import is: on a terminal in one line, otherwise now and then in a new one.
+struct ImportProgress {
+    noun: &'static str,
+    total: usize,
+    done: usize,
+    printed: Instant,
+}
+
+impl ImportProgress {
+    fn new(noun: &'static str, total: usize) -> Self {
+        let printed = Instant::now();
+        let progress = Self {
+            noun,
+            total,
+            done: 0,
+            printed,
+        };
+        progress.print();
+        progress
+    }
+
+    fn add(&mut self, count: usize) {
+        self.done += count;
+        let rest = if stderr().is_terminal() { 1 } else { 10 };
+        if self.printed.elapsed() >= Duration::from_secs(rest) {
+            self.printed = Instant::now();
+            self.print();
+        }
+    }
+
+    fn print(&self) {
+        let Self {
+            noun, total, done, ..
+        } = self;
+        if stderr().is_terminal() {
+            eprint!("\r\x1b[2K{noun}: {done} of {total}");
+        } else {
+            eprintln!("{noun}: {done} of {total}");
+        }
+    }
+}
+
+impl Drop for ImportProgress {
+    fn drop(&mut self) {
+        self.print();
+        if stderr().is_terminal() {
+            eprintln!();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::usable_name;
+
+    #[test]
+    fn a_name_can_be_typed_at_a_login() {
+        for (name, usable) in [
+            ("ann ", "ann"),
+            ("\u{200b}", "user"),
+            ("", "user"),
+            ("李雷", "李雷"),
+        ] {
+            assert_eq!(usable_name(name), usable);
+        }
+        assert_eq!(usable_name(&"a".repeat(191)).len(), 100);
+    }
+}

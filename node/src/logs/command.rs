@@ -1,0 +1,256 @@
+//! `yin logs` and `yin log-level`.
+use std::collections::{BTreeSet, VecDeque};
+use std::fmt::Write as _;
+use std::io::{self, ErrorKind, Write as _};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use jiff::{Span, Timestamp};
+use serde_json::Value;
+
+use crate::admin::client;
+use crate::config::cli::{LogLevelArgs, LogsArgs, Output};
+use crate::logs::merge::{LogMerger, NodeLogPage};
+use crate::logs::page::{self, LogQuery};
+use crate::logs::summary::{self, LogSummary};
+use crate::logs::{disk, line};
+
+/// How often `--follow` asks for new lines.
+const FOLLOW_EVERY: Duration = Duration::from_millis(500);
+
+/// `yin logs`.
+///
+/// # Errors
+/// When `--since` makes no sense, or there is neither a running node nor a log on this disk.
+pub(crate) async fn run(flags: &LogsArgs) -> Result<()> {
+    match print_all(flags).await {
+        // The reader has seen enough, for example `head`.
+        Err(error) if is_broken_pipe(&error) => Ok(()),
+        printed => printed,
+    }
+}
+
+/// `yin log-level`: changes the filter of the log if one is given, and prints the present one.
+///
+/// # Errors
+/// When no node runs, or it does not understand the filter.
+pub(crate) async fn run_level(flags: &LogLevelArgs) -> Result<()> {
+    let filter = if flags.reset {
+        Some(String::new())
+    } else {
+        flags.filter.clone()
+    };
+    let filter: String = client::request(&flags.admin.data, "/log-level", filter.as_ref()).await?;
+    crate::print(&flags.admin, &filter, Clone::clone)
+}
+
+async fn print_all(flags: &LogsArgs) -> Result<()> {
+    let usual = if flags.summary { "1d" } else { "1h" };
+    let since = since(flags.since.as_deref().unwrap_or(usual), Timestamp::now())?;
+    let mut logs = ClusterLogs {
+        data: &flags.admin.data,
+        level: flags.level.map_or_else(String::new, |it| it.to_string()),
+        since: line::time(since),
+        merger: LogMerger::default(),
+        is_offline: false,
+        told: BTreeSet::new(),
+    };
+    let mut summary = LogSummary::default();
+    // The lines that are printed if no later ones come; all are printed at once without `--lines`.
+    let mut last = VecDeque::new();
+    let mut lines_max = flags.lines;
+    loop {
+        logs.fetch().await?;
+        while let Some((node, line)) = logs.merger.next_line() {
+            if flags.summary {
+                summary.add(node, &line);
+            } else if let Some(lines_max) = lines_max {
+                last.push_back((node, line));
+                if last.len() > lines_max {
+                    last.pop_front();
+                }
+            } else {
+                print_line(flags.admin.output, node, &line)?;
+            }
+        }
+        if !logs.merger.is_done() {
+            continue;
+        }
+        for (node, line) in last.drain(..) {
+            print_line(flags.admin.output, node, &line)?;
+        }
+        if !flags.follow {
+            break;
+        }
+        lines_max = None;
+        tokio::time::sleep(FOLLOW_EVERY).await;
+        logs.merger.go_on();
+    }
+    if flags.summary {
+        crate::print(&flags.admin, &summary.by_hour(), |rows| {
+            summary::print(rows)
+        })?;
+    }
+    Ok(())
+}
+
+/// The logs of all nodes, or of this one while it does not run.
+struct ClusterLogs<'a> {
+    data: &'a Path,
+    level: String,
+    since: String,
+    merger: LogMerger,
+    /// No node answers, so the files in `data` are read.
+    is_offline: bool,
+    /// Problems that were printed.
+    told: BTreeSet<String>,
+}
+
+impl ClusterLogs<'_> {
+    /// Gets the next pages, and says on standard error which nodes gave none.
+    async fn fetch(&mut self) -> Result<()> {
+        let pages = if self.is_offline {
+            self.read_disk()?
+        } else {
+            let request = self.merger.request(&self.level, &self.since);
+            match client::request(self.data, "/logs", Some(&request)).await {
+                Ok(pages) => pages,
+                // Only at the beginning: later, the lines would come twice.
+                Err(error) if self.merger.is_new() => {
+                    if disk::files(&self.data.join(disk::FOLDER))?.is_empty() {
+                        return Err(error);
+                    }
+                    eprintln!("{error:#}\nthese are only the lines on this machine's disk:");
+                    self.is_offline = true;
+                    self.read_disk()?
+                }
+                Err(error) => return Err(error),
+            }
+        };
+        for problem in pages.iter().filter_map(|page| page.problem.as_ref()) {
+            if self.told.insert(problem.clone()) {
+                eprintln!("{problem}");
+            }
+        }
+        self.merger.add(pages);
+        Ok(())
+    }
+
+    fn read_disk(&self) -> Result<Vec<NodeLogPage>> {
+        let request = self.merger.request(&self.level, &self.since);
+        let query = LogQuery {
+            level: request.level,
+            since: request.since,
+            after: request.after.get(&0).copied().unwrap_or_default(),
+        };
+        let folder = self.data.join(disk::FOLDER);
+        let page = page::read(&folder, &query)
+            .with_context(|| format!("reading the log in {}", folder.display()))?;
+        Ok(vec![NodeLogPage {
+            node: 0,
+            page,
+            problem: None,
+        }])
+    }
+}
+
+/// Understands `1h`, `2 days ago`, `2026-12-22T07:00:00+01:00`, and `2026-12-22 07:00`, which is in UTC.
+fn since(text: &str, now: Timestamp) -> Result<Timestamp> {
+    let now = now.to_zoned(TimeZone::UTC);
+    let before = |span: Span| now.checked_sub(span.abs()).ok();
+    let in_utc = |at: DateTime| at.to_zoned(TimeZone::UTC).ok();
+    if let Ok(at) = text.parse::<Timestamp>() {
+        return Ok(at);
+    }
+    let at = text.parse::<Span>().ok().and_then(before);
+    let at = at.or_else(|| text.parse::<DateTime>().ok().and_then(in_utc));
+    at.map(|at| at.timestamp()).with_context(|| {
+        format!(
+            "--since has {text:?}, which is neither a duration (30m, 1h, 2d) nor a time in UTC \
+             (2026-12-22T07:00:00Z)"
+        )
+    })
+}
+
+fn print_line(output: Output, node: u64, line: &str) -> Result<()> {
+    let mut out = io::stdout().lock();
+    match output {
+        Output::Json => writeln!(out, "{line}")?,
+        Output::Table => writeln!(out, "{}", readable(node, line))?,
+    }
+    Ok(())
+}
+
+/// Formats a line for people. `node` is where it was read; usually the line says that, too.
+fn readable(node: u64, line: &str) -> String {
+    let Ok(Value::Object(mut fields)) = serde_json::from_str(line) else {
+        return plain(line);
+    };
+    let own_node = fields.remove("node").and_then(|node| node.as_u64());
+    let node = match own_node.unwrap_or(node) {
+        // Before it joined.
+        0 => "?".to_owned(),
+        node => node.to_string(),
+    };
+    let mut text = |name: &str| match fields.remove(name) {
+        Some(Value::String(text)) => plain(&text),
+        Some(other) => other.to_string(),
+        None => String::new(),
+    };
+    let (time, level) = (text("timestamp"), text("level"));
+    let (target, message) = (text("target"), text("message"));
+    let mut shown = format!("{time} {level:>5} node {node} {target}: {message}");
+    for (name, value) in &fields {
+        write!(shown, " {name}={}", plain(&value.to_string()))
+            .expect("writing to a string cannot fail");
+    }
+    shown
+}
+
+/// Replaces characters that could change a terminal. Some texts in the log come from clients.
+fn plain(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+fn is_broken_pipe(error: &anyhow::Error) -> bool {
+    let error = error.downcast_ref::<io::Error>();
+    error.is_some_and(|error| error.kind() == ErrorKind::BrokenPipe)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn since_is_a_duration_or_a_time() {
+        let now = "2026-12-22T07:01:22.5Z".parse().unwrap();
+        for (text, expected) in [
+            ("1h", "2026-12-22T06:01:22.500000Z"),
+            ("30m", "2026-12-22T06:31:22.500000Z"),
+            ("2d", "2026-12-20T07:01:22.500000Z"),
+            ("2 days ago", "2026-12-20T07:01:22.500000Z"),
+            ("2026-12-22T07:00:00+01:00", "2026-12-22T06:00:00.000000Z"),
+            ("2026-12-22 05:00", "2026-12-22T05:00:00.000000Z"),
+        ] {
+            assert_eq!(line::time(since(text, now).unwrap()), expected, "{text}");
+        }
+        let error = since("yesterday", now).unwrap_err().to_string();
+        assert!(
+            error.contains("yesterday") && error.contains("1h"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn a_line_for_people_cannot_change_their_terminal() {
+        let line = r#"{"timestamp":"T","level":"WARN","node":3,"message":"a \u001b[2J b","count":2,
+                       "text":"\u009b1m","target":"here"}"#;
+        assert_eq!(
+            readable(1, line),
+            "T  WARN node 3 here: a  [2J b count=2 text=\" 1m\""
+        );
+    }
+}

@@ -1,0 +1,147 @@
+//! Profiles of the running node for `go tool pprof`: what uses the processors, what uses the memory, and
+//! where requests wait. They have the paths of Go programs, and a port and a token of their own.
+mod cpu;
+mod heap;
+pub(crate) mod sampler;
+mod stack_table;
+mod waits;
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use metrics_exporter_prometheus::PrometheusHandle;
+use serde::Deserialize;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+use crate::pprof::sampler::Sampling;
+use crate::pprof::waits::Waits;
+
+/// The longest profile, in seconds.
+const SECONDS_MAX: u64 = 60;
+/// The length of a processor profile if the request names none. Go takes the same.
+const SECONDS: u64 = 30;
+
+const NOTHING_HERE: &str = "there is nothing under this path: /debug/pprof/profile?seconds=30, \
+                            /debug/pprof/heap and /debug/pprof/block?seconds=30 are\n";
+
+/// The status and the text of an answer without a profile.
+type Refusal = (StatusCode, String);
+
+#[derive(Clone)]
+struct PprofState {
+    metrics: PrometheusHandle,
+    /// Locked while a profile is made.
+    only_one: Arc<Mutex<()>>,
+}
+
+#[derive(Deserialize)]
+struct PprofQuery {
+    seconds: Option<u64>,
+}
+
+/// Returns the answers of the port for profiles.
+pub(crate) fn router(metrics: PrometheusHandle) -> Router {
+    let state = PprofState {
+        metrics,
+        only_one: Arc::default(),
+    };
+    Router::new()
+        .route("/debug/pprof/profile", get(profile))
+        .route("/debug/pprof/heap", get(heap))
+        .route("/debug/pprof/block", get(block))
+        .fallback(|| async { (StatusCode::NOT_FOUND, NOTHING_HERE) })
+        .with_state(state)
+}
+
+impl PprofState {
+    /// Begins a profile, unless another one is running.
+    fn begin(&self) -> Result<OwnedMutexGuard<()>, Refusal> {
+        let turn = Arc::clone(&self.only_one).try_lock_owned();
+        turn.map_err(|_| {
+            let why = format!(
+                "another profile is being made, and there can be only one: try again when it is done, after \
+                 {SECONDS_MAX} s at the latest\n"
+            );
+            (StatusCode::CONFLICT, why)
+        })
+    }
+}
+
+impl PprofQuery {
+    fn time(&self) -> Result<Duration, Refusal> {
+        let seconds = self.seconds.unwrap_or(SECONDS);
+        if (1..=SECONDS_MAX).contains(&seconds) {
+            return Ok(Duration::from_secs(seconds));
+        }
+        let why = format!("`seconds` must be from 1 to {SECONDS_MAX}\n");
+        Err((StatusCode::BAD_REQUEST, why))
+    }
+}
+
+/// Which functions used the processors in the next seconds. If the client leaves, the profile ends.
+async fn profile(
+    State(state): State<PprofState>,
+    Query(query): Query<PprofQuery>,
+) -> Result<Response, Refusal> {
+    let time = query.time()?;
+    let turn = state.begin()?;
+    let sampling = Sampling::start().map_err(failed)?;
+    tokio::time::sleep(time).await;
+    let make = || cpu::file(&sampling.end()?);
+    answer(turn, move || make().map_err(failed)).await
+}
+
+/// Which functions asked for the memory that is in use now.
+async fn heap(State(state): State<PprofState>) -> Result<Response, Refusal> {
+    answer(state.begin()?, heap::file).await
+}
+
+/// Where requests waited in the next seconds, or since the start of this node if the request names none.
+async fn block(
+    State(state): State<PprofState>,
+    Query(query): Query<PprofQuery>,
+) -> Result<Response, Refusal> {
+    let read = || Waits::read(&state.metrics.render());
+    let (mut before, mut lasted) = (Waits::default(), Duration::ZERO);
+    let time = query.time()?;
+    let turn = state.begin()?;
+    if query.seconds.is_some() {
+        (before, lasted) = (read(), time);
+        tokio::time::sleep(time).await;
+    }
+    let waits = read();
+    answer(turn, move || waits.file(&before, lasted).map_err(failed)).await
+}
+
+/// Makes the file on a thread of its own. The next profile may begin when it is done.
+async fn answer(
+    turn: OwnedMutexGuard<()>,
+    make: impl FnOnce() -> Result<Vec<u8>, Refusal> + Send + 'static,
+) -> Result<Response, Refusal> {
+    let made = tokio::task::spawn_blocking(move || {
+        let file = make();
+        drop(turn);
+        file
+    });
+    let file = made.await.map_err(failed)??;
+    let headers = [
+        (CONTENT_TYPE, "application/octet-stream"),
+        (
+            CONTENT_DISPOSITION,
+            "attachment; filename=\"profile.pb.gz\"",
+        ),
+    ];
+    Ok((headers, file).into_response())
+}
+
+fn failed(error: impl Display) -> Refusal {
+    let why = format!("no profile: {error}\n");
+    (StatusCode::INTERNAL_SERVER_ERROR, why)
+}

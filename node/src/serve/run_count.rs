@@ -1,0 +1,67 @@
+//! Counts how often this node failed, also before this process began.
+//!
+//! A process that fails mostly ends before Prometheus reads its metrics once more. So the next process tells of it:
+//! each run counts as failed until it has ended well.
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use crate::data::directory::DataDirectory;
+use crate::serve::node::ExitReason;
+
+/// This run of the node.
+pub(crate) struct RunCount {
+    directory: Arc<DataDirectory>,
+    /// The number of failed runs before.
+    failed: u64,
+}
+
+impl RunCount {
+    /// Tells the metrics how many runs failed, and counts this one as failed for now.
+    pub(crate) fn begin(directory: &Arc<DataDirectory>) -> Self {
+        let failed = directory.failures().unwrap_or_else(|error| {
+            let error = format!("{error:#}");
+            tracing::warn!(error, "earlier failures of this node are not counted");
+            None
+        });
+        let run = Self {
+            directory: directory.clone(),
+            failed: failed.unwrap_or(0),
+        };
+        metrics::counter!("yin_node_failures_total").absolute(run.failed);
+        run.save(run.failed + 1);
+        run
+    }
+
+    /// Notes how this run ended.
+    pub(crate) fn end(self, ended: &Result<ExitReason>) {
+        if matches!(ended, Ok(ExitReason::Stopped | ExitReason::Moved)) {
+            self.save(self.failed);
+        }
+    }
+
+    fn save(&self, failed: u64) {
+        if let Err(error) = self.directory.save_failures(failed) {
+            let error = format!("{error:#}");
+            tracing::warn!(error, "the number of this node's failures may be wrong");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_without_a_good_end_has_failed() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = Arc::new(DataDirectory::lock(folder.path()).unwrap());
+        let run = || RunCount::begin(&directory);
+        run().end(&Ok(ExitReason::Stopped));
+        assert_eq!(run().failed, 0, "this one was killed");
+        run().end(&Err(anyhow::anyhow!("the disk fails")));
+        run().end(&Ok(ExitReason::Damaged));
+        run().end(&Ok(ExitReason::Moved));
+        assert_eq!(run().failed, 3);
+    }
+}

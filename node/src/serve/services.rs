@@ -1,0 +1,80 @@
+//! What this node answers other nodes, besides the services of its replica. Each has a number, which never
+//! changes its meaning: see DESIGN.md.
+use std::sync::{Arc, Mutex};
+
+use anyhow::Result;
+use transport::endpoint::Endpoint;
+use transport::network::{Handler, Handlers, Service};
+
+use crate::admin::logs::{LOGS, LogHandler};
+use crate::config::settings::Config;
+use crate::data::bucket::MonitoredBucket;
+use crate::logs::disk;
+use crate::membership::admission::{
+    ADMIT, ClusterAdmission, HELLO, HelloHandler, SEAL, SealHandler,
+};
+use crate::membership::certificates::{RENEW, RenewalHandler};
+use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
+use crate::serve::logins::{ClusterLogins, LOGINS};
+use crate::serve::settings::ClusterSettings;
+use crate::traces::cluster::ClusterTraces;
+
+/// The parts of this node that work together with the same parts of other nodes.
+pub(crate) struct ClusterServices {
+    pub(crate) admission: ClusterAdmission,
+    pub(crate) logins: ClusterLogins,
+    pub(crate) edge: ClusterEdge,
+    pub(crate) traces: ClusterTraces,
+    pub(crate) settings: ClusterSettings,
+}
+
+impl ClusterServices {
+    /// Makes them, and adds their services to those of the replica.
+    ///
+    /// # Errors
+    /// When the URL of the collector for traces is invalid.
+    pub(crate) fn add(
+        handlers: &mut Handlers,
+        config: &Config,
+        bucket: &MonitoredBucket,
+        admission: ClusterAdmission,
+        endpoint: &Arc<Endpoint>,
+    ) -> Result<Self> {
+        let (replica, network) = (&admission.replica, &admission.network);
+        let logins = ClusterLogins::new(replica, network);
+        let edge = ClusterEdge::new(network);
+        let traces = ClusterTraces::add(handlers, &config.trace, replica, network)?;
+        let settings = ClusterSettings::new(&config.api, bucket, replica, network);
+        let hello = HelloHandler {
+            replica: replica.clone(),
+            endpoint: Arc::clone(endpoint),
+            last_logged: Mutex::default(),
+        };
+        let seal = SealHandler {
+            cluster_id: admission.cluster_id.clone(),
+            replica: replica.clone(),
+            directory: admission.directory.clone(),
+        };
+        let logs = LogHandler {
+            folder: admission.directory.path().join(disk::FOLDER),
+        };
+        let services: [(Service, Arc<dyn Handler>); 8] = [
+            (ADMIT, Arc::new(admission.clone())),
+            (HELLO, Arc::new(hello)),
+            (SEAL, Arc::new(seal)),
+            (RENEW, Arc::new(RenewalHandler(admission.clone()))),
+            (LOGINS, Arc::new(logins.clone())),
+            (ROUND_TRIPS, Arc::new(edge.clone())),
+            (LOGS, Arc::new(logs)),
+            settings.service(),
+        ];
+        handlers.requests.extend(services);
+        Ok(Self {
+            admission,
+            logins,
+            edge,
+            traces,
+            settings,
+        })
+    }
+}

@@ -1,0 +1,264 @@
+//! Brings the settings of the cluster into force on this node, and tells other nodes how far it is.
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use model::id::NodeId;
+use model::setting;
+use raft::interface::Consistency;
+use raft::replica::Replica;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Notify, watch};
+use tokio::time::{MissedTickBehavior, timeout};
+use tokio_util::sync::CancellationToken;
+use transport::network::{Handler, HandlerError, Network, PeerId, Service, TrafficClass};
+
+use crate::config::cluster_options::{ClusterOptions, OwnLimits};
+use crate::data::bucket::MonitoredBucket;
+use crate::telemetry;
+
+/// Asks which settings a node uses. An older build refuses it.
+const SETTINGS: Service = Service {
+    number: 75,
+    class: TrafficClass::Forward,
+    name: "settings",
+};
+
+/// How often a node looks for changed settings. This costs two reads of its state. Each write would cost more
+/// if the node looked at the events of all commands instead.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// The same while another node waits for a change to be in force here.
+const LOOK_SOON: Duration = Duration::from_millis(20);
+/// How long a node may take to read its own state. After a start it first has to catch up.
+const READ_WITHIN: Duration = Duration::from_secs(10);
+/// How long a change may take to be in force on all nodes, before those that are late are named.
+const REACH_WITHIN: Duration = Duration::from_secs(3);
+
+/// The question to a node. A new field must be the last one, because older builds ignore the rest.
+#[derive(Debug, Serialize, Deserialize)]
+struct SettingsQuestion {
+    /// The answer may wait until the node uses settings of this revision.
+    revision: u64,
+}
+
+/// The settings that a node uses. A new field must be the last one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UsedSettings {
+    /// `None`: the node has not read them yet.
+    pub(crate) revision: Option<u64>,
+    /// Why it does not use a stored value, by its name.
+    pub(crate) problems: BTreeMap<String, String>,
+}
+
+/// The cluster's settings on this node. Clones share them.
+#[derive(Clone)]
+pub(crate) struct ClusterSettings {
+    own: Arc<api::Options>,
+    bucket: MonitoredBucket,
+    replica: Replica,
+    network: Arc<dyn Network>,
+    used: watch::Sender<Arc<ClusterOptions>>,
+    /// What an operator wants to limit on this node only.
+    own_limits: watch::Sender<OwnLimits>,
+    look: Arc<Notify>,
+}
+
+impl ClusterSettings {
+    /// `own`: the options in this node's own configuration.
+    pub(crate) fn new(
+        own: &api::Options,
+        bucket: &MonitoredBucket,
+        replica: &Replica,
+        network: &Arc<dyn Network>,
+    ) -> Self {
+        Self {
+            own: Arc::new(own.clone()),
+            bucket: bucket.clone(),
+            replica: replica.clone(),
+            network: network.clone(),
+            used: watch::Sender::new(Arc::new(ClusterOptions::new(own.clone()))),
+            own_limits: watch::Sender::default(),
+            look: Arc::default(),
+        }
+    }
+
+    /// Returns the service that answers other nodes.
+    pub(crate) fn service(&self) -> (Service, Arc<dyn Handler>) {
+        (SETTINGS, Arc::new(self.clone()))
+    }
+
+    /// Returns what this node uses.
+    pub(crate) fn used(&self) -> Arc<ClusterOptions> {
+        self.used.borrow().clone()
+    }
+
+    /// Returns what this node would use without settings of the cluster.
+    pub(crate) fn own(&self) -> ClusterOptions {
+        ClusterOptions::new(api::Options::clone(&self.own))
+    }
+
+    /// Makes limits stricter on this node until it ends, without the other nodes. Returns once they hold.
+    ///
+    /// # Errors
+    /// When this node cannot read its state.
+    pub(crate) async fn limit_this_node(&self, limits: &OwnLimits) -> Result<()> {
+        self.own_limits.send_replace(limits.clone());
+        self.look.notify_one();
+        let mut used = self.used.subscribe();
+        let in_force = used.wait_for(|used| used.own_limits == *limits);
+        let in_force = timeout(READ_WITHIN, in_force).await;
+        in_force.context("this node cannot read its state")??;
+        Ok(())
+    }
+
+    /// Follows the settings until `stop`.
+    pub(crate) async fn follow(self, tuner: api::Tuner, stop: CancellationToken) {
+        let mut ticks = tokio::time::interval(LOOK_EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                () = stop.cancelled() => return,
+                _ = ticks.tick() => {}
+                () = self.look.notified() => {}
+            }
+            let looked = tokio::select! {
+                () = stop.cancelled() => return,
+                looked = self.update(&tuner) => looked,
+            };
+            if let Err(error) = looked {
+                tracing::debug!(
+                    error = format!("{error:#}"),
+                    "looking for changed settings of the cluster"
+                );
+            }
+        }
+    }
+
+    async fn update(&self, tuner: &api::Tuner) -> Result<()> {
+        let reading = self.replica.read(Consistency::Local, READ_WITHIN).await?;
+        let revision = setting::revision(&reading.view)?;
+        let before = self.used();
+        let own_limits = self.own_limits.borrow().clone();
+        if before.revision == Some(revision) && before.own_limits == own_limits {
+            return Ok(());
+        }
+        let (own, me) = (Arc::clone(&self.own), NodeId(self.network.me().0));
+        // A file with sensitive words may be long.
+        let read = move || ClusterOptions::read(&own, me, &reading.view);
+        let mut now = tokio::task::spawn_blocking(read).await??;
+        now.tighten(&own_limits);
+        self.bring_into_force(tuner, &before, &mut now).await;
+        for (setting, why) in &now.problems {
+            if before.problems.get(setting) != Some(why) {
+                tracing::warn!(
+                    setting,
+                    why,
+                    "this node cannot use a setting of the cluster, and keeps the value before it"
+                );
+            }
+        }
+        if revision > 0 {
+            tracing::info!(revision, "this node uses changed settings of the cluster");
+        }
+        self.used.send_replace(Arc::new(now));
+        tuner.health().set_settings_revision(Some(revision));
+        Ok(())
+    }
+
+    /// Lets each part of this node use the options in `now`. If one part fails, that is a problem of its settings
+    /// only: it must not keep the others back, or the node from being ready.
+    async fn bring_into_force(
+        &self,
+        tuner: &api::Tuner,
+        before: &ClusterOptions,
+        now: &mut ClusterOptions,
+    ) {
+        if now.api != before.api {
+            let (tuner, options) = (tuner.clone(), now.api.clone());
+            // Building the search for many sensitive words takes a while.
+            let set = tokio::task::spawn_blocking(move || tuner.set(options)).await;
+            let set = set.map_err(anyhow::Error::from);
+            if let Err(error) = set.and_then(|set| set.map_err(anyhow::Error::from)) {
+                now.api = before.api.clone();
+                now.problems.insert("api".to_owned(), format!("{error:#}"));
+            }
+        }
+        self.replica.breaker().set_rules(now.breakers.leader);
+        if let Some(breaker) = self.bucket.breaker() {
+            breaker.set_rules(now.breakers.bucket);
+        }
+        if now.log_filter != before.log_filter
+            && let Err(error) = telemetry::set_filter(now.log_filter.as_deref().unwrap_or_default())
+        {
+            let why = format!("{error:#}");
+            now.problems.insert("log.filter".to_owned(), why);
+        }
+    }
+
+    /// Waits until this node uses settings of `revision`, or `limit` is over. Returns what it uses then.
+    async fn reached(&self, revision: u64, limit: Duration) -> UsedSettings {
+        let mut used = self.used.subscribe();
+        let reached = async {
+            loop {
+                self.look.notify_one();
+                let has_it = used.wait_for(|used| used.revision >= Some(revision));
+                if timeout(LOOK_SOON, has_it).await.is_ok() {
+                    return;
+                }
+            }
+        };
+        // The answer tells whether it was reached.
+        let _ = timeout(limit, reached).await;
+        let used = self.used();
+        UsedSettings {
+            revision: used.revision,
+            problems: used.problems.clone(),
+        }
+    }
+
+    /// Waits until all of `nodes` use settings of `revision`, for some seconds at most. Returns what each
+    /// uses then, or why it does not answer.
+    pub(crate) async fn used_by(
+        &self,
+        nodes: Vec<NodeId>,
+        revision: u64,
+    ) -> Vec<(NodeId, Result<UsedSettings>)> {
+        let asked = nodes.into_iter().map(|node| async move {
+            let answer = self.ask(node, revision).await;
+            (node, answer)
+        });
+        join_all(asked).await
+    }
+
+    async fn ask(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
+        let peer = PeerId(node.0);
+        if peer == self.network.me() {
+            return Ok(self.reached(revision, REACH_WITHIN).await);
+        }
+        let body = postcard::to_stdvec(&SettingsQuestion { revision })?;
+        // The other node answers before this time is over.
+        let within = REACH_WITHIN + Duration::from_secs(1);
+        let answer = self.network.request(peer, SETTINGS, body.into(), within);
+        Ok(postcard::from_bytes(&answer.await?)?)
+    }
+}
+
+#[async_trait]
+impl Handler for ClusterSettings {
+    async fn handle(
+        &self,
+        _from: PeerId,
+        body: Bytes,
+        left: Duration,
+    ) -> Result<Bytes, HandlerError> {
+        let refuse = |error: postcard::Error| HandlerError(error.to_string());
+        let SettingsQuestion { revision } = postcard::from_bytes(&body).map_err(refuse)?;
+        let used = self.reached(revision, left.min(REACH_WITHIN)).await;
+        let answer = postcard::to_stdvec(&used).map_err(refuse)?;
+        Ok(answer.into())
+    }
+}

@@ -1,0 +1,359 @@
+//! Gathers the traces of all nodes.
+//!
+//! The node that answered a request keeps its trace. Shortly after the answer, it asks the others what they did
+//! for the request's log entry. So requests between nodes carry nothing more, and nodes with an older build
+//! only refuse that question.
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use api::traces::{FinishedRequest, Traces};
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use gossip::members::MemberList;
+use raft::replica::Replica;
+use reqwest::Url;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use transport::network::{Handler, HandlerError, Handlers, Network, PeerId, Service, TrafficClass};
+
+use crate::config::operators::TraceConfig;
+use crate::traces::export::Exporter;
+use crate::traces::tree::{NodeSteps, StepShape, Trace};
+
+/// Asks another node for its part of traces. An older build refuses it.
+const TRACES: Service = Service {
+    number: 80,
+    class: TrafficClass::Bulk,
+    name: "traces",
+};
+
+/// How long traces are kept, and how many at most: about 2 MB.
+const KEEP: Duration = Duration::from_secs(600);
+const KEPT_MAX: usize = 1_024;
+/// The other nodes apply a write a moment after its client has the answer.
+const SETTLE: Duration = Duration::from_millis(250);
+/// Requests whose traces are built together.
+const BATCH_MAX: usize = 512;
+/// How long another node may take to answer.
+const WITHIN: Duration = Duration::from_secs(2);
+/// How long a stopping node still sends traces to the collector.
+const LAST_TRACES: Duration = Duration::from_secs(1);
+/// How many requests of one route are shown, and how many failed ones in all.
+const SLOWEST_SHOWN: usize = 2;
+const FAILED_SHOWN: usize = 20;
+
+/// A question to another node, as JSON. Newer builds may add questions, which older ones refuse.
+#[derive(Debug, Serialize, Deserialize)]
+enum Question {
+    /// What did you do for these log entries? The answer is a list of [`StepShape`].
+    Steps(Vec<u64>),
+    /// Which requests failed or took long? The answer is a [`RecentTraces`].
+    Recent,
+}
+
+/// The requests of the last ten minutes that an operator should see.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct RecentTraces {
+    /// The newest first.
+    pub(crate) failed: Vec<Trace>,
+    /// The slowest of each route, the slowest first.
+    pub(crate) slowest: Vec<Trace>,
+    /// Nodes that did not tell theirs.
+    #[serde(default)]
+    pub(crate) silent: Vec<u64>,
+}
+
+/// The traces of this node, and the way to those of the others. Clones share them.
+#[derive(Clone)]
+pub(crate) struct ClusterTraces {
+    /// Takes the finished requests of the API.
+    pub(crate) requests: Traces,
+    finished: Arc<Mutex<Option<mpsc::Receiver<FinishedRequest>>>>,
+    collector: Option<Url>,
+    kept: Arc<Mutex<VecDeque<Trace>>>,
+    replica: Replica,
+    network: Arc<dyn Network>,
+}
+
+impl ClusterTraces {
+    /// Adds the service through which other nodes ask for traces.
+    ///
+    /// # Errors
+    /// When the collector's URL is invalid.
+    pub(crate) fn add(
+        handlers: &mut Handlers,
+        config: &TraceConfig,
+        replica: &Replica,
+        network: &Arc<dyn Network>,
+    ) -> anyhow::Result<Self> {
+        let collector = config.collector()?;
+        // Only a collector has a use for more than the slow and failed requests.
+        let one_in = collector.as_ref().map_or(0, |_| config.sample_one_in);
+        let (requests, finished) = Traces::new(one_in);
+        let traces = Self {
+            requests,
+            finished: Arc::new(Mutex::new(Some(finished))),
+            collector,
+            kept: Arc::default(),
+            replica: replica.clone(),
+            network: network.clone(),
+        };
+        let service = (TRACES, Arc::new(traces.clone()) as Arc<dyn Handler>);
+        handlers.requests.push(service);
+        Ok(traces)
+    }
+
+    /// Builds traces until the node stops.
+    pub(crate) async fn run(
+        self,
+        members: watch::Receiver<Arc<MemberList>>,
+        stop: CancellationToken,
+    ) {
+        let finished = self.finished.lock();
+        let finished = finished.unwrap_or_else(PoisonError::into_inner).take();
+        let finished = finished.expect("this is called once");
+        let (exporter, sending) = self.collector.clone().map(Exporter::new).unzip();
+        let sending = sending.map(tokio::spawn);
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = self.build_all(finished, &members, exporter.as_ref()) => {}
+        }
+        drop(exporter);
+        if let Some(sending) = sending {
+            // What a collector does not take now is lost.
+            let _ = tokio::time::timeout(LAST_TRACES, sending).await;
+        }
+    }
+
+    /// Returns the traces of all nodes.
+    pub(crate) async fn recent(&self, members: &MemberList) -> RecentTraces {
+        let question = Question::Recent;
+        let asked = self.ask_others::<RecentTraces>(members, &question).await;
+        let mut all = self.own_recent();
+        for (peer, answer) in asked {
+            match answer {
+                Ok((_, told)) => {
+                    all.failed.extend(told.failed);
+                    all.slowest.extend(told.slowest);
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "asking for traces");
+                    all.silent.push(peer.0);
+                }
+            }
+        }
+        RecentTraces {
+            silent: all.silent,
+            ..choose(all.failed.iter().chain(&all.slowest))
+        }
+    }
+
+    async fn build_all(
+        &self,
+        mut finished: mpsc::Receiver<FinishedRequest>,
+        members: &watch::Receiver<Arc<MemberList>>,
+        exporter: Option<&Exporter>,
+    ) {
+        let mut batch = Vec::new();
+        while finished.recv_many(&mut batch, BATCH_MAX).await > 0 {
+            tokio::time::sleep(SETTLE).await;
+            let known = members.borrow().clone();
+            let steps = self.steps(&batch, &known).await;
+            for request in batch.drain(..) {
+                let (is_exported, is_shown) = (request.is_exported, request.is_shown);
+                let trace = Trace::new(self.network.me().0, request, &steps, now_us());
+                if let Some(exporter) = exporter.filter(|_| is_exported) {
+                    exporter.send(trace.clone());
+                }
+                // Samples would soon take the place of the slow and failed requests.
+                if is_shown {
+                    self.keep(trace);
+                }
+            }
+        }
+    }
+
+    /// Asks all living nodes what they did for the writes of these requests.
+    async fn steps(&self, requests: &[FinishedRequest], members: &MemberList) -> Vec<NodeSteps> {
+        let steps = requests.iter().flat_map(|request| &request.steps);
+        let entries = steps.filter_map(|step| step.entry).map(|entry| entry.index);
+        let mut entries: Vec<u64> = entries.collect();
+        entries.sort_unstable();
+        entries.dedup();
+        if entries.is_empty() {
+            return Vec::new();
+        }
+        let own = NodeSteps {
+            node: self.network.me().0,
+            told: Instant::now(),
+            steps: self.own_steps(&entries),
+        };
+        let asked = self.ask_others(members, &Question::Steps(entries)).await;
+        let mut all = vec![own];
+        for (peer, answer) in asked {
+            match answer {
+                Ok((told, steps)) => all.push(NodeSteps {
+                    node: peer.0,
+                    told,
+                    steps,
+                }),
+                Err(error) => tracing::debug!(%error, "asking for the steps of writes"),
+            }
+        }
+        all
+    }
+
+    /// Asks all other living nodes at once. Each answer comes with the time at which it was given, which is
+    /// halfway between question and answer.
+    async fn ask_others<T: DeserializeOwned>(
+        &self,
+        members: &MemberList,
+        question: &Question,
+    ) -> Vec<(PeerId, anyhow::Result<(Instant, T)>)> {
+        let me = self.network.me();
+        let body = Bytes::from(serde_json::to_vec(question).expect("numbers can be written"));
+        let others = members.values().filter(|it| it.is_alive && it.peer != me);
+        let others: Vec<PeerId> = others.map(|it| it.peer).collect();
+        let asked = others.into_iter().map(|peer| self.ask(peer, body.clone()));
+        let asked: Vec<_> = asked.collect();
+        join_all(asked).await
+    }
+
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        peer: PeerId,
+        question: Bytes,
+    ) -> (PeerId, anyhow::Result<(Instant, T)>) {
+        let began = Instant::now();
+        let asked = self.network.request(peer, TRACES, question, WITHIN).await;
+        let told = began + began.elapsed() / 2;
+        let answer = asked.map_err(anyhow::Error::from);
+        let read = answer.and_then(|answer| Ok(serde_json::from_slice(&answer)?));
+        (peer, read.map(|answer| (told, answer)))
+    }
+
+    fn own_steps(&self, entries: &[u64]) -> Vec<StepShape> {
+        let mut all = Vec::new();
+        for entry in entries {
+            let steps = self.replica.entry_steps(*entry).into_iter();
+            all.extend(steps.map(|step| StepShape::of(*entry, step)));
+        }
+        all
+    }
+
+    fn own_recent(&self) -> RecentTraces {
+        let mut kept = self.kept();
+        forget_old(&mut kept, now_us());
+        choose(kept.iter())
+    }
+
+    fn keep(&self, trace: Trace) {
+        let mut kept = self.kept();
+        kept.push_back(trace);
+        forget_old(&mut kept, now_us());
+    }
+
+    fn kept(&self) -> MutexGuard<'_, VecDeque<Trace>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[async_trait]
+impl Handler for ClusterTraces {
+    async fn handle(
+        &self,
+        _from: PeerId,
+        body: Bytes,
+        _left: Duration,
+    ) -> Result<Bytes, HandlerError> {
+        let refuse = |error: serde_json::Error| HandlerError(error.to_string());
+        let question: Question = serde_json::from_slice(&body).map_err(refuse)?;
+        let answer = match question {
+            Question::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
+            Question::Recent => serde_json::to_vec(&self.own_recent()),
+        };
+        Ok(answer.map_err(refuse)?.into())
+    }
+}
+
+fn forget_old(kept: &mut VecDeque<Trace>, now_us: u64) {
+    let keep_us = u64::try_from(KEEP.as_micros()).expect("ten minutes");
+    let is_old = |trace: &Trace| trace.began_us.saturating_add(keep_us) < now_us;
+    while kept.len() > KEPT_MAX || kept.front().is_some_and(is_old) {
+        kept.pop_front();
+    }
+}
+
+/// Chooses what an operator should see. Registrations are always slower than likes, so each route has its own
+/// slowest requests.
+fn choose<'a>(traces: impl Iterator<Item = &'a Trace>) -> RecentTraces {
+    let (mut failed, mut others): (Vec<&Trace>, Vec<&Trace>) =
+        traces.partition(|trace| trace.is_failed());
+    failed.sort_by_key(|trace| std::cmp::Reverse(trace.began_us));
+    failed.truncate(FAILED_SHOWN);
+    others.sort_by_key(|trace| std::cmp::Reverse(trace.busy_us()));
+    let mut shown: BTreeMap<&str, usize> = BTreeMap::new();
+    others.retain(|trace| {
+        let count = shown.entry(&trace.route).or_default();
+        *count += 1;
+        *count <= SLOWEST_SHOWN
+    });
+    RecentTraces {
+        failed: failed.into_iter().cloned().collect(),
+        slowest: others.into_iter().cloned().collect(),
+        silent: Vec::new(),
+    }
+}
+
+/// Returns the microseconds since 1970.
+fn now_us() -> u64 {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    u64::try_from(now.unwrap_or_default().as_micros()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::traces::tree::example;
+
+    fn trace(route: &str, began_us: u64, took_us: u64, is_failed: bool) -> Trace {
+        let mut trace = example();
+        route.clone_into(&mut trace.route);
+        trace.began_us = began_us;
+        trace.root.took_us = took_us;
+        trace.root.is_failed = is_failed;
+        trace
+    }
+
+    #[test]
+    fn operators_see_failures_and_the_slowest_of_each_route() {
+        let mut traces = Vec::new();
+        for number in 0..30 {
+            traces.push(trace("/register", number, 500_000 + number, false));
+            traces.push(trace("/like", number, 1_000 + number, false));
+            traces.push(trace("/like", number, 1, true));
+        }
+        let seen = choose(traces.iter());
+        let slowest: Vec<u64> = seen.slowest.iter().map(Trace::busy_us).collect();
+        assert_eq!(slowest, [500_029, 500_028, 1_029, 1_028]);
+        let failed: Vec<u64> = seen.failed.iter().map(|trace| trace.began_us).collect();
+        assert_eq!(failed, (10..30).rev().collect::<Vec<u64>>());
+    }
+
+    #[test]
+    fn old_traces_are_forgotten_and_so_are_too_many() {
+        let minute = 60_000_000;
+        let mut kept: VecDeque<Trace> = (0..20)
+            .map(|number| trace("/like", number * minute, 1, false))
+            .collect();
+        forget_old(&mut kept, 20 * minute);
+        assert_eq!(kept.len(), 10);
+        kept.extend((0..KEPT_MAX).map(|_| trace("/like", 20 * minute, 1, false)));
+        forget_old(&mut kept, 20 * minute);
+        assert_eq!(kept.len(), KEPT_MAX);
+    }
+}

@@ -1,0 +1,84 @@
+//! A circuit breaker for the requests of clients that need the leader. While the leader is too slow, or there
+//! is none for long, they fail at once. Reads of what this node has applied go on.
+//!
+//! Raft's own messages do not pass it, nor does anything that this node or an operator asks for: see
+//! [`Replica::for_clients`](crate::replica::Replica::for_clients).
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use storage::breaker::CircuitBreaker;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::core::{Core, Leadership};
+use crate::interface::Error;
+use crate::options::BREAKER_RULES;
+
+/// The origin of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Asker {
+    /// They pass the breaker.
+    Client,
+    /// The node itself or an operator: they always wait for the leader.
+    Node,
+}
+
+pub(crate) struct LeaderBreaker {
+    breaker: CircuitBreaker,
+    /// The term of the leader whose answers it counts.
+    term: AtomicU64,
+}
+
+impl LeaderBreaker {
+    pub(crate) fn new() -> Self {
+        Self {
+            breaker: CircuitBreaker::new("leader", BREAKER_RULES),
+            term: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns the breaker for the present leader. What the one before did tells nothing about it.
+    pub(crate) fn of(&self, Leadership { term, leader }: Leadership) -> &CircuitBreaker {
+        if leader.is_some() && self.term.fetch_max(term, Ordering::Relaxed) < term {
+            self.breaker.reset();
+        }
+        &self.breaker
+    }
+}
+
+/// Waits for `answer`, which needs the leader. While the breaker is open, it is not even begun.
+///
+/// # Errors
+/// [`Error::Unavailable`] at once while the breaker is open, and those of `answer`.
+pub(crate) async fn ask<T>(
+    core: &Core,
+    asker: Asker,
+    answer: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let leadership = core.leader();
+    if asker == Asker::Node || leadership.leader == Some(core.me()) {
+        return answer.await;
+    }
+    let breaker = core.leader_breaker.of(leadership);
+    let mut call = breaker.admit().map_err(|wait| Error::Unavailable {
+        why: "the leader was too slow or missing just now".to_owned(),
+        retry_after: wait.max(core.heartbeat() * 2),
+    })?;
+    let answer = call.watch(late(core, breaker), answer).await;
+    // An error that came in time is no answer of the leader, or one about this request only.
+    if answer.is_ok() {
+        call.answered();
+    }
+    answer
+}
+
+/// Ends when a request is slow. While this node hears of no leader, that takes two elections: a usual change
+/// of the leader is no reason to refuse requests.
+async fn late(core: &Core, breaker: &CircuitBreaker) {
+    let began = Instant::now();
+    // Over long distances, a write takes two round trips when all is well, and a heartbeat is one.
+    let slow_after = breaker.slow_after().max(core.heartbeat() * 4);
+    sleep(slow_after).await;
+    let heard_until = core.leader_contact.last() + core.heartbeat() * 3;
+    if core.leader().leader.is_none() || heard_until < Instant::now() {
+        sleep_until(began + slow_after.max(core.election() * 2)).await;
+    }
+}

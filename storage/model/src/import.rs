@@ -1,0 +1,257 @@
+//! Records of another system, which keep the order and the times that they had there.
+//!
+//! `yin import` sends them in batches, oldest first. Each new object gets an id as if a user made it
+//! now, because old ids may be too large for clients. The state remembers which old id became which
+//! new one. So later records can name an object by its old id, and a second import finds what is
+//! there already:
+//!
+//! ```text
+//! user 77, "ann"            Taken: 77 is user 1536 from now on
+//! user 77 likes video 99    Refused(VideoNotFound): no video was imported as 99
+//! user 77, "ann"            Known
+//! ```
+//!
+//! The rules are those for writes of users. Only the user and the time come from the record.
+use serde::{Deserialize, Serialize};
+
+use crate::apply::dispatch;
+use crate::command::{Operation, Reply};
+use crate::comment::AddComment;
+use crate::error::{Error, Fault, Rejection};
+use crate::favorite::{self, Like};
+use crate::id::{UserId, VideoId};
+use crate::key;
+use crate::message::SendMessage;
+use crate::read::Read;
+use crate::relation::{self, Follow};
+use crate::time::Timestamp;
+use crate::transaction::{Answer, Transaction};
+use crate::user;
+use crate::video::{BlobRef, Publish};
+use crate::view::View;
+
+/// A time that is off by less than this counts as kept, in milliseconds. Times of videos and of a
+/// conversation's messages must differ, so some move by a few milliseconds.
+const LATE_MS: u64 = 1_000;
+
+/// Takes records over, one after the other. Each has its own result, and a refused one does not stop
+/// the rest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Import {
+    pub records: Vec<OldRecord>,
+}
+
+/// A record of the other system. All ids in it are those of that system. Texts are already checked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OldRecord {
+    User(OldUser),
+    Video(OldVideo),
+    Comment(OldComment),
+    Message(OldMessage),
+    Like { user: u64, video: u64 },
+    Follow { follower: u64, followee: u64 },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldUser {
+    pub old: u64,
+    pub name: String,
+    /// What a login is checked against. The entry node made it from the old hash.
+    pub password_hash: String,
+    pub registered: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldVideo {
+    pub old: u64,
+    pub author: u64,
+    pub title: String,
+    pub video: BlobRef,
+    pub cover: BlobRef,
+    pub published: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldComment {
+    pub old: u64,
+    pub video: u64,
+    pub author: u64,
+    pub text: String,
+    pub created: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldMessage {
+    pub old: u64,
+    pub from: u64,
+    pub to: u64,
+    pub text: String,
+    pub created: Timestamp,
+}
+
+/// What became of one record.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ImportResult {
+    Taken,
+    /// Taken, but dated later than in the other system: newer videos, or newer messages of the same
+    /// conversation, were here already.
+    Late,
+    /// It was here before, or its user took it back since.
+    Known,
+    Refused(Rejection),
+}
+
+/// The nouns whose old ids are remembered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OldNoun {
+    User,
+    Video,
+    Comment,
+    Message,
+}
+
+/// Returns for each of the ids `old` whether such an object was imported.
+///
+/// # Errors
+/// [`Fault`] when this machine could not read its state.
+pub fn known(view: &impl View, noun: OldNoun, old: &[u64]) -> Result<Vec<bool>, Fault> {
+    let keys = old.iter().map(|&old| noun.key(old));
+    let found = view.read_many(keys)?;
+    Ok(found.iter().map(Option::is_some).collect())
+}
+
+impl OldNoun {
+    /// The number in the key. It must never change.
+    pub(crate) const fn number(self) -> u64 {
+        match self {
+            Self::User => 1,
+            Self::Video => 2,
+            Self::Comment => 3,
+            Self::Message => 4,
+        }
+    }
+
+    fn key(self, old: u64) -> key::Imported {
+        let noun = self.number();
+        key::Imported { noun, old }
+    }
+}
+
+impl Import {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+        let stamp = at.stamp;
+        let mut results = Vec::with_capacity(self.records.len());
+        for record in self.records {
+            // Every rule makes all its checks before its first write. So a refusal leaves nothing behind.
+            let result = match take(at, record, stamp) {
+                Ok(result) => result,
+                Err(Error::Rejected(why)) => ImportResult::Refused(why),
+                Err(Error::Fault(fault)) => return Err(fault.into()),
+            };
+            results.push(result);
+        }
+        at.stamp = stamp;
+        Ok(Reply::Imported { results })
+    }
+}
+
+/// Takes one record over. No object gets a time after `stamp`, whatever the other system's clock said.
+fn take(
+    at: &mut Transaction<'_, impl View>,
+    record: OldRecord,
+    stamp: Timestamp,
+) -> Result<ImportResult, Error> {
+    match record {
+        OldRecord::User(it) => add_user(at, it, stamp),
+        OldRecord::Video(it) => {
+            let key = OldNoun::Video.key(it.old);
+            let publish = Operation::Publish(Publish {
+                title: it.title,
+                video: it.video,
+                cover: it.cover,
+            });
+            create(at, &key, it.author, it.published.min(stamp), publish)
+        }
+        OldRecord::Comment(it) => {
+            let key = OldNoun::Comment.key(it.old);
+            let (video, text) = (video_of(at, it.video)?, it.text);
+            let comment = Operation::AddComment(AddComment { video, text });
+            create(at, &key, it.author, it.created.min(stamp), comment)
+        }
+        OldRecord::Message(it) => {
+            let key = OldNoun::Message.key(it.old);
+            let (to, text) = (user_of(at, it.to)?, it.text);
+            let message = Operation::SendMessage(SendMessage { to, text });
+            create(at, &key, it.from, it.created.min(stamp), message)
+        }
+        OldRecord::Like { user, video } => {
+            let (user, video) = (user_of(at, user)?, video_of(at, video)?);
+            if favorite::place(&at.db, user, video)?.is_some() {
+                return Ok(ImportResult::Known);
+            }
+            at.act_as(user, stamp);
+            Like { video }.apply(at)?;
+            Ok(ImportResult::Taken)
+        }
+        OldRecord::Follow { follower, followee } => {
+            let (follower, followee) = (user_of(at, follower)?, user_of(at, followee)?);
+            if relation::place(&at.db, follower, followee)?.is_some() {
+                return Ok(ImportResult::Known);
+            }
+            at.act_as(follower, stamp);
+            Follow { user: followee }.apply(at)?;
+            Ok(ImportResult::Taken)
+        }
+    }
+}
+
+fn add_user(
+    at: &mut Transaction<'_, impl View>,
+    user: OldUser,
+    stamp: Timestamp,
+) -> Result<ImportResult, Error> {
+    let key = OldNoun::User.key(user.old);
+    if at.db.has(&key)? {
+        return Ok(ImportResult::Known);
+    }
+    let registered = user.registered.min(stamp);
+    let new = user::import(at, user.name, user.password_hash, registered)?;
+    at.db.put(&key, &new.0);
+    Ok(ImportResult::Taken)
+}
+
+/// Creates an object as if the user with the old id `by` did so at `time`, unless `key` exists.
+fn create(
+    at: &mut Transaction<'_, impl View>,
+    key: &key::Imported,
+    by: u64,
+    time: Timestamp,
+    operation: Operation,
+) -> Result<ImportResult, Error> {
+    if at.db.has(key)? {
+        return Ok(ImportResult::Known);
+    }
+    let user = user_of(at, by)?;
+    at.act_as(user, time);
+    let (id, created) = match dispatch(at, operation)? {
+        Reply::Published { video, published } => (video.0, published),
+        Reply::Commented { comment } => (comment.id.0, comment.created),
+        Reply::Sent { message, created } => (message.0, created),
+        other => return Err(Fault(format!("an imported object became {other:?}")).into()),
+    };
+    at.db.put(key, &id);
+    if created.0 >= time.0.saturating_add(LATE_MS) {
+        return Ok(ImportResult::Late);
+    }
+    Ok(ImportResult::Taken)
+}
+
+fn user_of(at: &Transaction<'_, impl View>, old: u64) -> Result<UserId, Error> {
+    let user = at.db.read(&OldNoun::User.key(old))?;
+    Ok(UserId(user.ok_or(Rejection::UserNotFound)?))
+}
+
+fn video_of(at: &Transaction<'_, impl View>, old: u64) -> Result<VideoId, Error> {
+    let video = at.db.read(&OldNoun::Video.key(old))?;
+    Ok(VideoId(video.ok_or(Rejection::VideoNotFound)?))
+}

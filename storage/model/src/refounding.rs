@@ -1,0 +1,74 @@
+//! Makes the state of a new cluster out of a copy of another cluster's state, for `yin restore`.
+//!
+//! This is no command of the log: it happens once, before the first node of the new cluster starts. All
+//! other nodes then copy the result.
+use crate::bucket::Bucket;
+use crate::cluster::{self, Identity, Node, NodeInfo};
+use crate::error::Fault;
+use crate::id::NodeId;
+use crate::key;
+use crate::overlay::{Changes, Overlay};
+use crate::read::Read;
+use crate::view::View;
+
+/// So many ids of each noun are left out. The old cluster may have given them to users and videos
+/// after the copy was made, and clients may remember those.
+const IDS_LEFT_OUT: u64 = 1_000_000_000;
+
+/// Returns the id of the node that founds the new cluster: one that the old cluster never used.
+///
+/// # Errors
+/// [`Fault`] when this machine could not read its state.
+pub fn founder(view: &impl View) -> Result<NodeId, Fault> {
+    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    Ok(NodeId(totals.nodes + 1))
+}
+
+/// Returns what changes in the copy: its identity, its nodes, and the ids that come next. Users, their
+/// tokens and all that they wrote stay.
+///
+/// `identity` is the one of the new cluster; its epoch must be higher than the old one. `info` describes
+/// the [`founder`].
+///
+/// # Errors
+/// [`Fault`] when this machine could not read its state.
+pub fn refound(view: &impl View, identity: &Identity, info: NodeInfo) -> Result<Changes, Fault> {
+    let mut db = Overlay::new(view);
+    db.put(&key::Founded {}, identity);
+    // Marks and claims speak of the blobs of the old cluster.
+    db.put(&key::BucketKnown {}, &Bucket::default());
+    for (node, mut old) in cluster::nodes(view)? {
+        old.is_retired = true;
+        db.put(&key::Member { node }, &old);
+    }
+    // Join tokens name the CA of the old cluster.
+    for entry in view.list::<key::Joining>((), None) {
+        let (key::Joining { token }, ticket) = entry?;
+        let expires = ticket.expires;
+        db.delete(&key::Joining { token });
+        db.delete(&key::Expiry { expires, token });
+    }
+    let node = founder(view)?;
+    let mut totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    totals.nodes = node.0;
+    let nouns = [
+        &mut totals.users,
+        &mut totals.videos,
+        &mut totals.comments,
+        &mut totals.messages,
+        &mut totals.sequence,
+    ];
+    // Without any object, clients have nothing to remember.
+    for count in nouns.into_iter().filter(|count| **count > 0) {
+        *count += IDS_LEFT_OUT;
+    }
+    let founder = Node {
+        info,
+        admitted: totals.clock,
+        is_retired: false,
+        replaced_by: None,
+    };
+    db.put(&key::Member { node }, &founder);
+    db.put(&key::Watermarks {}, &totals);
+    Ok(db.into_changes())
+}

@@ -1,0 +1,19 @@
+//! Checks the sums of feeds by hour and place.
+use super::Audit;
+use crate::error::Fault;
+use crate::key;
+use crate::read::Read;
+use crate::traffic::kept_hours;
+use crate::view::View;
+
+pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let last = *kept_hours(audit.totals.clock).end();
+    for entry in audit.view.list::<key::FeedTraffic>((), None) {
+        let (key, traffic) = entry?;
+        let of = format!("feeds of hour {} at node {}", key.hour, key.node);
+        audit.compare(|| of.clone(), &traffic.total, &traffic.recount());
+        // Such an entry would stay for longer than 30 days.
+        audit.compare(|| format!("{of}: its hour"), &key.hour, &key.hour.min(last));
+    }
+    Ok(())
+}

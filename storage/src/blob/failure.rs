@@ -1,0 +1,85 @@
+//! Tells from an error of object_store whether the store is down, refuses, or lacks a blob.
+
+use std::error::Error as StdError;
+
+use object_store::client::HttpError;
+
+use super::Error;
+use super::credentials::NoKeys;
+use super::transport::StoreRefusal;
+
+/// How the refusal of a range outside of the blob begins.
+pub(super) const OUTSIDE: &str = "InvalidRange (416)";
+
+pub(super) fn translate(key: &str, error: object_store::Error) -> Error {
+    use object_store::Error as Theirs;
+    if let Some(refusal) = cause::<StoreRefusal>(&error) {
+        if refusal.is_passing() {
+            return Error::unavailable(refusal.to_string());
+        }
+        // Some stores use another error code.
+        let why = if refusal.status == 416 {
+            OUTSIDE.into()
+        } else {
+            refusal.to_string()
+        };
+        return Error::Refused { why };
+    }
+    if let Some(no_keys) = cause::<NoKeys>(&error) {
+        return Error::unavailable(no_keys.to_string());
+    }
+    match error {
+        Theirs::NotFound { .. } => Error::NotFound { key: key.into() },
+        Theirs::PermissionDenied { .. }
+        | Theirs::Unauthenticated { .. }
+        | Theirs::InvalidPath { .. }
+        | Theirs::NotSupported { .. }
+        | Theirs::NotImplemented { .. }
+        | Theirs::UnknownConfigurationKey { .. } => Error::Refused { why: why(&error) },
+        // An answer came, so the store is neither down nor busy. It would answer the same again.
+        _ if cause::<HttpError>(&error).is_none() => Error::Refused {
+            why: format!("its answer cannot be used: {}", why(&error)),
+        },
+        _ => Error::unavailable(why(&error)),
+    }
+}
+
+/// When a request creates something, "not found" means that the bucket is missing.
+pub(super) fn not_missing(error: Error) -> Error {
+    match error {
+        Error::NotFound { key } => Error::Refused {
+            why: format!("it has no place for {key}: is the bucket there?"),
+        },
+        error => error,
+    }
+}
+
+/// Returns the first error of type `E` in the chain of causes.
+pub(super) fn cause<'a, E: StdError + 'static>(
+    error: &'a (dyn StdError + 'static),
+) -> Option<&'a E> {
+    causes(error).find_map(|error| error.downcast_ref())
+}
+
+/// Returns the text of the last cause: what happened, without details of the request.
+pub(super) fn deepest(error: &(dyn StdError + 'static)) -> String {
+    causes(error).last().unwrap_or(error).to_string()
+}
+
+fn causes<'a>(
+    error: &'a (dyn StdError + 'static),
+) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
+    // Without the `**`, `source` would borrow from the reference, which does not live long
+    // enough.
+    std::iter::successors(Some(error), |error| (**error).source())
+}
+
+/// Returns the error's text, with that of its last cause if it is missing there.
+pub(super) fn why(error: &(dyn StdError + 'static)) -> String {
+    let (words, cause) = (error.to_string(), deepest(error));
+    if words.contains(&cause) {
+        words
+    } else {
+        format!("{words}: {cause}")
+    }
+}

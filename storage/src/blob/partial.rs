@@ -1,0 +1,153 @@
+//! Takes the asked range from an answer that has status 200 instead of 206.
+//!
+//! A server may ignore a range. rclone sends the right bytes, but calls them the whole blob. s3rver and
+//! some caches send all bytes. object_store refuses both.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, Bytes};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE};
+use http::{HeaderValue, StatusCode};
+use http_body::{Body, Frame};
+use object_store::client::{HttpError, HttpResponse, HttpResponseBody};
+
+use super::ByteRange;
+use super::transport::{refusal, refused};
+
+/// Returns the answer to a request with the header `Range: {range}` as a partial one. Other answers than
+/// 200 stay as they are, and so does one without a length.
+pub(super) fn partial(
+    answer: HttpResponse,
+    range: &HeaderValue,
+) -> Result<HttpResponse, HttpError> {
+    if answer.status() != StatusCode::OK {
+        return Ok(answer);
+    }
+    let (mut parts, body) = answer.into_parts();
+    if parts.headers.contains_key(CONTENT_RANGE) {
+        parts.status = StatusCode::PARTIAL_CONTENT;
+        return Ok(HttpResponse::from_parts(parts, body));
+    }
+    let bytes = parts.headers.get(CONTENT_LENGTH).and_then(number);
+    let (Some(bytes), Some(wanted)) = (bytes, range.to_str().ok().and_then(parse)) else {
+        return Ok(HttpResponse::from_parts(parts, body));
+    };
+    let range = wanted.of(bytes);
+    if range.is_empty() {
+        return Err(refused(refusal(416, b"")));
+    }
+    let shown = format!("bytes {}-{}/{bytes}", range.start, range.end - 1);
+    if let Ok(shown) = HeaderValue::from_str(&shown) {
+        parts.headers.insert(CONTENT_RANGE, shown);
+    }
+    parts.status = StatusCode::PARTIAL_CONTENT;
+    let body = HttpResponseBody::new(RangeOfBody {
+        body,
+        skip: range.start,
+        left: range.end - range.start,
+    });
+    Ok(HttpResponse::from_parts(parts, body))
+}
+
+/// The part of a body that was asked for. What comes after it is not read.
+struct RangeOfBody {
+    body: HttpResponseBody,
+    /// Bytes that come before the part.
+    skip: u64,
+    /// Bytes of the part that are still to come.
+    left: u64,
+}
+
+impl Body for RangeOfBody {
+    type Data = Bytes;
+    type Error = HttpError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, HttpError>>> {
+        while self.left > 0 {
+            let frame = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
+                Some(Ok(frame)) => frame,
+                end => return Poll::Ready(end),
+            };
+            let Ok(mut data) = frame.into_data() else {
+                continue;
+            };
+            let skipped = at_most(self.skip, data.len());
+            data.advance(skipped);
+            self.skip -= skipped as u64;
+            data.truncate(at_most(self.left, data.len()));
+            self.left -= data.len() as u64;
+            if !data.is_empty() {
+                return Poll::Ready(Some(Ok(Frame::data(data))));
+            }
+        }
+        Poll::Ready(None)
+    }
+}
+
+fn at_most(bytes: u64, limit: usize) -> usize {
+    usize::try_from(bytes).map_or(limit, |bytes| bytes.min(limit))
+}
+
+fn number(value: &HeaderValue) -> Option<u64> {
+    value.to_str().ok()?.parse().ok()
+}
+
+/// Reads a range as object_store writes it.
+fn parse(range: &str) -> Option<ByteRange> {
+    let (first, last) = range.strip_prefix("bytes=")?.split_once('-')?;
+    Some(match (first, last) {
+        ("", last) => ByteRange::Last(last.parse().ok()?),
+        (first, "") => ByteRange::From(first.parse().ok()?),
+        (first, last) => ByteRange::Bounded(first.parse().ok()?, last.parse().ok()?),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer(status: u16, range: Option<&str>, body: &'static str) -> HttpResponse {
+        let mut answer = http::Response::builder()
+            .status(status)
+            .header(CONTENT_LENGTH, body.len());
+        if let Some(range) = range {
+            answer = answer.header(CONTENT_RANGE, range);
+        }
+        answer.body(Bytes::from(body).into()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_range_is_taken_from_the_whole() {
+        for (range, shown, expected) in [
+            ("bytes=0-0", "bytes 0-0/10", "0"),
+            ("bytes=3-5", "bytes 3-5/10", "345"),
+            ("bytes=8-99", "bytes 8-9/10", "89"),
+            ("bytes=7-", "bytes 7-9/10", "789"),
+            ("bytes=-2", "bytes 8-9/10", "89"),
+        ] {
+            let whole = answer(200, None, "0123456789");
+            let part = partial(whole, &HeaderValue::from_static(range)).unwrap();
+            assert_eq!(part.status(), 206);
+            assert_eq!(part.headers()[CONTENT_RANGE], shown);
+            assert_eq!(part.into_body().bytes().await.unwrap(), expected, "{range}");
+        }
+        let beyond = HeaderValue::from_static("bytes=10-12");
+        let refused = partial(answer(200, None, "0123456789"), &beyond);
+        assert!(refused.is_err(), "{refused:?}");
+    }
+
+    #[tokio::test]
+    async fn a_part_that_is_called_the_whole_is_taken_as_it_is() {
+        let range = HeaderValue::from_static("bytes=3-5");
+        for status in [200, 206] {
+            let part = answer(status, Some("bytes 3-5/10"), "345");
+            let part = partial(part, &range).unwrap();
+            assert_eq!(part.status(), 206);
+            assert_eq!(part.into_body().bytes().await.unwrap(), "345");
+        }
+    }
+}

@@ -1,0 +1,537 @@
+//! A circuit breaker: while a service is too slow, requests to it fail at once. So callers do not wait, and
+//! the service is not overloaded when it comes back.
+//!
+//! The bucket has one, and so have the requests of clients for which a node asks the leader. An example with
+//! the usual rules for the bucket:
+//!
+//! ```text
+//! 0 s    the bucket hangs, and 8 callers want to read
+//! 3 s    no answer has begun, so 8 of 8 calls are slow: the breaker opens, and further calls fail at once
+//! 6 s    it is half-open: the next call tries the bucket, and the others still fail at once
+//! 7 s    the call was answered after 1 s: the breaker closes, and all calls pass again
+//! ```
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+/// The window is counted in so many parts, and forgotten part by part.
+const PARTS: u64 = 10;
+
+/// When a breaker opens, and for how long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BreakerRules {
+    /// A call is slow when its answer begins later than this, or when it fails.
+    pub slow_ms: u64,
+    /// The calls that ended within this time count.
+    pub window_ms: u64,
+    /// The breaker opens when at least this part of them were slow.
+    pub slow_percent: u64,
+    /// With fewer calls, it stays closed. With 0, it never opens.
+    pub calls_min: u64,
+    /// How long calls fail at once, before one may try.
+    pub recovery_ms: u64,
+}
+
+/// Whether calls pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BreakerStatus {
+    /// All do.
+    Closed,
+    /// One tries the service; the others fail at once.
+    HalfOpen,
+    /// All fail at once.
+    Open,
+}
+
+/// A breaker that callers share. Clones are the same breaker.
+#[derive(Clone, Debug)]
+pub struct CircuitBreaker {
+    shared: Arc<SharedBreaker>,
+}
+
+#[derive(Debug)]
+struct SharedBreaker {
+    began: Instant,
+    state: Mutex<BreakerState>,
+}
+
+/// A call that the breaker let pass. If it is dropped before its end is told, it says nothing about the
+/// service, and the next call may try.
+#[derive(Debug)]
+#[must_use]
+pub struct BreakerCall {
+    breaker: CircuitBreaker,
+    phase: u64,
+    is_told: bool,
+}
+
+/// The rules as a state machine without a clock: `now` is the time since the breaker was made.
+#[derive(Debug)]
+struct BreakerState {
+    name: &'static str,
+    rules: BreakerRules,
+    gate: Gate,
+    /// The number of changes of `gate`. What a call tells only counts in the phase in which it began.
+    phase: u64,
+}
+
+#[derive(Debug)]
+enum Gate {
+    Closed(CallCounts),
+    Open { until: Duration },
+    HalfOpen,
+}
+
+/// The calls of one window.
+#[derive(Debug, Default)]
+struct CallCounts(VecDeque<PartCounts>);
+
+#[derive(Debug)]
+struct PartCounts {
+    /// Counted from the start of the breaker.
+    part: u64,
+    calls: u64,
+    slow: u64,
+}
+
+impl BreakerRules {
+    /// Returns the usual rules: half of the calls in 5 s open the breaker for 3 s.
+    #[must_use]
+    pub const fn new(slow_ms: u64, calls_min: u64) -> Self {
+        Self {
+            slow_ms,
+            window_ms: 5_000,
+            slow_percent: 50,
+            calls_min,
+            recovery_ms: 3_000,
+        }
+    }
+}
+
+impl BreakerStatus {
+    /// Returns the name in metrics and in `yin status`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Closed => "closed",
+            Self::HalfOpen => "half-open",
+            Self::Open => "open",
+        }
+    }
+}
+
+impl CircuitBreaker {
+    /// Makes a closed breaker. `name` is its label in the metrics.
+    #[must_use]
+    pub fn new(name: &'static str, rules: BreakerRules) -> Self {
+        let state = BreakerState {
+            name,
+            rules,
+            gate: Gate::Closed(CallCounts::default()),
+            phase: 0,
+        };
+        Self {
+            shared: Arc::new(SharedBreaker {
+                began: Instant::now(),
+                state: Mutex::new(state),
+            }),
+        }
+    }
+
+    /// Lets a call pass.
+    ///
+    /// # Errors
+    /// The call has to fail at once. Another one may try after the returned time.
+    pub fn admit(&self) -> Result<BreakerCall, Duration> {
+        let phase = self.lock().admit(self.now())?;
+        Ok(BreakerCall {
+            breaker: self.clone(),
+            phase,
+            is_told: false,
+        })
+    }
+
+    /// Returns after what time a call is slow.
+    #[must_use]
+    pub fn slow_after(&self) -> Duration {
+        Duration::from_millis(self.lock().rules.slow_ms)
+    }
+
+    /// Tells that an answer which had begun broke off.
+    pub fn broke_off(&self) {
+        let now = self.now();
+        let mut state = self.lock();
+        if matches!(state.gate, Gate::Closed(_)) {
+            let phase = state.phase;
+            state.ended(phase, true, now);
+        }
+    }
+
+    /// Tells that the service answered a request that did not pass the breaker: the next call may try.
+    pub fn is_back(&self) {
+        let now = self.now();
+        if let Gate::Open { until } = &mut self.lock().gate {
+            *until = now;
+        }
+    }
+
+    /// Closes the breaker and forgets the calls before: another machine has the service now.
+    pub fn reset(&self) {
+        self.lock().reset();
+    }
+
+    /// Uses other rules. If they differ, the breaker begins anew.
+    pub fn set_rules(&self, rules: BreakerRules) {
+        let mut state = self.lock();
+        if state.rules != rules {
+            state.rules = rules;
+            state.reset();
+        }
+    }
+
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        self.lock().name
+    }
+
+    #[must_use]
+    pub fn status(&self) -> BreakerStatus {
+        let now = self.now();
+        match self.lock().gate {
+            Gate::Closed(_) => BreakerStatus::Closed,
+            Gate::Open { until } if now < until => BreakerStatus::Open,
+            // The next call tries.
+            Gate::Open { .. } | Gate::HalfOpen => BreakerStatus::HalfOpen,
+        }
+    }
+
+    /// Updates this breaker's gauge in the metrics.
+    pub fn report(&self) {
+        let status = match self.status() {
+            BreakerStatus::Closed => 0.0,
+            BreakerStatus::HalfOpen => 1.0,
+            BreakerStatus::Open => 2.0,
+        };
+        metrics::gauge!("yin_breaker_state", "breaker" => self.name()).set(status);
+    }
+
+    fn now(&self) -> Duration {
+        self.shared.began.elapsed()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BreakerState> {
+        // No panic leaves a half-done change here.
+        let state = self.shared.state.lock();
+        state.unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl BreakerCall {
+    /// Waits for `answer`. If `late` ends before, the call counts as slow at that moment, since the answer may
+    /// never come.
+    pub async fn watch<T>(
+        &mut self,
+        late: impl Future<Output = ()>,
+        answer: impl Future<Output = T>,
+    ) -> T {
+        tokio::pin!(answer);
+        tokio::select! {
+            biased;
+            in_time = &mut answer => return in_time,
+            () = late => self.failed(),
+        }
+        answer.await
+    }
+
+    /// Tells that the service answered. Has no effect after [`Self::failed`].
+    pub fn answered(&mut self) {
+        self.tell(false);
+    }
+
+    /// Tells that the service is too slow, or failed.
+    pub fn failed(&mut self) {
+        self.tell(true);
+    }
+
+    fn tell(&mut self, is_slow: bool) {
+        if !std::mem::replace(&mut self.is_told, true) {
+            let now = self.breaker.now();
+            self.breaker.lock().ended(self.phase, is_slow, now);
+        }
+    }
+}
+
+impl Drop for BreakerCall {
+    fn drop(&mut self) {
+        if !self.is_told {
+            let now = self.breaker.now();
+            self.breaker.lock().gave_up(self.phase, now);
+        }
+    }
+}
+
+impl BreakerState {
+    /// Returns the phase of a call that may pass, or how long the others have to wait.
+    fn admit(&mut self, now: Duration) -> Result<u64, Duration> {
+        match self.gate {
+            Gate::Closed(_) => {}
+            Gate::Open { until } if now < until => return Err(until - now),
+            Gate::Open { .. } => self.change(Gate::HalfOpen),
+            Gate::HalfOpen => return Err(Duration::ZERO),
+        }
+        Ok(self.phase)
+    }
+
+    fn ended(&mut self, phase: u64, is_slow: bool, now: Duration) {
+        if phase != self.phase {
+            return;
+        }
+        let is_too_slow = match &mut self.gate {
+            Gate::Closed(counts) => {
+                let (calls, slow) = counts.add(&self.rules, is_slow, now);
+                let is_enough = self.rules.calls_min > 0 && calls >= self.rules.calls_min;
+                is_enough && slow * 100 >= calls * self.rules.slow_percent
+            }
+            Gate::HalfOpen => is_slow,
+            Gate::Open { .. } => return,
+        };
+        if is_too_slow {
+            let until = now + Duration::from_millis(self.rules.recovery_ms);
+            self.change(Gate::Open { until });
+        } else if matches!(self.gate, Gate::HalfOpen) {
+            self.change(Gate::Closed(CallCounts::default()));
+        }
+    }
+
+    fn gave_up(&mut self, phase: u64, now: Duration) {
+        if phase == self.phase && matches!(self.gate, Gate::HalfOpen) {
+            self.change(Gate::Open { until: now });
+        }
+    }
+
+    fn reset(&mut self) {
+        let closed = Gate::Closed(CallCounts::default());
+        if matches!(self.gate, Gate::Closed(_)) {
+            // Calls that are under way belong to what was before, too.
+            self.phase += 1;
+            self.gate = closed;
+        } else {
+            self.change(closed);
+        }
+    }
+
+    fn change(&mut self, gate: Gate) {
+        let to = match gate {
+            Gate::Open { .. } => BreakerStatus::Open,
+            Gate::HalfOpen => BreakerStatus::HalfOpen,
+            Gate::Closed(_) => BreakerStatus::Closed,
+        };
+        if to == BreakerStatus::Closed {
+            tracing::info!(breaker = self.name, "calls pass again");
+        } else if matches!(self.gate, Gate::Closed(_)) {
+            tracing::warn!(
+                breaker = self.name,
+                "too many calls were slow: further ones fail at once, until one that tries is answered"
+            );
+        }
+        metrics::counter!("yin_breaker_changes_total", "breaker" => self.name, "to" => to.name())
+            .increment(1);
+        self.phase += 1;
+        self.gate = gate;
+    }
+}
+
+impl CallCounts {
+    /// Returns the calls of the window, and how many of them were slow.
+    fn add(&mut self, rules: &BreakerRules, is_slow: bool, now: Duration) -> (u64, u64) {
+        let part_ms = (rules.window_ms / PARTS).max(1);
+        let part = u64::try_from(now.as_millis()).unwrap_or(u64::MAX) / part_ms;
+        while self.0.front().is_some_and(|it| it.part + PARTS <= part) {
+            self.0.pop_front();
+        }
+        if self.0.back().is_none_or(|it| it.part < part) {
+            self.0.push_back(PartCounts {
+                part,
+                calls: 0,
+                slow: 0,
+            });
+        }
+        if let Some(last) = self.0.back_mut() {
+            last.calls += 1;
+            last.slow += u64::from(is_slow);
+        }
+        let counts = self.0.iter();
+        counts.fold((0, 0), |(calls, slow), it| {
+            (calls + it.calls, slow + it.slow)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const RULES: BreakerRules = BreakerRules {
+        slow_ms: 10,
+        window_ms: 1_000,
+        slow_percent: 50,
+        calls_min: 4,
+        recovery_ms: 100,
+    };
+
+    fn breaker(rules: BreakerRules) -> BreakerState {
+        BreakerState {
+            name: "test",
+            rules,
+            gate: Gate::Closed(CallCounts::default()),
+            phase: 0,
+        }
+    }
+
+    fn ms(ms: u64) -> Duration {
+        Duration::from_millis(ms)
+    }
+
+    /// Runs calls one after the other.
+    fn call(breaker: &mut BreakerState, at_ms: u64, slow: &[bool]) {
+        for is_slow in slow {
+            let phase = breaker.admit(ms(at_ms)).unwrap();
+            breaker.ended(phase, *is_slow, ms(at_ms));
+        }
+    }
+
+    #[test]
+    fn opens_at_half_of_enough_calls_rests_tries_and_closes() {
+        let mut breaker = breaker(RULES);
+        call(&mut breaker, 0, &[true, true, false]);
+        assert_eq!(breaker.admit(ms(1)), Ok(0), "too few calls");
+        call(&mut breaker, 2, &[false]);
+        assert_eq!(breaker.admit(ms(52)), Err(ms(50)));
+        let trial = breaker.admit(ms(102)).unwrap();
+        assert_eq!(breaker.admit(ms(103)), Err(ms(0)), "one at a time");
+        breaker.ended(trial, true, ms(110));
+        assert_eq!(breaker.admit(ms(209)), Err(ms(1)));
+        let trial = breaker.admit(ms(210)).unwrap();
+        breaker.ended(trial, false, ms(211));
+        call(&mut breaker, 212, &[true, true, true]);
+        assert!(breaker.admit(ms(213)).is_ok(), "it counts anew");
+    }
+
+    #[test]
+    fn fewer_slow_calls_than_half_and_old_ones_do_not_open_it() {
+        let mut breaker = breaker(RULES);
+        call(&mut breaker, 0, &[false, true, false, false, true]);
+        assert!(breaker.admit(ms(1)).is_ok(), "2 of 5 are slow");
+        call(&mut breaker, 1_000, &[true, true, true]);
+        assert!(breaker.admit(ms(1_001)).is_ok(), "3 calls in the window");
+        call(&mut breaker, 1_002, &[true]);
+        assert!(breaker.admit(ms(1_003)).is_err());
+    }
+
+    #[test]
+    fn a_call_from_before_says_nothing_about_now() {
+        let mut breaker = breaker(RULES);
+        let old = breaker.admit(ms(0)).unwrap();
+        call(&mut breaker, 0, &[true; 4]);
+        let trial = breaker.admit(ms(100)).unwrap();
+        breaker.ended(old, false, ms(101));
+        breaker.gave_up(old, ms(101));
+        assert_eq!(breaker.admit(ms(101)), Err(ms(0)), "the trial goes on");
+        breaker.gave_up(trial, ms(102));
+        assert!(breaker.admit(ms(102)).is_ok(), "the next one tries");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_without_an_answer_counts_when_it_is_late() {
+        let rules = BreakerRules {
+            calls_min: 1,
+            ..RULES
+        };
+        let breaker = CircuitBreaker::new("test", rules);
+        let mut hanging = breaker.admit().unwrap();
+        let late = tokio::time::sleep(breaker.slow_after());
+        let never = hanging.watch(late, std::future::pending::<()>());
+        assert!(tokio::time::timeout(ms(11), never).await.is_err());
+        assert_eq!(breaker.status(), BreakerStatus::Open);
+        assert!(breaker.admit().is_err());
+        breaker.is_back();
+        let mut trial = breaker.admit().unwrap();
+        assert_eq!(breaker.status(), BreakerStatus::HalfOpen);
+        let late = tokio::time::sleep(breaker.slow_after());
+        assert_eq!(trial.watch(late, async { 7 }).await, 7);
+        trial.answered();
+        assert_eq!(breaker.status(), BreakerStatus::Closed);
+    }
+
+    #[derive(Clone, Copy, Debug)]
+    enum Step {
+        Admit,
+        /// Ends the oldest or the newest request in flight; `None`: it is dropped.
+        End {
+            is_oldest: bool,
+            is_slow: Option<bool>,
+        },
+        Wait {
+            ms: u64,
+        },
+    }
+
+    fn step() -> impl Strategy<Value = Step> {
+        let is_slow = prop_oneof![1 => Just(None), 1 => Just(Some(false)), 3 => Just(Some(true))];
+        prop_oneof![
+            4 => Just(Step::Admit),
+            4 => (any::<bool>(), is_slow).prop_map(|(is_oldest, is_slow)| Step::End { is_oldest, is_slow }),
+            1 => (0..150_u64).prop_map(|ms| Step::Wait { ms }),
+        ]
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+        /// Checks these rules for any order of calls: at most one request tries. Requests are refused no
+        /// longer than `recovery_ms` without a trial, and never without enough slow calls.
+        #[test]
+        fn laws(calls_min in 0..4_u64, steps in prop::collection::vec(step(), 0..200)) {
+            let mut breaker = breaker(BreakerRules { calls_min, ..RULES });
+            let (mut now, mut in_flight, mut slow) = (ms(0), Vec::new(), 0_u64);
+            for step in steps {
+                match step {
+                    Step::Admit => match breaker.admit(now) {
+                        Ok(phase) => in_flight.push(phase),
+                        Err(wait) => {
+                            prop_assert!(calls_min > 0 && slow * 2 >= calls_min, "refused without reason");
+                            prop_assert!(wait <= ms(RULES.recovery_ms));
+                            let trials = in_flight.iter().filter(|it| **it == breaker.phase).count();
+                            prop_assert_eq!(trials, usize::from(wait == ms(0)), "all wait for one trial");
+                        }
+                    },
+                    Step::End { is_oldest, is_slow } => {
+                        let Some(phase) = (if is_oldest && !in_flight.is_empty() {
+                            Some(in_flight.remove(0))
+                        } else {
+                            in_flight.pop()
+                        }) else { continue };
+                        match is_slow {
+                            Some(is_slow) => breaker.ended(phase, is_slow, now),
+                            None => breaker.gave_up(phase, now),
+                        }
+                        slow += u64::from(is_slow == Some(true));
+                    }
+                    Step::Wait { ms: time } => now += ms(time),
+                }
+            }
+            // In any state, a working service is used again after one recovery.
+            now += ms(RULES.recovery_ms);
+            for phase in in_flight {
+                breaker.gave_up(phase, now);
+            }
+            prop_assert!(breaker.admit(now).is_ok(), "stays open for ever");
+        }
+    }
+}

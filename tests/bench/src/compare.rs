@@ -1,0 +1,202 @@
+//! Compares this build with an older one: the processor time that the nodes need for a feed and for a like.
+//!
+//! Two clusters run at the same time and get the same requests in turn. The nodes of the new build do everything by
+//! which operators can watch them: they send traces, open the ports for metrics and profiles, find out where clients
+//! are, and their metrics are read every second.
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use axum::Router;
+use axum::http::StatusCode;
+use clap::Args;
+use harness::client::{ask_admin, provide_tls};
+use load::Scenario;
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::process::log_folder;
+use crate::small::Small;
+use crate::spread::Spread;
+
+const NODES: usize = 3;
+const SCENARIOS: [Scenario; 2] = [Scenario::Feed, Scenario::Like];
+const SCRAPE_EVERY: Duration = Duration::from_secs(1);
+const SCRAPE_WITHIN: Duration = Duration::from_secs(10);
+
+#[derive(Args)]
+pub(crate) struct Compare {
+    /// The built `yin` binary; use a release build.
+    #[arg(long)]
+    yin: PathBuf,
+    /// An older build that was made in the same way.
+    #[arg(long)]
+    before: PathBuf,
+    /// City data for the new build: see `admin.city_data`.
+    #[arg(long)]
+    city_data: Option<PathBuf>,
+    /// Directory for data; the contents of its `compare` folder are deleted.
+    #[arg(long, default_value = "data/bench")]
+    dir: PathBuf,
+    /// Number of measurements of each build for a feed, and of those for a like.
+    #[arg(long, default_value_t = 10)]
+    pairs: usize,
+    /// Seconds of one measurement, after a warm-up of a fifth of that.
+    #[arg(long, default_value_t = 5.0)]
+    seconds: f64,
+    /// Fails if the median of the new build is more than this part of the older one's.
+    #[arg(long, default_value_t = 1.05)]
+    at_most: f64,
+}
+
+impl Compare {
+    /// Measures both builds and prints their medians.
+    ///
+    /// # Errors
+    /// Also when the new build takes too long.
+    pub(crate) fn run(&self) -> Result<()> {
+        ensure!(
+            self.pairs > 0 && self.seconds > 0.0,
+            "nothing to measure in no time"
+        );
+        let dir = self.dir.join("compare");
+        forget(&dir)?;
+        std::fs::create_dir_all(&dir).with_context(|| format!("making {}", dir.display()))?;
+        let dir = dir.canonicalize()?;
+        let logs = log_folder(&dir)?;
+        // Logs are kept after an error, since they show its cause.
+        let is_fast = self
+            .measure(&dir, &logs)
+            .with_context(|| format!("logs are in {}", logs.display()))?;
+        forget(&dir)?;
+        forget(&logs)?;
+        ensure!(
+            is_fast,
+            "the new build takes more than {} of the older one's time",
+            self.at_most
+        );
+        Ok(())
+    }
+
+    /// Returns whether the new build is fast enough.
+    fn measure(&self, dir: &Path, logs: &Path) -> Result<bool> {
+        let watchers = Watchers::start()?;
+        let start = |yin: &Path, name: &str, watch: bool| {
+            let yin = yin.canonicalize();
+            let yin = yin.with_context(|| format!("looking for the yin of `{name}`"))?;
+            let (dir, logs) = (dir.join(name), logs.join(name));
+            Small::start_with(&yin, &dir, &logs, NODES, Scenario::Like, |cluster| {
+                if watch {
+                    cluster.watch(&watchers.collector, self.city_data.as_deref())?;
+                }
+                Ok(())
+            })
+        };
+        let mut before = start(&self.before, "before", false)?;
+        let mut now = start(&self.yin, "now", true)?;
+        let nodes = now.cluster().data_directories();
+        watchers.read_metrics(&nodes);
+        let mut is_fast = true;
+        for scenario in SCENARIOS {
+            let (mut times_before, mut times_now) = (Vec::new(), Vec::new());
+            for pair in 1..=self.pairs {
+                let mut sides = [
+                    (&mut before, "before", &mut times_before),
+                    (&mut now, "now", &mut times_now),
+                ];
+                // Something else may slow down each second measurement.
+                if pair % 2 == 0 {
+                    sides.reverse();
+                }
+                for (small, name, times) in sides {
+                    small.turn_to(scenario);
+                    let name = format!("{} {name}", scenario.name());
+                    let sample = small.sample(self.seconds, pair, &name)?;
+                    ensure!(sample.figures.done > 0, "{name}: nothing succeeded");
+                    times.push(sample.server_cpu_us);
+                }
+            }
+            let spread = |times: Vec<f64>| Spread::of(times).context("nothing was measured");
+            let (before, now) = (spread(times_before)?, spread(times_now)?);
+            let ratio = now.median / before.median;
+            println!(
+                "{}: {} µs before, {} µs now, which is {ratio:.3} of it",
+                scenario.name(),
+                before.text(1),
+                now.text(1)
+            );
+            is_fast &= ratio <= self.at_most;
+        }
+        watchers.check(&nodes)?;
+        Ok(is_fast)
+    }
+}
+
+/// What the nodes of the new build are watched with.
+struct Watchers {
+    runtime: Runtime,
+    /// URL of a collector that takes all traces and forgets them.
+    collector: String,
+}
+
+impl Watchers {
+    fn start() -> Result<Self> {
+        provide_tls();
+        // It shares the processors with what is measured.
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build();
+        let runtime = runtime.context("starting a thread")?;
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"));
+        let listener = listener.context("listening for traces")?;
+        let collector = format!("http://{}", listener.local_addr()?);
+        runtime.spawn(async move {
+            let takes_all: Router = Router::new().fallback(async || StatusCode::OK);
+            if let Err(error) = axum::serve(listener, takes_all).await {
+                eprintln!("the collector ended: {error}");
+            }
+        });
+        Ok(Self { runtime, collector })
+    }
+
+    /// Reads the metrics of the nodes with these data directories, as Prometheus would.
+    fn read_metrics(&self, nodes: &[PathBuf]) {
+        for data in nodes {
+            let data = data.clone();
+            self.runtime.spawn(async move {
+                let mut seconds = tokio::time::interval(SCRAPE_EVERY);
+                loop {
+                    seconds.tick().await;
+                    if let Err(error) = ask_admin(&data, "metrics", SCRAPE_WITHIN).await {
+                        eprintln!("{}: {error:#}", data.display());
+                    }
+                }
+            });
+        }
+    }
+
+    /// Checks that the collector got traces. Otherwise the nodes did less than they should.
+    fn check(&self, nodes: &[PathBuf]) -> Result<()> {
+        for data in nodes {
+            let asked = ask_admin(data, "metrics", SCRAPE_WITHIN);
+            let (_, metrics) = self.runtime.block_on(asked)?;
+            let mut lines = metrics.lines();
+            let sent = lines.find_map(|line| line.strip_prefix("yin_traces_sent_total "));
+            ensure!(
+                sent.is_some_and(|sent| sent != "0"),
+                "{} sent no traces",
+                data.display()
+            );
+        }
+        Ok(())
+    }
+}
+
+fn forget(folder: &Path) -> Result<()> {
+    if folder.exists() {
+        std::fs::remove_dir_all(folder)
+            .with_context(|| format!("removing {}", folder.display()))?;
+    }
+    Ok(())
+}

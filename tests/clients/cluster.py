@@ -1,0 +1,136 @@
+"""Starts an S3 server and nodes of the built binary, for the scripts in this folder. They use real proxies and
+libraries of other languages, so they are not in Rust. Needs only Python's standard library."""
+import contextlib
+import json
+import os
+import pathlib
+import random
+import re
+import signal
+import socket
+import subprocess
+import time
+import urllib.parse
+import urllib.request
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PATIENCE_S = 60
+KEYS = {"YIN_S3_ACCESS_KEY": "test", "YIN_S3_SECRET_KEY": "test-secret-key"}
+
+
+def free_port():
+    """A port on loopback that is free now. The kernel never gives it to an outgoing connection, which could take it
+    while a server restarts."""
+    while True:
+        with contextlib.suppress(OSError):
+            with socket.create_server(("127.0.0.1", random.randrange(10_240, 32_768))) as server:
+                return server.getsockname()[1]
+
+
+def until(what, found):
+    """Waits until `found()` returns something true, and returns it. Fails after PATIENCE_S seconds."""
+    end = time.monotonic() + PATIENCE_S
+    while True:
+        last = None
+        try:
+            if result := found():
+                return result
+        except (OSError, ValueError) as error:
+            last = error
+        if time.monotonic() > end:
+            raise SystemExit(f"waited {PATIENCE_S} s in vain for {what}: {last}")
+        time.sleep(0.05)
+
+
+def call(url, method="GET", headers=None, **parameters):
+    """Sends a request with parameters in its query, as the app does. Returns the JSON of the answer."""
+    query = urllib.parse.urlencode(parameters)
+    request = urllib.request.Request(f"{url}?{query}", method=method, headers=headers or {})
+    with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
+        return json.load(answer)
+
+
+def register(url, name):
+    """Registers a user, and returns `user_id` and `token`."""
+    login = call(f"{url}/douyin/user/register/", "POST", username=name, password="password")
+    assert login["status_code"] == 0, login
+    return login
+
+
+class Cluster:
+    """An S3 server and `count` nodes. `urls` are the addresses of their HTTP ports."""
+
+    def __init__(self, yin, work, count, config=""):
+        self.yin, self.work, self.processes = str(yin), pathlib.Path(work), {}
+        self.config = self.work / "yin.toml"
+        self.config.write_text(config)
+        # The user's own settings are for other nodes.
+        kept = {name: value for name, value in os.environ.items() if not name.startswith("YIN_")}
+        self.environment = kept | KEYS
+        self.s3, ports = free_port(), [free_port() for _ in range(count)]
+        self.cluster = [free_port() for _ in range(count)]
+        self.urls = [f"http://127.0.0.1:{port}" for port in ports]
+
+    def __enter__(self):
+        try:
+            self.start("s3", "dev", "s3", "--listen", f"127.0.0.1:{self.s3}", "--dir", self.work / "s3")
+            until("the S3 server", lambda: socket.create_connection(("127.0.0.1", self.s3), 1).close() or True)
+            self.ask("init", 0)
+            for node in range(len(self.urls)):
+                joins = ["--join", f"127.0.0.1:{self.cluster[0]}", "--token", self.token()] if node else []
+                self.start_node(node, *joins)
+            until("all nodes to vote", lambda: len(self.status(0)["voters"]) == min(len(self.urls), 3))
+        except BaseException:
+            self.stop()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
+    def ask(self, command, node, *flags):
+        """Runs a command of `yin` with the data of a node. Returns what it prints."""
+        command = [self.yin, command, "--data", self.work / f"node{node}", *flags]
+        done = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
+        # 3: it was answered, with a warning.
+        assert done.returncode in [0, 3], f"{command}: {done.stdout}{done.stderr}"
+        return done.stdout
+
+    def status(self, node):
+        """What `yin status` knows of a node."""
+        return json.loads(self.ask("status", node, "--output", "json"))
+
+    def token(self):
+        """A join token for one more node."""
+        return re.search(r"YINJOIN-\S+", self.ask("token", 0)).group()
+
+    def start_node(self, node, *flags):
+        """Starts a node and waits until it is ready."""
+        port = urllib.parse.urlsplit(self.urls[node]).port
+        self.start(
+            f"node{node}", "serve", "--config", self.config, "--data", self.work / f"node{node}",
+            "--http-listen", f"127.0.0.1:{port}", "--cluster-listen", f"127.0.0.1:{self.cluster[node]}",
+            "--s3-endpoint", f"http://127.0.0.1:{self.s3}", "--s3-path-style", *flags,
+        )
+        ready = f"{self.urls[node]}/readyz"
+        until(f"node {node} to be ready", lambda: urllib.request.urlopen(ready, timeout=5).status == 200)
+
+    def start(self, name, *arguments):
+        with open(self.work / f"{name}.log", "a", encoding="utf-8") as log:
+            command = [self.yin, *arguments]
+            self.processes[name] = subprocess.Popen(command, env=self.environment, stdout=log, stderr=log)
+
+    def log(self, node):
+        return (self.work / f"node{node}.log").read_text()
+
+    def kill(self, node):
+        """`kill -9`, and waits until the process is gone."""
+        process = self.processes.pop(f"node{node}")
+        process.send_signal(signal.SIGKILL)
+        process.wait()
+
+    def stop(self):
+        for process in self.processes.values():
+            with contextlib.suppress(ProcessLookupError):
+                process.kill()
+            process.wait()

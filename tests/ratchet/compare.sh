@@ -1,0 +1,98 @@
+#!/usr/bin/env bash
+# Compares what a feed and a like cost in this tree and at an older commit. It counts the instructions and the
+# allocations of the thread that answers a request. If there are over 3 % more here, it exits with 1.
+#
+#   tests/ratchet/compare.sh [COMMIT]    default: the last commit before the settings of the whole cluster, the
+#                                        circuit breakers and the sensitive words
+#
+# Both trees must have the same crates around the API, because both run the program `reads` of this tree.
+set -euo pipefail
+shopt -s inherit_errexit
+
+YIN_ROCKSDB=static
+export YIN_ROCKSDB
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
+
+commit=${1:-c9e55109}
+more_max=3
+here=$YIN_ROOT
+old=$YIN_CACHE/compare/$commit
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+if ! command -v valgrind >/dev/null; then
+    echo "compare: valgrind is missing: apt-get install valgrind" >&2
+    exit 2
+fi
+if ! git -C "$here" cat-file -e "$commit^{commit}" 2>/dev/null; then
+    echo "compare: this clone does not reach back to $commit: git fetch --unshallow" >&2
+    exit 2
+fi
+
+# Builds `reads` in a tree and moves it away, since the next build has the same target directory.
+build() {
+    (
+        # shellcheck source=/dev/null
+        source "$1/deploy/env.sh"
+        cd "$1"
+        deploy/rocksdb.sh static
+        cargo build --release --locked -p ratchet --bin reads
+    ) >&2
+    mv "$CARGO_TARGET_DIR/release/reads" "$2"
+}
+
+# Prints how many instructions and allocations this many requests took, with the start of the program.
+count() {
+    local program=$1 kind=$2 requests=$3
+    if ! valgrind --tool=callgrind --toggle-collect=ratchet::Served::ask --separate-threads=yes \
+        --compress-strings=no --callgrind-out-file="$scratch/profile" \
+        "$program" --kind "$kind" --requests "$requests" --users 20 --videos 60 --edges 8 \
+        >"$scratch/log" 2>&1; then
+        cat "$scratch/log" >&2
+        exit 2
+    fi
+    awk '
+        /^summary: / { instructions = $2 }
+        /^cfn=/ { callee = substr($0, 5) }
+        /^calls=/ && callee ~ /^(malloc|calloc|realloc|memalign|aligned_alloc|posix_memalign)$/ {
+            allocations += substr($1, 7)
+        }
+        END { print instructions + 0, allocations + 0 }
+    ' "$scratch/profile-01"
+}
+
+# Prints the cost of one request. The difference of two runs leaves out the start.
+cost() {
+    local few many
+    few=$(count "$1" "$2" 200)
+    many=$(count "$1" "$2" 600)
+    echo "$few $many" | awk '{ printf "%.0f %.1f\n", ($3 - $1) / 400, ($4 - $2) / 400 }'
+}
+
+mkdir -p "$old"
+git -C "$here" archive "$commit" | tar -x -C "$old"
+cp -p "$here"/tests/ratchet/src/*.rs "$old/tests/ratchet/src/"
+# The API of an older commit may lack this field of `NodeParts`.
+if ! grep -q 'pub follows: ' "$old/api/src/server/app.rs"; then
+    sed -i '/^ *follows: /d' "$old/tests/ratchet/src/lib.rs"
+fi
+build "$old" "$scratch/before"
+build "$here" "$scratch/now"
+
+for kind in feed feed_with_viewer like; do
+    before=$(cost "$scratch/before" "$kind")
+    now=$(cost "$scratch/now" "$kind")
+    echo "$kind $before $now"
+done | awk -v max="$more_max" '
+    function compare(what, before, now) {
+        more = before > 0 ? 100 * (now / before - 1) : 100
+        printf "%-18s %-13s %10s %10s %+8.1f %%\n", $1, what, before, now, more
+        if (more > max) exceeded = 1
+    }
+    BEGIN { printf "%-18s %-13s %10s %10s %10s\n", "a request", "of its thread", "before", "now", "more" }
+    { compare("instructions", $2, $4); compare("allocations", $3, $5) }
+    END {
+        if (exceeded) print "over " max " % more"
+        exit exceeded
+    }
+'

@@ -1,0 +1,45 @@
+//! An operator that changes how long logins are valid. Each registration reads that when it is applied. If
+//! two nodes applied one by different settings, their states would differ, which an invariant finds.
+use std::time::Duration;
+
+use model::command::{Operation, Reply};
+use model::setting::{self, ChangeSettings, SettingEdit};
+use raft::interface::{Consistency, Written};
+
+use super::Client;
+use super::stage::proposal;
+
+const LIFETIME: &str = "token.lifetime_days";
+
+impl Client {
+    /// Changes the setting, unless another client changes it meanwhile.
+    pub(super) async fn change_settings(&mut self, node: u64) {
+        let within = Duration::from_millis(self.lobby.shape.write_timeout_ms);
+        let reading = self.lobby.doors.on(node, move |replica| async move {
+            let reading = replica.read(Consistency::Local, within).await.ok()?;
+            let stored = setting::stored(&reading.view).ok()?;
+            Some(stored.get(LIFETIME).map_or(0, |setting| setting.revision))
+        });
+        // The node may be down.
+        let Ok(Some(Some(seen))) = tokio::time::timeout(within * 2, reading).await else {
+            return;
+        };
+        let edit = SettingEdit {
+            name: LIFETIME.to_owned(),
+            value: self.rng.between(90, 900).to_string(),
+            seen,
+        };
+        let change = Operation::ChangeSettings(ChangeSettings {
+            edits: vec![edit],
+            author: self.mark.clone(),
+            reason: String::new(),
+        });
+        let proposal = proposal(&mut self.rng, change);
+        // After a failure, the next change comes soon.
+        let changed = self.propose(node, proposal).await;
+        let is_done = |written: &Written| written.reply == Reply::Done;
+        if matches!(&changed, Some(Ok(written)) if is_done(written)) {
+            self.lobby.watch.count(|coverage| coverage.settings += 1);
+        }
+    }
+}

@@ -1,0 +1,350 @@
+//! A flood of one kind of work leaves the other routes answering: each kind has places of its own.
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use harness::client::{Client, Login, Outcome, answered, clip};
+use harness::cluster::Node;
+use harness::process::words;
+use harness::wait::{self, PATIENCE};
+use reqwest::{Method, Response};
+use tests::cluster::Cluster;
+use tests::process::run_program;
+use tokio::task::JoinSet;
+
+/// The floods come from another address than the usual requests.
+const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
+/// Requests of a flood that are always on their way.
+const AT_ONCE: usize = 64;
+const LOGIN: &str = "/douyin/user/login/";
+/// Only the places for each kind of work protect the node.
+const WITHOUT_RATES: &str = "[api.limits]
+login_per_address = { per_second = 0, burst = 0 }
+upload_per_address = { per_second = 0, burst = 0 }
+upload_per_user = { per_second = 0, burst = 0 }
+write_per_address = { per_second = 0, burst = 0 }
+write_per_user = { per_second = 0, burst = 0 }
+";
+const COMMENTS: &str = "/douyin/comment/list/";
+
+#[derive(Clone, Copy, Debug)]
+enum FloodKind {
+    LongLists,
+    Logins,
+    Uploads,
+}
+
+const FLOODS: [FloodKind; 3] = [FloodKind::LongLists, FloodKind::Logins, FloodKind::Uploads];
+
+/// The processor of the node. The clients and the bucket get the others.
+const NODES_PROCESSOR: &str = "0";
+
+/// Keeps this process and the bucket off the node's processor, until it is dropped.
+struct OwnProcessors {
+    all: String,
+}
+
+impl OwnProcessors {
+    fn take(cluster: &Cluster) -> Self {
+        let count = std::thread::available_parallelism().expect("a number");
+        assert!(count.get() > 1, "this test needs two processors");
+        let last = count.get() - 1;
+        let bucket = cluster.s3.process.as_ref().expect("it runs").pid();
+        for process in [std::process::id(), bucket] {
+            pin(process, &format!("1-{last}"));
+        }
+        Self {
+            all: format!("0-{last}"),
+        }
+    }
+}
+
+impl Drop for OwnProcessors {
+    fn drop(&mut self) {
+        pin(std::process::id(), &self.all);
+    }
+}
+
+/// Lets all threads of a process run on these processors only.
+fn pin(process: u32, processors: &str) {
+    let arguments = words(&["--all-tasks", "--cpu-list", "--pid", processors]);
+    let arguments = [arguments, vec![process.to_string()]].concat();
+    let (status, _, errors) = run_program("taskset".as_ref(), &arguments);
+    assert!(status.success(), "taskset: {errors}");
+}
+
+/// What all requests of a test are about.
+#[derive(Clone)]
+struct Stage {
+    client: Client,
+    stranger: Client,
+    anna: Login,
+    /// A video with many comments.
+    video: u64,
+}
+
+impl Stage {
+    async fn new(node: &Node, comments: usize) -> Self {
+        let client = node.client();
+        let anna = client.register("anna").await;
+        answered("an upload", client.publish(&anna, "one", clip()).await);
+        let feed = client.get("/douyin/feed/", &[]).await;
+        let stage = Self {
+            stranger: Client::at_address(node.url(), Some(STRANGER)),
+            video: feed["video_list"][0]["id"].as_u64().expect("a video"),
+            client,
+            anna,
+        };
+        let mut writers = JoinSet::new();
+        for writer in 0..16 {
+            let stage = stage.clone();
+            writers.spawn(async move {
+                for number in (writer..comments).step_by(16) {
+                    let text = format!("comment number {number}");
+                    let written = stage.client.comment(&stage.anna, stage.video, &text).await;
+                    answered("a comment", written);
+                }
+            });
+        }
+        while let Some(written) = writers.join_next().await {
+            written.expect("all comments are written");
+        }
+        stage
+    }
+
+    /// Sends one request of a flood, and waits for all of its answer, which may be a refusal.
+    async fn flood_once(&self, kind: FloodKind) {
+        match kind {
+            FloodKind::LongLists => {
+                self.long_list().await;
+            }
+            FloodKind::Logins => {
+                let parameters = [("username", "anna"), ("password", "secret-1")];
+                drop(self.stranger.try_post(LOGIN, &parameters).await);
+            }
+            FloodKind::Uploads => {
+                drop(self.stranger.publish(&self.anna, "flood", clip()).await);
+            }
+        }
+    }
+
+    /// Asks for all comments of the video. Returns whether all of them came.
+    async fn long_list(&self) -> bool {
+        let request = self.stranger.raw(Method::GET, COMMENTS);
+        let answer = request.query(&[("video_id", self.video)]).send().await;
+        let Ok(answer) = answer.and_then(Response::error_for_status) else {
+            return false;
+        };
+        answer.bytes().await.is_ok()
+    }
+
+    /// Returns how many of the long lists the node sends in a second when it has nothing else to do.
+    async fn lists_per_second(&self, time: Duration) -> f64 {
+        let begun = Instant::now();
+        let mut clients = JoinSet::new();
+        for _ in 0..4 {
+            let stage = self.clone();
+            clients.spawn(async move {
+                let mut count = 0_u32;
+                while begun.elapsed() < time {
+                    assert!(stage.long_list().await, "a list, alone");
+                    count += 1;
+                }
+                count
+            });
+        }
+        let counts = clients.join_all().await;
+        f64::from(counts.iter().sum::<u32>()) / begun.elapsed().as_secs_f64()
+    }
+
+    /// Asks for the long list so often, however long the answers take, until the result is dropped.
+    fn ask_for_lists(&self, per_second: f64) -> JoinSet<()> {
+        let stage = self.clone();
+        let mut flood = JoinSet::new();
+        flood.spawn(async move {
+            let mut requests = JoinSet::new();
+            let mut due = tokio::time::interval(Duration::from_secs_f64(1.0 / per_second));
+            loop {
+                due.tick().await;
+                let stage = stage.clone();
+                requests.spawn(async move { stage.long_list().await });
+                while requests.try_join_next().is_some() {}
+            }
+        });
+        flood
+    }
+
+    /// Floods the node until the result is dropped. Returns when some requests were answered.
+    async fn flood(&self, kind: FloodKind) -> JoinSet<()> {
+        let answers = Arc::new(AtomicU64::new(0));
+        let mut flood = JoinSet::new();
+        for _ in 0..AT_ONCE {
+            let (stage, answers) = (self.clone(), Arc::clone(&answers));
+            flood.spawn(async move {
+                loop {
+                    stage.flood_once(kind).await;
+                    answers.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+        }
+        wait::until("the flood to be answered", PATIENCE, || async {
+            (answers.load(Ordering::Relaxed) > 2).then_some(())
+        })
+        .await;
+        flood
+    }
+
+    /// Sends one of the usual requests, each kind in turn.
+    async fn usual(&self, number: usize) -> Outcome {
+        let Self {
+            client,
+            anna,
+            video,
+            ..
+        } = self;
+        let token = [("token", &anna.token)];
+        match number % 4 {
+            0 => client.send(client.raw(Method::GET, "/douyin/feed/")).await,
+            1 => {
+                let request = client.raw(Method::GET, "/douyin/user/");
+                client.send(request.query(&token)).await
+            }
+            2 => client.favorite(anna, *video, number % 8 == 2).await,
+            _ => {
+                let request = client.raw(Method::GET, "/douyin/message/chat/");
+                let request = request.query(&[("to_user_id", anna.id)]);
+                client.send(request.query(&token)).await
+            }
+        }
+    }
+
+    /// Starts `per_second` of the usual requests a second, however long they take. Returns how long each
+    /// answered one took, sorted, and how many were not answered.
+    async fn measure(&self, per_second: f64, time: Duration) -> (Vec<Duration>, usize) {
+        let begun = Instant::now();
+        let mut requests = JoinSet::new();
+        let mut due = Duration::ZERO;
+        for number in 0.. {
+            due += Duration::from_secs_f64(1.0 / per_second);
+            if due >= time {
+                break;
+            }
+            tokio::time::sleep_until((begun + due).into()).await;
+            let stage = self.clone();
+            requests.spawn(async move {
+                let outcome = stage.usual(number).await;
+                let took = begun.elapsed().saturating_sub(due);
+                matches!(outcome, Outcome::Answered(_)).then_some(took)
+            });
+        }
+        let answers = requests.join_all().await;
+        let mut times: Vec<Duration> = answers.iter().copied().flatten().collect();
+        times.sort();
+        let failed = answers.len() - times.len();
+        (times, failed)
+    }
+
+    /// Returns how many of the usual requests the node answers in a second.
+    async fn capacity(&self, time: Duration) -> f64 {
+        let begun = Instant::now();
+        let mut clients = JoinSet::new();
+        for first in 0..16 {
+            let stage = self.clone();
+            clients.spawn(async move {
+                let mut count = 0;
+                while begun.elapsed() < time {
+                    answered("alone", stage.usual(first + count).await);
+                    count += 1;
+                }
+                count
+            });
+        }
+        let counts = clients.join_all().await;
+        let count = u32::try_from(counts.iter().sum::<usize>()).expect("a small number");
+        f64::from(count) / begun.elapsed().as_secs_f64()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flood_of_one_kind_leaves_the_others_answering() {
+    let cluster = Cluster::start_configured(1, "[api]\nlists_max = 4\n").await;
+    let node = &cluster.nodes[0];
+    let stage = Stage::new(node, 300).await;
+    for kind in FLOODS {
+        let flood = stage.flood(kind).await;
+        for number in 0..16 {
+            let what = format!("an answer beside {kind:?}");
+            wait::until(&what, PATIENCE, || async {
+                let outcome = stage.usual(number).await;
+                matches!(outcome, Outcome::Answered(_)).then_some(())
+            })
+            .await;
+        }
+        drop(flood);
+    }
+    // The operator sees which client it was.
+    wait::until("the refused client", PATIENCE, || async {
+        let refused = node.ask("limits").ok()?;
+        let clients = refused.as_array()?.iter();
+        let mut clients =
+            clients.filter(|it| it["limit"] == "lists" && it["client"] == "127.0.0.9");
+        clients.next()?["refused"].as_u64()
+    })
+    .await;
+}
+
+/// The node has one processor, and the clients have the others.
+#[tokio::test(flavor = "multi_thread")]
+async fn beside_a_flood_the_others_are_at_most_three_times_slower() {
+    if std::env::var_os("YIN_LONG").is_none() {
+        println!("left out: it needs YIN_LONG=1 and two processors without other work");
+        return;
+    }
+    let pinned = words(&["taskset", "--cpu-list", NODES_PROCESSOR]);
+    let mut cluster = Cluster::start_with(1, |_, node| node.under = pinned.clone()).await;
+    cluster.configure(WITHOUT_RATES);
+    cluster.stop(0).await;
+    cluster.run(0);
+    cluster.nodes[0].ready().await;
+    let _processors = OwnProcessors::take(&cluster);
+    let stage = Stage::new(&cluster.nodes[0], 5_000).await;
+    let time = Duration::from_secs(10);
+    let lists = stage.lists_per_second(time).await;
+    let quarter = stage.capacity(time).await / 4.0;
+    let (alone, failed) = stage.measure(quarter, time).await;
+    assert_eq!(failed, 0, "alone");
+    println!("{lists:.1} lists a second. Others, alone, {quarter:.0} a second:");
+    show(&alone, failed);
+    let mut slow = Vec::new();
+    for kind in FLOODS {
+        let flood = match kind {
+            FloodKind::LongLists => stage.ask_for_lists(10.0 * lists),
+            FloodKind::Logins | FloodKind::Uploads => stage.flood(kind).await,
+        };
+        let (beside, failed) = stage.measure(quarter, time).await;
+        drop(flood);
+        println!("beside {kind:?}:");
+        show(&beside, failed);
+        let is_answered = failed * 100 <= beside.len() + failed;
+        let is_quick = |percent| of(&beside, percent) <= 3 * of(&alone, percent);
+        if !is_answered || !is_quick(50) || !is_quick(90) {
+            slow.push(kind);
+        }
+    }
+    assert!(slow.is_empty(), "{slow:?} kept others waiting");
+}
+
+/// Returns the time within which so many percent of the answers came.
+fn of(times: &[Duration], percent: usize) -> Duration {
+    let place = times.len().saturating_sub(1) * percent / 100;
+    times.get(place).copied().unwrap_or(Duration::MAX)
+}
+
+fn show(times: &[Duration], failed: usize) {
+    let [half, most, nearly_all] = [50, 90, 99].map(|percent| of(times, percent));
+    println!(
+        "  50 % within {half:?}, 90 % within {most:?}, 99 % within {nearly_all:?}, {failed} of {} failed",
+        times.len() + failed
+    );
+}

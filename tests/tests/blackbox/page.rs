@@ -1,0 +1,145 @@
+//! The page for operators: what it tells of all nodes, what it shows in a browser while a node dies, and what it
+//! costs a node.
+use std::path::PathBuf;
+use std::time::Duration;
+
+use harness::cluster::{KEYS, Node};
+use harness::process::words;
+use harness::wait::{self, PATIENCE};
+use reqwest::header::{ETAG, IF_NONE_MATCH};
+use reqwest::{Method, StatusCode};
+use serde_json::Value;
+use tests::cluster::Cluster;
+use tokio::process::Command;
+use tokio::time::interval;
+
+use crate::{app, browser};
+
+/// Names the folder for the pictures. Default: `tmp/page` in cargo's target directory.
+const PICTURES: &str = "YIN_PAGE_PICTURES";
+
+/// How often the page asks its node.
+const EVERY: Duration = Duration::from_secs(5);
+/// How often it asks while its cost is measured: for a minute.
+const QUESTIONS: u32 = 12;
+/// The unit of processor times in `/proc`.
+const CLOCK_TICK: Duration = Duration::from_millis(10);
+
+/// Starts three nodes in three zones. Each has the page.
+async fn cluster() -> Cluster {
+    let mut zones = ["frankfurt", "paris", "zurich"].into_iter();
+    Cluster::start_with(3, |_, node| {
+        let zone = zones.next().expect("one for each node");
+        node.extra = words(&["--zone", zone, "--admin-listen", "127.0.0.1:0"]);
+    })
+    .await
+}
+
+/// Returns the address and the password of a node's page, as `yin status` tells them.
+fn page_of(node: &Node) -> (String, String) {
+    let status = node.ask("status").expect("a status");
+    let text = |name: &str| {
+        let text = status["page"][name].as_str();
+        text.expect("the admin port is open").to_owned()
+    };
+    let token = std::fs::read_to_string(text("token_file")).expect("a token");
+    (text("url"), token.trim().to_owned())
+}
+
+#[tokio::test]
+async fn the_page_says_what_to_do_when_a_node_dies() {
+    let cluster = cluster().await;
+    let (url, token) = page_of(&cluster.nodes[0]);
+    let overview = wait::until("all nodes to tell their part", PATIENCE, || async {
+        let text = cluster.nodes[0].told_operators("overview").await;
+        let overview: Value = serde_json::from_str(&text).expect("JSON");
+        let nodes = overview["nodes"].as_array()?;
+        let is_told = nodes.len() == 3 && nodes.iter().all(|node| node["requests"].is_u64());
+        is_told.then_some(text)
+    })
+    .await;
+    for secret in [token.as_str(), &cluster.token, KEYS[1].1] {
+        assert!(!overview.contains(secret), "{overview}");
+    }
+    if app::is_set("YIN_WITHOUT_CHROMIUM") {
+        println!("the rest is left out: it needs Chromium and Node.js");
+        return;
+    }
+    let advice = "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_CHROMIUM=1 leaves \
+                  out this test";
+    let (node, chromium) = (
+        browser::installed("node", advice),
+        browser::installed("chromium", advice),
+    );
+    let usual = || PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("page");
+    let pictures = std::env::var_os(PICTURES).map_or_else(usual, PathBuf::from);
+    std::fs::create_dir_all(&pictures).expect("a folder");
+    let tools = app::run(&mut Command::new(app::root().join("deploy/app-tools.sh"))).await;
+    let victim = &cluster.nodes[2];
+    let number = victim.ask("status").expect("a status")["node"].to_string();
+    let pid = victim.process.as_ref().expect("it runs").pid();
+    let mut looking = Command::new(node);
+    looking
+        .arg(app::root().join("tests/app/operators.mjs"))
+        .arg(chromium)
+        .arg(pictures)
+        .args([&url, &token, &cluster.nodes[1].url()])
+        .arg(format!("{number}={pid}"))
+        .env("YIN_APP_TOOLS", tools.trim());
+    println!("{}", app::run(&mut looking).await);
+}
+
+/// Returns the processor time that a node has used.
+fn processor_time(node: &Node) -> Duration {
+    let pid = node.process.as_ref().expect("it runs").pid();
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("it runs");
+    // The name of the program, in brackets, may contain spaces. User and system time are fields 14 and 15.
+    let (_, fields) = stat.rsplit_once(") ").expect("a name in brackets");
+    let times = fields.split(' ').skip(11).take(2);
+    let ticks: u32 = times.map(|it| it.parse::<u32>().expect("a number")).sum();
+    CLOCK_TICK * ticks
+}
+
+/// Returns the processor time that a node uses in a minute. With `is_open`, it is asked as an open page does.
+async fn time_of_a_minute(node: &Node, is_open: bool) -> Duration {
+    let (url, token) = page_of(node);
+    let page = node.client().at(url.trim_end_matches('/'));
+    let mut tag = None;
+    let mut ticks = interval(EVERY);
+    ticks.tick().await;
+    let before = processor_time(node);
+    for _ in 0..QUESTIONS {
+        if is_open {
+            let mut asked = page.raw(Method::GET, "/overview");
+            if let Some(tag) = tag {
+                asked = asked.header(IF_NONE_MATCH, tag);
+            }
+            let answer = asked.basic_auth("anna", Some(&token)).send().await;
+            let answer = answer.expect("answered");
+            let status = answer.status();
+            assert!(
+                status == StatusCode::OK || status == StatusCode::NOT_MODIFIED,
+                "{status}"
+            );
+            tag = answer.headers().get(ETAG).cloned();
+            answer.bytes().await.expect("a whole answer");
+        }
+        ticks.tick().await;
+    }
+    processor_time(node) - before
+}
+
+#[tokio::test]
+async fn the_page_costs_a_node_at_most_a_hundredth_of_a_core() {
+    if !app::is_set("YIN_LONG") {
+        println!("left out: it takes two minutes, and needs YIN_LONG=1");
+        return;
+    }
+    let cluster = cluster().await;
+    let node = &cluster.nodes[0];
+    let closed = time_of_a_minute(node, false).await;
+    let open = time_of_a_minute(node, true).await;
+    println!("processor time in a minute: {closed:?}, and {open:?} with the page");
+    let most = EVERY * QUESTIONS / 100;
+    assert!(open.saturating_sub(closed) <= most, "{closed:?}, {open:?}");
+}

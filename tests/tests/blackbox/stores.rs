@@ -1,0 +1,280 @@
+//! Stores that answer otherwise than AWS, blobs that were damaged there, and keys that a machine gets from AWS.
+//!
+//! `tests/stores` does more of this with real servers of other projects.
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use harness::client::{Client, answered, clip, upload};
+use harness::process::{path, yin};
+use harness::wait::{self, PATIENCE};
+use reqwest::header::RANGE;
+use reqwest::multipart::Part;
+use reqwest::{Method, StatusCode};
+use serde_json::json;
+use tests::cluster::Cluster;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+
+/// Stands between a node and its S3 server. Answers that begin with `usual` then begin with `odd`, and come
+/// `late`.
+async fn odd_store(
+    server: SocketAddr,
+    usual: &'static str,
+    odd: &'static str,
+    late: Duration,
+) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = listener.local_addr().expect("it is bound");
+    tokio::spawn(async move {
+        while let Ok((node, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                let store = TcpStream::connect(server).await?;
+                let (mut asked, mut answers) = node.into_split();
+                let (mut answered, mut asks) = store.into_split();
+                let asking = tokio::io::copy(&mut asked, &mut asks);
+                let answering = async {
+                    let mut buffer = vec![0; 64 << 10];
+                    loop {
+                        let read = answered.read(&mut buffer).await?;
+                        let answer = &buffer[..read];
+                        let rest = answer.strip_prefix(usual.as_bytes());
+                        match rest {
+                            _ if read == 0 => return std::io::Result::Ok(()),
+                            None => answers.write_all(answer).await?,
+                            Some(rest) => {
+                                tokio::time::sleep(late).await;
+                                answers.write_all(odd.as_bytes()).await?;
+                                answers.write_all(rest).await?;
+                            }
+                        }
+                    }
+                };
+                tokio::select! {
+                    end = asking => end.map(drop),
+                    end = answering => end,
+                }
+            });
+        }
+    });
+    address
+}
+
+/// Gives the keys of the S3 server away, as AWS does to its machines, and to programs with a web identity.
+async fn metadata_service() -> SocketAddr {
+    let [(_, access_key), (_, secret_key)] = harness::cluster::KEYS;
+    let keys = json!({
+        "AccessKeyId": access_key,
+        "SecretAccessKey": secret_key,
+        "Token": "session",
+        "Expiration": "2099-01-01T00:00:00Z",
+    });
+    let keys_of_identity = format!(
+        "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+         <AccessKeyId>{access_key}</AccessKeyId><SecretAccessKey>{secret_key}</SecretAccessKey>\
+         <SessionToken>session</SessionToken><Expiration>2099-01-01T00:00:00Z</Expiration>\
+         </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
+    );
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = listener.local_addr().expect("it is bound");
+    tokio::spawn(async move {
+        while let Ok((mut node, _)) = listener.accept().await {
+            let mut request = vec![0; 4096];
+            let read = node.read(&mut request).await.unwrap_or_default();
+            let request = String::from_utf8_lossy(&request[..read]).into_owned();
+            let body = match request.split(' ').nth(1) {
+                Some("/latest/api/token") => "of-this-service".to_owned(),
+                Some("/latest/meta-data/iam/security-credentials/") => "node".to_owned(),
+                Some(path) if path.contains("WebIdentityToken=of-this-node") => {
+                    keys_of_identity.clone()
+                }
+                _ => keys.to_string(),
+            };
+            let answer = format!(
+                "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            );
+            // A node that has gone away asks again.
+            drop(node.write_all(answer.as_bytes()).await);
+        }
+    });
+    address
+}
+
+/// Starts the node with another S3 server than the cluster's.
+async fn use_store(cluster: &mut Cluster, store: SocketAddr) {
+    let config = cluster.dir.path().join("yin.toml");
+    let node = &mut cluster.nodes[0];
+    let command = node.command(&yin(), &config, store);
+    node.start(command).expect("a node can be started");
+    node.ready().await;
+}
+
+async fn publish(client: &Client, name: &str) -> String {
+    let author = client.register(name).await;
+    let published = answered("publish", client.publish(&author, name, clip()).await);
+    assert_eq!(published["status_code"], 0, "{published}");
+    let feed = client.get_newest("/douyin/feed/", &[]).await;
+    let url = feed["video_list"][0]["play_url"].as_str();
+    url.expect("a url").to_owned()
+}
+
+/// Returns all files below a directory that are videos.
+fn videos(dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).expect("a directory");
+    let paths = entries.map(|entry| entry.expect("it can be read").path());
+    let found = paths.flat_map(|path| match path.is_dir() {
+        true => videos(&path),
+        false => vec![path],
+    });
+    found
+        .filter(|path| path.extension().is_some_and(|kind| kind == "mp4"))
+        .collect()
+}
+
+#[tokio::test]
+async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.kill(0);
+    // As `rclone serve s3` does.
+    let store = odd_store(
+        cluster.s3.address,
+        "HTTP/1.1 206 Partial Content",
+        "HTTP/1.1 200 OK",
+        Duration::ZERO,
+    );
+    use_store(&mut cluster, store.await).await;
+    let client = cluster.nodes[0].client();
+    let url = publish(&client, "anna").await;
+    let whole = reqwest::get(&url).await.expect("an answer");
+    let whole = whole.bytes().await.expect("the video");
+    let viewer = reqwest::Client::new();
+    // More than the failures after which a node leaves its store alone for a while.
+    for first in 0..8 {
+        let part = viewer.get(&url).header(RANGE, format!("bytes={first}-99"));
+        let part = part.send().await.expect("an answer");
+        assert_eq!(part.status(), StatusCode::PARTIAL_CONTENT);
+        let part = part.bytes().await.expect("the part");
+        assert!(part == whole[first..100], "from {first} on");
+    }
+    publish(&client, "berta").await;
+
+    for path in videos(&cluster.dir.path().join("s3/yin")) {
+        let file = std::fs::File::options().write(true).open(path);
+        let cut = file.expect("a video").set_len(whole.len() as u64 / 2);
+        cut.expect("it can be cut");
+    }
+    let answer = reqwest::get(&url).await.expect("an answer");
+    assert_eq!(answer.status(), StatusCode::NOT_FOUND);
+    let why = "bytes are missing in the bucket";
+    cluster.nodes[0].says(why).await;
+}
+
+/// Publishes a video with keys from AWS's services, which these variables name.
+async fn publishes_with(variables: &[(&str, &str)]) {
+    let mut cluster = Cluster::start(1).await;
+    cluster.kill(0);
+    let none = [("YIN_S3_ACCESS_KEY", ""), ("YIN_S3_SECRET_KEY", "")];
+    let changed = none.iter().chain(variables);
+    let changed = changed.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    cluster.nodes[0].environment.extend(changed);
+    cluster.run(0);
+    cluster.nodes[0].ready().await;
+    publish(&cluster.nodes[0].client(), "anna").await;
+}
+
+#[tokio::test]
+async fn a_machine_with_a_role_needs_no_keys() {
+    let service = format!("http://{}", metadata_service().await);
+    publishes_with(&[("AWS_METADATA_ENDPOINT", service.as_str())]).await;
+}
+
+#[tokio::test]
+async fn a_web_identity_needs_no_keys() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let identity = dir.path().join("identity");
+    std::fs::write(&identity, "of-this-node").expect("written");
+    let service = format!("http://{}", metadata_service().await);
+    let variables = [
+        ("AWS_ROLE_ARN", "arn:aws:iam::1:role/node"),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", path(&identity)),
+        ("AWS_ENDPOINT_URL_STS", &service),
+    ];
+    publishes_with(&variables).await;
+}
+
+/// Such a store answers later than a node waits by default.
+#[tokio::test]
+async fn a_slow_store_works_with_more_patience() {
+    if std::env::var_os("YIN_LONG").is_none() {
+        println!("left out: it needs YIN_LONG=1");
+        return;
+    }
+    let mut cluster = Cluster::start(1).await;
+    cluster.kill(0);
+    cluster.configure("[s3]\nanswer_timeout_ms = 15_000\n");
+    let late = Duration::from_millis(4_500);
+    let store = odd_store(cluster.s3.address, "HTTP/1.1 2", "HTTP/1.1 2", late);
+    use_store(&mut cluster, store.await).await;
+    let url = publish(&cluster.nodes[0].client(), "anna").await;
+    let video = reqwest::get(url).await.expect("an answer");
+    assert!(video.bytes().await.expect("the video") == clip());
+}
+
+/// Returns the files of unfinished uploads in the S3 server's directory.
+fn unfinished(dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).expect("a directory");
+    let paths = entries.map(|entry| entry.expect("it can be read").path());
+    let is_unfinished = |path: &PathBuf| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        name.starts_with('.') && name.contains("upload")
+    };
+    paths.filter(is_unfinished).collect()
+}
+
+/// Some stores keep unfinished uploads in memory. The node has the bytes.
+#[tokio::test]
+async fn a_store_that_restarts_and_forgets_half_an_upload_does_not_cost_it() {
+    const ROOM: u32 = 24 << 20;
+    let mut cluster = Cluster::start(1).await;
+    let client = cluster.nodes[0].client();
+    let author = client.register("anna").await;
+    // Behind the clip, there is a box that players skip.
+    let mut video = clip();
+    video.extend(ROOM.to_be_bytes());
+    video.extend(b"free");
+    video.resize(clip().len() + ROOM as usize, 7);
+
+    let (sender, pieces) = mpsc::channel::<std::io::Result<Vec<u8>>>(1);
+    let body = futures_util::stream::unfold(pieces, async |mut pieces| {
+        pieces.recv().await.map(|piece| (piece, pieces))
+    });
+    let part = Part::stream(reqwest::Body::wrap_stream(Box::pin(body))).file_name("large.mp4");
+    let form = upload(&author.token, "large", part);
+    let request = client.raw(Method::POST, "/douyin/publish/action/");
+    let published = tokio::spawn(harness::client::send(request.multipart(form)));
+    let (first, rest) = video.split_at(12 << 20);
+    sender.send(Ok(first.to_vec())).await.expect("it is taken");
+    let store = cluster.dir.path().join("s3");
+    let is_part = |path: &PathBuf| path.to_string_lossy().contains(".part-");
+    wait::until("a part to arrive", PATIENCE, || async {
+        unfinished(&store).iter().any(is_part).then_some(())
+    })
+    .await;
+
+    cluster.s3.kill();
+    for file in unfinished(&store) {
+        std::fs::remove_file(file).expect("deleted");
+    }
+    cluster.start_s3().await;
+    sender.send(Ok(rest.to_vec())).await.expect("it is taken");
+    drop(sender);
+    let published = published.await.expect("no panic").outcome;
+    let published = answered("publish", published);
+    assert_eq!(published["status_code"], 0, "{published}");
+    let feed = client.get_newest("/douyin/feed/", &[]).await;
+    let url = feed["video_list"][0]["play_url"].as_str().expect("a url");
+    let played = reqwest::get(url).await.expect("an answer");
+    assert!(played.bytes().await.expect("the video") == video);
+}
