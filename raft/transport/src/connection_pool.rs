@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
-use quinn::{ClientConfig, Connection};
+use quinn::{ClientConfig, Connection, ConnectionError};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -31,6 +31,22 @@ const UNIDENTIFIED_MAX: usize = 1024;
 
 type Dialled = Option<Result<Arc<PeerConnection>, String>>;
 
+/// Why a dial gave no connection.
+struct DialFailure {
+    why: String,
+    /// An answer came, but not with the certificate that was asked for.
+    is_stranger: bool,
+}
+
+impl From<String> for DialFailure {
+    fn from(why: String) -> Self {
+        Self {
+            why,
+            is_stranger: false,
+        }
+    }
+}
+
 /// Dials connections as this node.
 pub(crate) struct Dialler {
     pub(crate) endpoint: quinn::Endpoint,
@@ -49,7 +65,7 @@ impl Dialler {
         &self,
         address: SocketAddr,
         expected: Option<PeerId>,
-    ) -> Result<PeerConnection, String> {
+    ) -> Result<PeerConnection, DialFailure> {
         let (connection, proven) = self.connect(address, expected).await?;
         let (peer, renewals) = proven;
         let objection = match expected {
@@ -61,7 +77,8 @@ impl Dialler {
         };
         if let Some(why) = objection {
             connection.close(close_codes::BAD_CERTIFICATE, why.as_bytes());
-            return Err(why);
+            let is_stranger = expected.is_some_and(|expected| expected != peer);
+            return Err(DialFailure { why, is_stranger });
         }
         self.counters.count_dialled(peer);
         Ok(PeerConnection::new(
@@ -82,7 +99,8 @@ impl Dialler {
 
     /// Returns the node that answers at `address`, by its certificate. It can be this node.
     pub(crate) async fn who_is_at(&self, address: SocketAddr) -> Result<PeerId, String> {
-        let (connection, (peer, _)) = self.connect(address, None).await?;
+        let connected = self.connect(address, None).await;
+        let (connection, (peer, _)) = connected.map_err(|failure| failure.why)?;
         connection.close(close_codes::BYE, b"");
         Ok(peer)
     }
@@ -104,7 +122,7 @@ impl Dialler {
         &self,
         address: SocketAddr,
         expected: Option<PeerId>,
-    ) -> Result<(Connection, (PeerId, u64)), String> {
+    ) -> Result<(Connection, (PeerId, u64)), DialFailure> {
         let name = match expected {
             Some(peer) => node_name(&self.cluster_id, peer),
             None => cluster_name(&self.cluster_id),
@@ -118,12 +136,16 @@ impl Dialler {
         let connection = timeout(DIAL_TIME, connecting)
             .await
             .map_err(|_| format!("{address} does not answer"))?
-            .map_err(|error| format!("{address}: {error}"))?;
+            .map_err(|error| DialFailure {
+                why: format!("{address}: {error}"),
+                // This side ended the handshake.
+                is_stranger: matches!(error, ConnectionError::TransportError(_)),
+            })?;
         match self.proven_peer(&connection) {
             Ok(proven) => Ok((connection, proven)),
             Err(why) => {
                 connection.close(close_codes::BAD_CERTIFICATE, why.as_bytes());
-                Err(why)
+                Err(why.into())
             }
         }
     }
@@ -144,9 +166,13 @@ struct PoolEntries {
 
 impl PoolEntries {
     /// Returns the peer at `address`. If several peers claim that address, only one
-    /// that is connected there counts.
+    /// that is connected there counts. A peer does not count either if another node answered in its place: nodes
+    /// that swap their addresses find each other only by messages to any node at an address.
     fn at(&self, address: SocketAddr) -> Option<Arc<PoolEntry>> {
-        let is_there = |entry: &&Arc<PoolEntry>| entry.state().address == address;
+        let is_there = |entry: &&Arc<PoolEntry>| {
+            let state = entry.state();
+            state.address == address && !state.has_met_stranger
+        };
         let said: Vec<_> = self.peers.values().filter(is_there).collect();
         let found = match said[..] {
             [only] => Some(only),
@@ -256,6 +282,8 @@ struct EntryState {
     /// Number of address changes. The result of a dial from before a change is ignored.
     moves: u64,
     failures: u32,
+    /// The last dial of this address reached another node.
+    has_met_stranger: bool,
     /// The round trip of the last connection.
     round_trip: Duration,
     phase: Phase,
@@ -289,6 +317,7 @@ impl PoolEntry {
                 address,
                 moves: 0,
                 failures: 0,
+                has_met_stranger: false,
                 round_trip: Duration::ZERO,
                 phase: Phase::Idle,
             }),
@@ -358,12 +387,14 @@ impl PoolEntry {
     fn finish_dial(
         &self,
         moves: u64,
-        dialled: Result<Arc<PeerConnection>, String>,
+        dialled: Result<Arc<PeerConnection>, DialFailure>,
     ) -> Result<Arc<PeerConnection>, String> {
         let mut state = self.state();
         if state.moves != moves {
             return Err("the peer moved meanwhile".into());
         }
+        state.has_met_stranger = dialled.as_ref().is_err_and(|failure| failure.is_stranger);
+        let dialled = dialled.map_err(|failure| failure.why);
         match &dialled {
             Ok(connection) => {
                 state.failures = 0;
@@ -383,6 +414,7 @@ impl PoolEntry {
         if before != address {
             state.moves += 1;
             state.failures = 0;
+            state.has_met_stranger = false;
             if let Phase::Up(connection) = std::mem::replace(&mut state.phase, Phase::Idle) {
                 connection.quic.close(close_codes::MOVED, b"the peer moved");
             }
