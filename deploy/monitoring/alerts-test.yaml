@@ -309,6 +309,15 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 50h
         exp_samples: [{ labels: '{alertname="YinBackupOld"}', value: 1 }]
+  - name: YinBackupFails
+    interval: 1m
+    input_series:
+      - { series: 'yin_backup_failures_total{job="yin",instance="n1"}', values: '0x20 1x4 2x4 3x4' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 24m }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 32m
+        exp_samples: [{ labels: '{alertname="YinBackupFails"}', value: 1 }]
   - name: YinPasswordsGuessed
     interval: 1m
     input_series:

@@ -270,6 +270,14 @@ groups:
           summary: "The latest backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
           description: "`yin status` on the nodes says why none is made. `yin backup` makes one now."
 
+      # A node tries a failed backup again every five minutes. One failure, such as a mistyped place, does not count.
+      - alert: YinBackupFails
+        expr: increase(yin_backup_failures_total[15m]) >= 2
+        labels: { severity: warning }
+        annotations:
+          summary: "Backups fail at {{ $labels.instance }}"
+          description: "`yin status` at this node says why."
+
       - alert: YinPasswordsGuessed
         expr: sum by (job) (increase(yin_http_limited_total{scope="wrong_passwords"}[10m])) > 100
         labels: { severity: warning }

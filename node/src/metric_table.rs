@@ -101,7 +101,7 @@ fn describe_cluster() {
     describe_counter!(
         "yin_backup_failures_total",
         Unit::Count,
-        "Backups and test restores of this node that failed: yin status says why"
+        "Backups, test restores and copies of the log that failed at this node: yin status says why"
     );
     describe_counter!(
         "yin_leader_moves_total",

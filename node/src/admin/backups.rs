@@ -73,7 +73,7 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<Vec<ListedB
 /// Returns warnings about backups that failed or did not happen.
 pub(crate) fn warnings(admin: &AdminContext) -> Vec<String> {
     let options = admin.settings.used().backup.clone();
-    let mut warnings: Vec<String> = admin.backups.failure().into_iter().collect();
+    let mut warnings = admin.backups.failures();
     if let (Some(place), Some(latest)) = (options.to, admin.backups.latest()) {
         let age_h = age_h(&latest);
         if age_h > MISSED * options.every_h {

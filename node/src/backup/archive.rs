@@ -115,7 +115,14 @@ async fn next_after(index: u64, log: &SegmentLog, store: &BackupStore) -> Result
     let parts = parts(store).await?;
     let reach = reach(index, &parts);
     if let Some(part) = parts.iter().find(|part| part.last == reach) {
-        let kept = part.read(store).await?;
+        let kept = match part.read(store).await {
+            Ok(kept) => kept,
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::warn!(error, "the log since the latest backup is kept again");
+                return Ok(index + 1);
+            }
+        };
         let own = log.read(reach..reach + 1, 1).context("reading the log")?;
         if kept.last() != own.last() {
             // Another history, or this node is behind. Then some entries are kept twice.

@@ -60,6 +60,27 @@ pub(crate) enum LaterEntries {
     OfNode(Arc<SegmentLog>),
 }
 
+/// The copied state with the later entries that were asked for. It still belongs to the old cluster.
+pub(crate) struct Replayed {
+    state: Arc<dyn StateStore>,
+    /// The node that was copied.
+    owner: DirectoryOwner,
+    /// The last entry that was taken, and when the last write in it happened.
+    pub(crate) index: u64,
+    pub(crate) written_ms: u64,
+    pub(crate) left_out: Option<LeftOut>,
+}
+
+impl Replayed {
+    /// Returns a view of the state.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub(crate) fn view(&self) -> Result<SharedView> {
+        Ok(self.state.read()?.view)
+    }
+}
+
 /// What the new cluster begins with.
 pub(crate) struct Restored {
     pub(crate) cluster_id: String,
@@ -114,26 +135,19 @@ impl NewDirectory {
         Ok(Self(directory))
     }
 
-    /// Applies `later` entries to the state that was copied here, up to `target`. Then makes the identity of
-    /// a new cluster, whose first node owns this directory. `owner` is the node that was copied.
+    /// Applies `later` entries to the state that was copied here, up to `target`. `owner` is the node that was
+    /// copied.
     ///
     /// # Errors
-    /// When the copy is damaged, the log ends before `target`, or the disk fails.
-    pub(crate) async fn found(
+    /// When the copy is damaged, is newer than `target`, the log ends before that entry, or the disk fails.
+    pub(crate) async fn replay(
         &self,
-        owner: &DirectoryOwner,
-        zone: &str,
+        owner: DirectoryOwner,
         later: &LaterEntries,
         target: Option<ReplayTarget>,
-    ) -> Result<Restored> {
-        let directory = &self.0;
-        let options = storage::state::options::Options {
-            open_files_max: OPEN_FILES,
-            ..Default::default()
-        };
+    ) -> Result<Replayed> {
         // A node that runs a drill goes on meanwhile.
-        let state =
-            block_in_place(|| RocksState::open(&directory.state(), owner, options.clone()))?;
+        let state = block_in_place(|| RocksState::open(&self.0.state(), &owner, state_options()))?;
         let state: Arc<dyn StateStore> = Arc::new(state);
         let left_out = match target {
             Some(target) => replay(state.clone(), later, target).await?,
@@ -141,10 +155,44 @@ impl NewDirectory {
         };
         let copied = state.read()?;
         let index = raft::refounding::last_index(&copied.marker)?;
-        let written_ms = time::last_stamp(&copied.view)?.0;
-        let new = NewIdentity::make(&copied.view, zone)?;
-        let changes = refounding::refound(&copied.view, &new.cluster, new.info)?;
+        let written = time::last_stamp(&copied.view)?;
         drop(copied);
+        let is_too_new = match target {
+            Some(ReplayTarget::Index(last)) => index > last,
+            Some(ReplayTarget::Time(last)) => written > last,
+            Some(ReplayTarget::End) | None => false,
+        };
+        ensure!(
+            !is_too_new,
+            "this data begins with entry {index}, written {}: for an earlier moment, take an older backup",
+            manifest::calendar_time(written.0)
+        );
+        Ok(Replayed {
+            state,
+            owner,
+            index,
+            written_ms: written.0,
+            left_out,
+        })
+    }
+
+    /// Makes the identity of a new cluster, whose first node owns this directory.
+    ///
+    /// # Errors
+    /// When the copy is damaged, or the disk fails.
+    pub(crate) async fn found(&self, replayed: Replayed, zone: &str) -> Result<Restored> {
+        let directory = &self.0;
+        let view = replayed.view()?;
+        let new = NewIdentity::make(&view, zone)?;
+        let changes = refounding::refound(&view, &new.cluster, new.info)?;
+        drop(view);
+        let Replayed {
+            state,
+            owner,
+            index,
+            written_ms,
+            left_out,
+        } = replayed;
 
         let new_owner = new.stored.owner()?;
         let log_options = storage::log::segment::Options {
@@ -160,7 +208,7 @@ impl NewDirectory {
         block_in_place(|| {
             // This closes the state.
             drop(state);
-            RocksState::hand_over(&directory.state(), owner, &new_owner, &options)
+            RocksState::hand_over(&directory.state(), &owner, &new_owner, &state_options())
         })?;
         directory.save_seal_key(&new.seal)?;
         // Written last, because with this file the directory belongs to a node.
@@ -173,6 +221,13 @@ impl NewDirectory {
             left_out,
             report,
         })
+    }
+}
+
+fn state_options() -> storage::state::options::Options {
+    storage::state::options::Options {
+        open_files_max: OPEN_FILES,
+        ..Default::default()
     }
 }
 
@@ -267,7 +322,7 @@ async fn replay(
     let end = replay.index();
     if let ReplayTarget::Index(index) = target {
         ensure!(
-            end == index,
+            end >= index,
             "the log that was kept ends with entry {end}, so entry {index} cannot be restored: name that one, \
              or use --latest"
         );

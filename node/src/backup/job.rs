@@ -57,6 +57,8 @@ struct SharedBackups {
     progress: watch::Sender<BackupProgress>,
     /// Why the latest backup or test restore failed, if it did.
     failure: watch::Sender<Option<String>>,
+    /// Why the log is not kept, while that lasts.
+    log_failure: watch::Sender<Option<String>>,
     /// The latest one that this node made.
     own: watch::Sender<Option<BackupRecord>>,
     /// The latest one that any node made.
@@ -142,9 +144,10 @@ impl Backups {
         self.shared.progress.borrow().clone()
     }
 
-    /// Returns why the latest backup or test restore of this node failed, if it did.
-    pub(crate) fn failure(&self) -> Option<String> {
-        self.shared.failure.borrow().clone()
+    /// Returns why the latest backup or test restore of this node failed, and why it cannot keep the log.
+    pub(crate) fn failures(&self) -> Vec<String> {
+        let failures = [&self.shared.failure, &self.shared.log_failure].into_iter();
+        failures.filter_map(|why| why.borrow().clone()).collect()
     }
 
     /// Returns the latest complete backup of the cluster, as far as this node knows.
@@ -392,7 +395,6 @@ impl Backups {
         let mut ticks = interval(LOOK_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut next, mut last) = (None, Instant::now());
-        let mut is_failing = false;
         loop {
             ticks.tick().await;
             let options = job.options();
@@ -408,17 +410,17 @@ impl Backups {
             }
             last = Instant::now();
             let kept = self.keep_log_once(job, &options, &mut next).await;
-            if let Err(error) = &kept {
+            let why = kept.err().map(|error| {
+                format!("writes since the latest backup cannot be restored, since the log is not kept: {error:#}")
+            });
+            let before = self.shared.log_failure.send_replace(why.clone());
+            if let Some(why) = why {
                 next = None;
-                if !is_failing {
-                    let error = format!("{error:#}");
-                    tracing::warn!(
-                        error,
-                        "the log is not kept beside the backups; trying again"
-                    );
+                metrics::counter!("yin_backup_failures_total").increment(1);
+                if before.is_none() {
+                    tracing::error!(why, "the log is not kept beside the backups; trying again");
                 }
             }
-            is_failing = kept.is_err();
         }
     }
 

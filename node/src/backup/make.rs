@@ -9,12 +9,11 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use model::{bucket, level, time, video};
+use model::{level, time};
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use storage::blob::{self, Blobs, ByteRange};
 use storage::free_space::Reserve;
-use storage::state::SharedView;
 use tokio::sync::watch;
 
 use crate::backup::manifest::{self, BEGUN, BackupManifest, BackupName};
@@ -22,15 +21,13 @@ use crate::backup::pace::Pace;
 use crate::backup::place::BackupPlace;
 use crate::backup::store::{self, BackupStore};
 use crate::backup::stored_file::{Checksum, FILES, FileStream, StoredFile};
-use crate::backup::{archive, retention};
+use crate::backup::{archive, retention, videos};
 use crate::data::directory::DataDirectory;
 use crate::data::disk_space;
 use crate::data::log_and_state::LogAndState;
 
 /// Where the links are while a backup is made, below the data directory.
 const WORK: &str = "backup";
-/// So many blobs are read from the state at once.
-const BLOBS_AT_ONCE: usize = 1_000;
 /// So many blobs are in one list of a backup: about 20 MB.
 const BLOBS_LISTED: usize = 100_000;
 
@@ -199,7 +196,9 @@ async fn checkpoint(
     let (state, path) = (source.stores.state.clone(), copy.to_owned());
     let copying = tokio::task::spawn_blocking(move || -> Result<_> {
         let copied = state.checkpoint(&path)?;
-        let blobs = with_blobs.then(|| named_blobs(&copied.view)).transpose()?;
+        let blobs = with_blobs
+            .then(|| videos::named_by(&copied.view))
+            .transpose()?;
         Ok((copied, blobs))
     });
     let (copied, blobs) = copying.await??;
@@ -208,24 +207,6 @@ async fn checkpoint(
     manifest.level = level::of(&copied.view)?;
     // The view ends here, so that compactions may drop old values again.
     Ok(blobs)
-}
-
-/// Returns all videos and covers that a state names.
-fn named_blobs(view: &SharedView) -> Result<Vec<StoredFile>> {
-    let mut files: Vec<StoredFile> = Vec::new();
-    loop {
-        let last = files.last().map(|file| file.path.as_str());
-        let next = bucket::used(view, last, BLOBS_AT_ONCE)?;
-        if next.is_empty() {
-            return Ok(files);
-        }
-        for (key, id) in next {
-            let blobs = video::blobs(view, id)?;
-            let (video, cover) = blobs.with_context(|| format!("{key} belongs to no video"))?;
-            let blob = if video.key == key { video } else { cover };
-            files.push(StoredFile::of_blob(&blob));
-        }
-    }
 }
 
 impl Making<'_> {
@@ -356,7 +337,7 @@ impl Making<'_> {
     async fn copy_blob(&mut self, blob: &StoredFile) -> Result<Option<StoredFile>> {
         let mut file = blob.clone();
         for _ in 0..2 {
-            // A blob never changes.
+            // A blob never changes. To read all videos again for each backup would take hours.
             if self.known.contains(&file.sha256) {
                 return Ok(Some(file));
             }

@@ -19,3 +19,4 @@ pub(crate) mod retention;
 pub(crate) mod safety;
 pub(crate) mod store;
 pub(crate) mod stored_file;
+mod videos;

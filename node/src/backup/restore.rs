@@ -11,18 +11,17 @@ use model::level;
 use model::time::{LEAP_MS_MAX, Timestamp};
 use raft::quorum_recovery::{self, LogExtent};
 use raft::refounding::ReplayTarget;
-use storage::blob::{self, Blobs as _};
 use storage::directory_owner::DirectoryOwner;
 
 use crate::backup::archive::{self, LogPart};
 use crate::backup::cli::RestoreArgs;
-use crate::backup::founder::{LaterEntries, NewDirectory, Restored};
+use crate::backup::founder::{LaterEntries, NewDirectory, Replayed, Restored};
 use crate::backup::manifest::{self, BEGUN, BackupManifest, calendar_time};
 use crate::backup::pace::Pace;
 use crate::backup::place::BackupPlace;
 use crate::backup::store::{self, BackupStore};
 use crate::backup::stored_file::{Checksum, StoredFile};
-use crate::backup::{client, drill};
+use crate::backup::{client, drill, videos};
 use crate::config::settings::{Config, S3Config};
 use crate::data::directory::{DataDirectory, array, is_there};
 use crate::data::log_and_state::{self, OpenResult};
@@ -203,18 +202,18 @@ async fn from_backup(
         for file in &manifest.files {
             copy(&store, file, &directory.0.state(), &pace).await?;
         }
-        if order.with_blobs {
-            copy_blobs(&store, &blobs, s3).await?;
-        }
         let owner = DirectoryOwner {
             cluster_id: manifest.cluster_id.clone(),
             node: manifest.node,
             incarnation: array(&manifest.incarnation)?,
         };
         let later = LaterEntries::Kept(store.clone(), log);
-        directory
-            .found(&owner, &order.zone, &later, order.target)
-            .await
+        let replayed = directory.replay(owner, &later, order.target).await?;
+        check_for_hole(&store, &replayed, order).await?;
+        if order.with_blobs {
+            restore_videos(&store, &replayed, &blobs, order, s3).await?;
+        }
+        directory.found(replayed, &order.zone).await
     };
     let restored = restored.await;
     if is_held && let Err(error) = store.delete(&hold).await {
@@ -308,7 +307,10 @@ async fn check(
         for file in manifest::blobs(store, manifest).await? {
             match store.check(&file, pace).await {
                 Ok(()) => sound.blobs.push(file),
-                Err(damage) => order.bear(&damage)?,
+                Err(damage) => order.bear(&anyhow::anyhow!(
+                    "{damage:#}. It is the copy of {}: if you delete it, the next backup copies that again",
+                    file.path
+                ))?,
             }
         }
     }
@@ -354,35 +356,60 @@ async fn copy(store: &BackupStore, file: &StoredFile, state: &Path, pace: &Pace)
     Ok(())
 }
 
-/// Puts the videos and covers into the bucket that are missing there.
-async fn copy_blobs(store: &BackupStore, blobs: &[StoredFile], s3: &S3Config) -> Result<()> {
-    let bucket = bucket::build(s3)?;
-    for file in blobs {
-        match bucket.size(&file.path).await {
-            Ok(_) => continue,
-            Err(blob::Error::NotFound { .. }) => {}
-            Err(error) => return Err(error).context("looking for a video in the bucket"),
-        }
-        let Some(mut chunks) = store.read(&file.name()).await? else {
-            bail!("{} was deleted meanwhile: try again", file.name());
-        };
-        let mut writer = bucket.create(&file.path, content_type(&file.path)).await?;
-        while let Some(chunk) = chunks.try_next().await? {
-            writer.write(chunk).await?;
-        }
-        writer.finish().await?;
+/// Checks that the replay did not stop early, at a hole in the kept log.
+async fn check_for_hole(
+    store: &BackupStore,
+    replayed: &Replayed,
+    order: &RestoreOrder,
+) -> Result<()> {
+    let has_open_end = matches!(
+        order.target,
+        Some(ReplayTarget::End | ReplayTarget::Time(_))
+    );
+    if !has_open_end || replayed.left_out.is_some() {
+        return Ok(());
     }
+    let end = replayed.index;
+    let parts = archive::parts(store).await?.into_iter().map(|it| it.first);
+    let backups = manifest::complete(store)
+        .await?
+        .into_iter()
+        .map(|it| it.index);
+    let Some(next) = parts.chain(backups).filter(|index| *index > end).min() else {
+        return Ok(());
+    };
+    let hole = format!(
+        "the kept log has a hole from entry {} to {next}, so the restore ends with what was written {}",
+        end + 1,
+        calendar_time(replayed.written_ms)
+    );
+    ensure!(
+        order.despite_damage,
+        "{hole}. If that is enough, use --index {end}. `yin backup list` shows whether there are later backups"
+    );
+    (order.tell)(&format!("warning: {hole}"));
     Ok(())
 }
 
-/// Nodes answer with the type in their state. This one is for other readers of the bucket.
-fn content_type(key: &str) -> &'static str {
-    match key.rsplit_once('.') {
-        Some((_, "mp4" | "mov")) => "video/mp4",
-        Some((_, "webm")) => "video/webm",
-        Some((_, "jpg" | "jpeg")) => "image/jpeg",
-        _ => "application/octet-stream",
+/// Puts the videos and covers of the restored state into the bucket. `checked` are those of the backup.
+async fn restore_videos(
+    store: &BackupStore,
+    replayed: &Replayed,
+    checked: &[StoredFile],
+    order: &RestoreOrder,
+    s3: &S3Config,
+) -> Result<()> {
+    let view = replayed.view()?;
+    let named = tokio::task::spawn_blocking(move || videos::named_by(&view)).await??;
+    let missing = videos::restore(&named, checked, store, &bucket::build(s3)?).await?;
+    if let Some(first) = missing.first() {
+        (order.tell)(&format!(
+            "warning: {} videos and covers are neither in the bucket nor in a backup, so they will not play. \
+             After the start, `yin verify --blobs` names them. The first one is {first:#}",
+            missing.len()
+        ));
     }
+    Ok(())
 }
 
 async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Restored> {
@@ -414,18 +441,11 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     let directory = NewDirectory::begin(data)?;
     let (state, path) = (stores.state.clone(), directory.0.state());
     let copying = tokio::task::spawn_blocking(move || state.checkpoint(&path));
-    let copied = raft::refounding::last_index(&copying.await??.marker)?;
-    if let Some(ReplayTarget::Index(index)) = order.target {
-        ensure!(
-            copied <= index,
-            "the data in {shown} begins with entry {copied}: for an earlier moment, take a backup"
-        );
-    }
+    drop(copying.await??);
     let later = LaterEntries::OfNode(stores.log.clone());
     let target = Some(order.target.unwrap_or(ReplayTarget::End));
-    let restored = directory
-        .found(&identity.owner()?, &order.zone, &later, target)
-        .await?;
+    let replayed = directory.replay(identity.owner()?, &later, target).await?;
+    let restored = directory.found(replayed, &order.zone).await?;
     stores.log.close()?;
     Ok(restored)
 }

@@ -31,20 +31,23 @@ pub(crate) async fn tidy(store: &BackupStore, keep: usize) -> Result<()> {
         archive::forget(store, first).await?;
     }
     let mut needed = BTreeSet::new();
-    for name in kept {
+    for name in &kept {
         let manifest = BackupManifest::read(store, &name.to_string()).await?;
         let blobs = manifest::blobs(store, &manifest).await?;
         let lists = manifest.blob_lists.into_iter().flatten();
         let files = manifest.files.into_iter().chain(lists).chain(blobs);
         needed.extend(files.map(|file| file.sha256));
     }
-    store.folder(FILES).delete_unfinished().await?;
+    if !is_in_use(store).await? {
+        store.folder(FILES).delete_unfinished().await?;
+    }
     for name in store.folder(FILES).names().await? {
         if needed.contains(&name) {
             continue;
         }
-        // Reading the manifests took a while.
-        if is_in_use(store).await? {
+        // Reading the manifests took a while. In this order, since a backup is complete before it is not under
+        // way any more.
+        if is_in_use(store).await? || manifest::complete(store).await? != kept {
             break;
         }
         store.delete(&format!("{FILES}/{name}")).await?;

@@ -215,9 +215,78 @@ async fn each_flipped_byte_is_reported_before_anything_is_written() {
     let without_log = [&restore[..], &["--despite-damage", "--dry-run"]].concat();
     let told = run(&without_log).await.expect("the rest is sound");
     assert!(told.contains(" 0 messages"), "{told}");
+    fs::remove_file(&log[0]).expect("lost");
+    let error = run(&restore)
+        .await
+        .expect_err("the later message is missing");
+    assert!(error.contains("has a hole"), "{error}");
     fs::write(&log[0], sound).expect("repaired");
     let told = run(&restore).await.expect("all is sound again");
     assert!(told.contains(" 1 messages"), "{told}");
+}
+
+/// Waits until the log in this place has so many messages.
+async fn is_kept(place: &Path, messages: usize) {
+    let new = place.with_extension("new");
+    let restore = ["restore", "--latest", "--dry-run", "--from", path(place)];
+    let restore = [&restore[..], &["--data", path(&new)]].concat();
+    wait::until("the log to be kept", PATIENCE, || async {
+        let told = run(&restore).await.ok()?;
+        told.contains(&format!(" {messages} messages"))
+            .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn one_node_keeps_the_log_and_says_when_it_cannot() {
+    if std::env::var_os("YIN_LONG").is_none() {
+        println!("left out: it needs YIN_LONG=1");
+        return;
+    }
+    let cluster = Cluster::start(3).await;
+    let node = &cluster.nodes[0];
+    has_risen(node).await;
+    let client = node.client();
+    let [anna, ben] = [client.register("anna").await, client.register("ben").await];
+    let place = cluster.dir.path().join("backups");
+    config(node, &["set", "backup.log_every_s", "10"]).expect("it is set");
+    config(node, &["set", "backup.to", path(&place)]).expect("it is set");
+    is_kept(&place, 0).await;
+    says(&client, &anna, &ben, "after the backup").await;
+    is_kept(&place, 1).await;
+    let manifests = files_in("backups", &files_below(&place));
+    assert_eq!(manifests.len(), 1, "only one node makes backups");
+
+    // The folder of the log cannot be written for a while.
+    let part = files_in("log", &files_below(&place)).pop().expect("a part");
+    let folder = part.parent().expect("a folder");
+    let away = cluster.dir.path().join("away");
+    fs::rename(folder, &away).expect("moved");
+    fs::write(folder, "").expect("a file is in its place");
+    says(&client, &anna, &ben, "not kept yet").await;
+    let is_told = |node: &Node| {
+        let status = node.ask("status").unwrap_or_default();
+        status["warnings"].to_string().contains("log is not kept")
+    };
+    wait::until("a warning", PATIENCE, || async {
+        cluster.nodes.iter().any(is_told).then_some(())
+    })
+    .await;
+
+    // It comes back with damaged parts. That must not end all further backups.
+    for part in files_below(&away) {
+        fs::write(part, "damaged").expect("written");
+    }
+    fs::remove_file(folder).expect("removed");
+    fs::rename(&away, folder).expect("moved back");
+    wait::until("the warning to end", PATIENCE, || async {
+        (!cluster.nodes.iter().any(is_told)).then_some(())
+    })
+    .await;
+    let backup = ["backup", "--keep", "1", "--data", path(&node.data)];
+    run(&backup).await.expect("a backup");
+    is_kept(&place, 2).await;
 }
 
 /// Returns a valid clip of 8 MiB. After the real clip comes a box that players skip.
@@ -351,28 +420,37 @@ async fn videos_are_restored_and_one_old_disk_is_enough() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];
-    answered("publish", client.publish(&anna, "film", clip()).await);
     let dir = cluster.dir.path().to_owned();
     let (place, new) = (dir.join("backups"), dir.join("new"));
     let data = path(&cluster.nodes[0].data).to_owned();
     let backup = ["backup", "--with-blobs", "--data", &data, "--to"];
     let backup = [&backup[..], &[path(&place)]].concat();
     run(&backup).await.expect("a backup");
+    answered("publish", client.publish(&anna, "film", clip()).await);
+    let published = applied(&cluster.nodes[0]).to_string();
+    says(&client, &anna, &ben, "last words").await;
+    run(&backup).await.expect("a second backup");
 
-    // The new cluster has another bucket, without any video.
+    // The new cluster has another bucket, without any video. It begins with the first backup and the log, and only
+    // the second backup has the video.
     fs::create_dir(dir.join("s3/other")).expect("a bucket is made");
     let endpoint = format!("http://{}", cluster.s3.address);
     let bucket = ["--s3-bucket", "other", "--s3-endpoint", &endpoint];
     let restore = ["restore", "--with-blobs", "--from", path(&place), "--data"];
     let restore = [&restore[..], &[path(&new), "--s3-path-style"], &bucket].concat();
+    let restore = [&restore[..], &["--index", &published]].concat();
     run(&restore).await.expect("restored");
     plays(&start(&cluster, &new, &bucket[..2]).await).await;
 
     // Everything else is lost, and only the directory of a stopped node is left.
-    says(&client, &anna, &ben, "last words").await;
     cluster.stop(0).await;
     let copy = dir.join("copy");
     let restore = ["restore", "--from", &data, "--data", path(&copy)];
+    for earlier in [["--time", "2020-01-01T00:00:00Z"], ["--index", &published]] {
+        let refused = run(&[&restore[..], &earlier].concat()).await;
+        let refused = refused.expect_err("the directory has later writes");
+        assert!(refused.contains("take an older backup"), "{refused}");
+    }
     run(&restore).await.expect("restored");
     let node = start(&cluster, &copy, &[]).await;
     plays(&node).await;

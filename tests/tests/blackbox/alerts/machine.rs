@@ -143,6 +143,10 @@ async fn alerts_about_clocks_certificates_and_backups() {
     assert!(tell(node, &backup), "no backup");
     let old = ["YinCertificateNotRenewed", "YinBackupOld"];
     watched.until_firing(&old, async || {}).await;
+    // The place is a file.
+    let file = watched.cluster.dir.path().join("yin.toml");
+    let fail = async || assert!(!tell(node, &["backup", "--to", path(&file)]));
+    watched.until_firing(&["YinBackupFails"], fail).await;
     for clock in &clocks {
         clock.set_ahead(0).expect("it is set");
     }
@@ -153,4 +157,5 @@ async fn alerts_about_clocks_certificates_and_backups() {
     .await;
     assert!(tell(node, &backup), "no backup");
     watched.until_silent(&old).await;
+    watched.until_silent(&["YinBackupFails"]).await;
 }

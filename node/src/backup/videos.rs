@@ -1,0 +1,90 @@
+//! The videos and covers of a state, and their way from a backup back into a bucket.
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, Result, bail};
+use futures_util::TryStreamExt as _;
+use model::{bucket, video};
+use storage::blob::{self, Blobs};
+use storage::state::SharedView;
+
+use crate::backup::pace::Pace;
+use crate::backup::store::BackupStore;
+use crate::backup::stored_file::StoredFile;
+
+/// So many blobs are read from the state at once.
+const BLOBS_AT_ONCE: usize = 1_000;
+
+/// Returns all videos and covers that a state names.
+///
+/// # Errors
+/// When the state cannot be read.
+pub(crate) fn named_by(view: &SharedView) -> Result<Vec<StoredFile>> {
+    let mut files: Vec<StoredFile> = Vec::new();
+    loop {
+        let last = files.last().map(|file| file.path.as_str());
+        let next = bucket::used(view, last, BLOBS_AT_ONCE)?;
+        if next.is_empty() {
+            return Ok(files);
+        }
+        for (key, id) in next {
+            let blobs = video::blobs(view, id)?;
+            let (video, cover) = blobs.with_context(|| format!("{key} belongs to no video"))?;
+            let blob = if video.key == key { video } else { cover };
+            files.push(StoredFile::of_blob(&blob));
+        }
+    }
+}
+
+/// Puts the `named` videos and covers into the bucket, unless it has them. `checked` are the undamaged ones of the
+/// restored backup. Later ones, which only the log names, are looked for among the files of later backups.
+///
+/// Returns for each one that stays missing why it does.
+///
+/// # Errors
+/// When the bucket does not answer, or the store fails during a copy.
+pub(crate) async fn restore(
+    named: &[StoredFile],
+    checked: &[StoredFile],
+    store: &BackupStore,
+    bucket: &dyn Blobs,
+) -> Result<Vec<anyhow::Error>> {
+    // A blob that differs from its record was copied as it was, under another checksum.
+    let checked: BTreeMap<_, _> = checked.iter().map(|file| (&file.path, file)).collect();
+    let mut missing = Vec::new();
+    for file in named {
+        match bucket.size(&file.path).await {
+            Ok(_) => continue,
+            Err(blob::Error::NotFound { .. }) => {}
+            Err(error) => return Err(error).context("looking for a video in the bucket"),
+        }
+        match checked.get(&file.path) {
+            Some(file) => copy(file, store, bucket).await?,
+            None => match store.check(file, &Pace::unlimited()).await {
+                Ok(()) => copy(file, store, bucket).await?,
+                Err(why) => missing.push(why.context(file.path.clone())),
+            },
+        }
+    }
+    Ok(missing)
+}
+
+async fn copy(file: &StoredFile, store: &BackupStore, bucket: &dyn Blobs) -> Result<()> {
+    let Some(mut chunks) = store.read(&file.name()).await? else {
+        bail!("{} was deleted meanwhile: try again", file.name());
+    };
+    let mut writer = bucket.create(&file.path, content_type(&file.path)).await?;
+    while let Some(chunk) = chunks.try_next().await? {
+        writer.write(chunk).await?;
+    }
+    Ok(writer.finish().await?)
+}
+
+/// Nodes answer with the type in their state. This one is for other readers of the bucket.
+fn content_type(key: &str) -> &'static str {
+    match key.rsplit_once('.') {
+        Some((_, "mp4" | "mov")) => "video/mp4",
+        Some((_, "webm")) => "video/webm",
+        Some((_, "jpg" | "jpeg")) => "image/jpeg",
+        _ => "application/octet-stream",
+    }
+}
