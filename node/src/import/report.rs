@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::admin::table::table;
 
-/// How many notes are printed. The last line says how many more there are.
+/// How many notes stand below the table. The last line says how many more there are.
 const NOTES_MAX: usize = 100;
 
 #[derive(Debug, Default, Serialize)]
@@ -14,7 +14,6 @@ pub(crate) struct ImportReport {
     pub(crate) tallies: Vec<ImportTally>,
     /// What an operator may want to tell users, for example new names.
     notes: Vec<String>,
-    more_notes: u64,
 }
 
 /// The counts of one noun. `read` is the sum of the others.
@@ -32,12 +31,11 @@ pub(crate) struct ImportTally {
 }
 
 impl ImportReport {
+    /// Also prints the note at once. The import may break off, and its next run does not know which users this one
+    /// has renamed.
     pub(crate) fn note(&mut self, note: String) {
-        if self.notes.len() < NOTES_MAX {
-            self.notes.push(note);
-        } else {
-            self.more_notes += 1;
-        }
+        eprintln!("note: {note}");
+        self.notes.push(note);
     }
 
     pub(crate) fn table(&self) -> String {
@@ -64,11 +62,15 @@ impl ImportReport {
                 tally.late, tally.noun
             ));
         }
-        for note in &self.notes {
+        // Those about whole tables come after those about single users.
+        let (earlier, last) = self
+            .notes
+            .split_at(self.notes.len().saturating_sub(NOTES_MAX));
+        for note in last {
             text.push_str(&format!("\nnote: {note}"));
         }
-        if self.more_notes > 0 {
-            text.push_str(&format!("\nand {} more notes", self.more_notes));
+        if !earlier.is_empty() {
+            text.push_str(&format!("\nand {} more notes, above", earlier.len()));
         }
         text
     }
