@@ -8,6 +8,8 @@
 //! spam
 //! # finds these characters anywhere
 //! 敏感词
+//! # finds "$pam", but not "pam"
+//! $pam
 //! # says nothing about "不敏感词典"
 //! +敏感词典
 //! ```
@@ -15,6 +17,7 @@
 //! The node that gets a request decides. The command has the text as all nodes store it.
 mod folded;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::Read as _;
@@ -28,12 +31,43 @@ use crate::options::WordOptions;
 /// The largest file with words: about a million.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
+/// At the ends of a word, these stand for letters or belong to it: `$pam`, `c++`.
+const SIGNS: [char; 8] = ['$', '@', '!', '+', '#', '*', '€', '£'];
+
 /// Finds the words of a list.
 #[derive(Default)]
 pub struct WordFilter {
     /// `None` without words. The allowed ones come last.
     words: Option<AhoCorasick>,
     sensitive: usize,
+    /// For the few words that have some, by their number.
+    signs: BTreeMap<usize, EndSigns>,
+}
+
+/// The [`SIGNS`] at the two ends of a word. Folding drops them, but a text must have them: otherwise `a$$` in the
+/// list would find each `a`.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct EndSigns {
+    before: String,
+    after: String,
+}
+
+impl EndSigns {
+    /// Returns those around the `letters` of a word.
+    fn around(word: &str, letters: Range<usize>) -> Self {
+        let (before, after) = (&word[..letters.start], &word[letters.end..]);
+        Self {
+            before: before[before.trim_end_matches(SIGNS).len()..].to_owned(),
+            after: after[..after.len() - after.trim_start_matches(SIGNS).len()].to_owned(),
+        }
+    }
+
+    /// Returns the place of the `letters` of a text with these signs; `None` if the text lacks them there.
+    fn widen(&self, text: &str, letters: Range<usize>) -> Option<Range<usize>> {
+        let has_them = text[..letters.start].ends_with(&self.before)
+            && text[letters.end..].starts_with(&self.after);
+        has_them.then(|| letters.start - self.before.len()..letters.end + self.after.len())
+    }
 }
 
 impl fmt::Debug for WordFilter {
@@ -57,10 +91,10 @@ impl WordFilter {
                 Some(word) => (&mut allowed, word),
                 None => (&mut sensitive, line),
             };
-            let word = FoldedText::new(word).text;
+            let folded = FoldedText::new(word);
             // A word without letters would be found everywhere.
-            if !word.is_empty() && !line.starts_with('#') {
-                words.push(word);
+            if let Some(letters) = folded.whole().filter(|_| !line.starts_with('#')) {
+                words.push((folded.text, EndSigns::around(word, letters)));
             }
         }
         for words in [&mut sensitive, &mut allowed] {
@@ -73,11 +107,17 @@ impl WordFilter {
         let words = AhoCorasick::builder()
             // The others take five times the memory, or much more.
             .kind(Some(AhoCorasickKind::ContiguousNFA))
-            .build(sensitive.iter().chain(&allowed))
+            .build(sensitive.iter().chain(&allowed).map(|(word, _)| word))
             .map_err(|error| format!("the list of words cannot be used: {error}"))?;
+        let count = sensitive.len();
+        let signs = sensitive.into_iter().chain(allowed).map(|(_, signs)| signs);
+        let signs = signs
+            .enumerate()
+            .filter(|(_, it)| *it != EndSigns::default());
         Ok(Self {
             words: Some(words),
-            sensitive: sensitive.len(),
+            sensitive: count,
+            signs: signs.collect(),
         })
     }
 
@@ -128,8 +168,14 @@ impl WordFilter {
         let folded = FoldedText::new(text);
         let (mut sensitive, mut allowed) = (Vec::new(), Vec::new());
         for found in words.find_overlapping_iter(&folded.text) {
-            if let Some(place) = folded.word(found.range()) {
-                let is_sensitive = found.pattern().as_usize() < self.sensitive;
+            let number = found.pattern().as_usize();
+            let place = folded.word(found.range());
+            let place = place.and_then(|letters| match self.signs.get(&number) {
+                Some(signs) => signs.widen(text, letters),
+                None => Some(letters),
+            });
+            if let Some(place) = place {
+                let is_sensitive = number < self.sensitive;
                 let places = if is_sensitive {
                     &mut sensitive
                 } else {
@@ -203,6 +249,8 @@ mod tests {
             ("这是敏感词吗", "敏感词"),
             ("敏 感　词", "敏 感　词"),
             ("敏*感*词", "敏*感*词"),
+            ("这是敏 感 词吗", "敏 感 词"),
+            ("这是敏*感*词吗", "敏*感*词"),
             ("a Bad,  word.", "Bad,  word"),
             ("请加VX", "加VX"),
             ("Naive", "Naive"),
@@ -228,6 +276,8 @@ mod tests {
             "敏感的词",
             "查敏感词典",
             "他说不，吃了再走",
+            "他说不 吃了再走",
+            "他说：不，吃了再走",
             "comment",
         ] {
             assert_eq!(filter.find(text), None, "{text}");
@@ -239,6 +289,21 @@ mod tests {
             WordFilter::new(["", " ", "!", "+"]).unwrap().find("a !"),
             None
         );
+    }
+
+    #[test]
+    fn signs_at_the_ends_belong_to_a_word() {
+        let filter = filter("a$$\n$pam\nc++\n18+\n\u{feff}scam,");
+        for (text, masked) in [
+            ("I have a dog", None),
+            ("Pam learns C at 18", None),
+            ("an A$$!", Some("an ***!")),
+            ("no $pam, 18+", Some("no ****, ***")),
+            // Lists often have a comma behind each word.
+            ("a scam", Some("a ****")),
+        ] {
+            assert_eq!(filter.masked(text).as_deref(), masked, "{text}");
+        }
     }
 
     #[test]
@@ -298,8 +363,8 @@ mod tests {
 
         /// Any text can be masked: places are those of the original, however long its folded form is.
         #[test]
-        fn masks_fit_any_text(text in "(\\PC|[ a-cİẞﬁ敏感词\u{301}]){0,40}") {
-            let filter = filter("a\nfi\n敏感\nb c\nss");
+        fn masks_fit_any_text(text in "(\\PC|[ a-cİẞﬁ敏感词€\u{301}]){0,40}") {
+            let filter = filter("€b€\na\nfi\n敏感\nb c\nss");
             if let Some(masked) = filter.masked(&text) {
                 prop_assert_eq!(masked.chars().count(), text.chars().count());
                 prop_assert!(filter.find(&text).is_some());

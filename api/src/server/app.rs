@@ -233,13 +233,17 @@ impl App {
     /// it. `action` chooses the setting for this kind of text.
     ///
     /// # Errors
-    /// [`Code::WordRefused`] with the word.
+    /// [`Code::WordRefused`] with the word. [`Code::Unavailable`] just after a start, until the node has read the
+    /// cluster's list.
     pub(crate) fn filtered(
         &self,
         name: &str,
         text: String,
         action: fn(&WordOptions) -> WordAction,
     ) -> Result<String, ApiError> {
+        if !self.health.has_settings() {
+            return Err(Code::Unavailable.into());
+        }
         let live = self.options();
         match action(&live.words) {
             WordAction::Pass => Ok(text),

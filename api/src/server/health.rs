@@ -125,6 +125,11 @@ impl Health {
         self.settings.send_replace(revision);
     }
 
+    /// Returns whether this node has read the cluster's settings since it started.
+    pub(crate) fn has_settings(&self) -> bool {
+        self.settings.borrow().is_some()
+    }
+
     /// Checks the node, and asks the quorum instead of trusting an old answer. Without a quorum it takes
     /// `api.ready_timeout_ms`.
     pub async fn check(&self) -> Readiness {
@@ -212,7 +217,7 @@ impl Health {
         let mut used = self.settings.subscribe();
         let in_force = used.wait_for(|used| *used >= Some(revision));
         let is_in_force = timeout_at(deadline, in_force).await.is_ok();
-        if !is_in_force && self.settings.borrow().is_none() {
+        if !is_in_force && !self.has_settings() {
             return Err("this node has not read the settings of the cluster yet".to_owned());
         }
         Ok(())

@@ -4,7 +4,8 @@
 //!
 //! Punctuation and spaces between words become one space. Between single letters they are left out, so that
 //! `s p a m` is found. They stay between longer words, where the end of one and the start of the next are
-//! often a third word.
+//! often a third word. Chinese has no spaces around a word, so there one single letter beside the gap is enough, as in
+//! `这是敏 感 词吗`, unless the gap ends a clause.
 use std::ops::Range;
 
 use model::text::is_hidden;
@@ -54,8 +55,11 @@ impl FoldedText {
         let mut before = Before::Nothing;
         // The last letter had a gap on both sides.
         let mut is_single = false;
+        // The last letter was Chinese, and its clause goes on.
+        let mut is_in_chinese = false;
         while let Some((at, letter)) = shown.next() {
             if !is_of_word(letter) {
+                is_in_chinese &= !ends_clause(letter);
                 if matches!(before, Before::Spaced | Before::Dense) {
                     before = Before::Gap {
                         from: at,
@@ -70,16 +74,28 @@ impl FoldedText {
                 from,
                 is_after_single,
             } = before
-                && !(is_single && is_after_single)
             {
-                folded.push(' ', from..at, Before::Nothing, false);
+                let is_within_word = if is_in_chinese && is_chinese(letter) {
+                    is_single || is_after_single
+                } else {
+                    is_single && is_after_single
+                };
+                if !is_within_word {
+                    folded.push(' ', from..at, Before::Nothing, false);
+                }
             }
+            is_in_chinese = is_chinese(letter);
             let from = at..at + letter.len_utf8();
             fold(letter, |part| {
                 before = folded.push(part, from.clone(), before, is_single);
             });
         }
         folded
+    }
+
+    /// Returns the place in the original from the first letter to the last one; `None` without letters.
+    pub(super) fn whole(&self) -> Option<Range<usize>> {
+        Some(self.letters.first()?.from.start..self.letters.last()?.from.end)
     }
 
     /// Returns the place in the original of something that was found at `found`; `None` if it is only a
@@ -130,6 +146,14 @@ fn is_common(letter: char) -> bool {
             | '\u{4e00}'..='\u{9fff}'
             | '\u{ac00}'..='\u{d7a3}'
     )
+}
+
+fn is_chinese(letter: char) -> bool {
+    matches!(letter, '\u{4e00}'..='\u{9fff}')
+}
+
+fn ends_clause(sign: char) -> bool {
+    "，。！？；：、,!?;:\n".contains(sign)
 }
 
 fn is_of_word(letter: char) -> bool {

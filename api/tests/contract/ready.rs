@@ -80,6 +80,9 @@ async fn a_node_is_ready_when_it_uses_the_settings_of_the_cluster() {
     let why = ready["reasons"][0].as_str().unwrap();
     assert!(why.contains("settings of the cluster"), "{why}");
     assert_eq!(cluster.client().get("/readyz").await.status, 503);
+    // It does not know the sensitive words yet.
+    let register = "/douyin/user/register/?username=spam&password=secret-1";
+    assert_eq!(cluster.client().post(register).await.status, 503);
 
     // The check waits for them.
     let (ready, ()) = tokio::join!(told_operators(node), async {

@@ -19,6 +19,7 @@ pub(crate) type OwnLimits = BTreeMap<String, String>;
 
 /// The settings of clients' limits begin with this.
 const LIMITS: &str = "api.limits.";
+const WORDS_FILE: &str = "api.words.file";
 /// What the nodes log without `YIN_LOG`.
 const USUAL_LOG_FILTER: &str = "info";
 
@@ -36,6 +37,8 @@ pub(crate) struct ClusterOptions {
     pub(crate) own_limits: OwnLimits,
     /// Why this node does not use a stored value, by its name. It uses the latest one that it can.
     pub(crate) problems: BTreeMap<String, String>,
+    /// The stored file with sensitive words, if this node cannot read it.
+    pub(crate) awaited_file: Option<String>,
 }
 
 impl ClusterOptions {
@@ -49,6 +52,7 @@ impl ClusterOptions {
             log_filter: None,
             own_limits: OwnLimits::new(),
             problems: BTreeMap::new(),
+            awaited_file: None,
         }
     }
 
@@ -130,6 +134,9 @@ impl ClusterOptions {
             return Ok(true);
         };
         self.problems.insert(name.to_owned(), why);
+        if row.spec.name == WORDS_FILE {
+            self.awaited_file.get_or_insert_with(|| value.to_owned());
+        }
         // An empty value was the default: what was there before does not come back.
         let is_usable = |value: &str| value.is_empty() || self.clone().set(row, value).is_ok();
         let usable = setting::latest_that(view, name, is_usable)?;
@@ -140,7 +147,7 @@ impl ClusterOptions {
         let kind = row.spec.kind;
         let checked = kind.check(value);
         let value = checked.ok_or_else(|| format!("it is {}", kind.range()))?;
-        if row.spec.name == "api.words.file" {
+        if row.spec.name == WORDS_FILE {
             api::words::check_file(&value)?;
         }
         match row.effect {

@@ -37,6 +37,8 @@ const LOOK_SOON: Duration = Duration::from_millis(20);
 const READ_WITHIN: Duration = Duration::from_secs(10);
 /// How long a change may take to be in force on all nodes, before those that are late are named.
 const REACH_WITHIN: Duration = Duration::from_secs(3);
+/// A file that did not change for so long is taken to be completely copied.
+const FILE_RESTS: Duration = Duration::from_secs(2);
 
 /// The question to a node. A new field must be the last one, because older builds ignore the rest.
 #[derive(Debug, Serialize, Deserialize)]
@@ -143,7 +145,8 @@ impl ClusterSettings {
         let revision = setting::revision(&reading.view)?;
         let before = self.used();
         let own_limits = self.own_limits.borrow().clone();
-        if before.revision == Some(revision) && before.own_limits == own_limits {
+        let is_same = before.revision == Some(revision) && before.own_limits == own_limits;
+        if is_same && !has_arrived(before.awaited_file.clone()).await? {
             return Ok(());
         }
         let (own, me) = (Arc::clone(&self.own), NodeId(self.network.me().0));
@@ -151,6 +154,10 @@ impl ClusterSettings {
         let read = move || ClusterOptions::read(&own, me, &reading.view);
         let mut now = tokio::task::spawn_blocking(read).await??;
         now.tighten(&own_limits);
+        if now.awaited_file.is_some() && before.revision.is_some() {
+            // The words in use stay, even if their own file is gone, too.
+            now.api.words.file.clone_from(&before.api.words.file);
+        }
         self.bring_into_force(tuner, &before, &mut now).await;
         for (setting, why) in &now.problems {
             if before.problems.get(setting) != Some(why) {
@@ -245,6 +252,20 @@ impl ClusterSettings {
         let answer = self.network.request(peer, SETTINGS, body.into(), within);
         Ok(postcard::from_bytes(&answer.await?)?)
     }
+}
+
+/// Returns whether the file with sensitive words for which this node waits can be read now.
+async fn has_arrived(awaited: Option<String>) -> Result<bool> {
+    let Some(path) = awaited else {
+        return Ok(false);
+    };
+    let look = move || {
+        let changed = std::fs::metadata(&path).and_then(|file| file.modified());
+        let is_growing = changed.is_ok_and(|time| time.elapsed().is_ok_and(|it| it < FILE_RESTS));
+        // `problems` has the reason already.
+        !is_growing && api::words::check_file(&path).is_ok()
+    };
+    Ok(tokio::task::spawn_blocking(look).await?)
 }
 
 #[async_trait]

@@ -262,3 +262,37 @@ async fn a_value_is_tried_on_one_node_compared_watched_and_edited() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn words_stay_in_force_while_their_file_is_away_and_a_late_file_is_read() {
+    let cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    has_risen(node).await;
+    let client = node.client();
+    let is_refused = async |name: &str| {
+        let parameters = [("username", name), ("password", "secret")];
+        let answer = client.try_post("/douyin/user/register/", &parameters);
+        matches!(answer.await, Outcome::Answered(body) if body["status_code"] == 1010)
+    };
+    let has_problem = || {
+        let status = config(node, &["status"]).expect("a status");
+        status.to_string().contains("cannot be read")
+    };
+    let file = cluster.dir.path().join("words.txt");
+    std::fs::write(&file, "spam").expect("written");
+    set_everywhere(node, "api.words.file", path(&file)).await;
+    std::fs::remove_file(&file).expect("removed");
+    config(node, &["set", ITEMS, "20"]).expect("it is set");
+    wait::until("the node to miss the file", PATIENCE, || async {
+        has_problem().then_some(())
+    })
+    .await;
+    assert!(is_refused("spam").await);
+
+    std::fs::write(&file, "spam").expect("written");
+    wait::until("the node to find the file", PATIENCE, || async {
+        (!has_problem()).then_some(())
+    })
+    .await;
+    assert!(is_refused("spam").await);
+}
