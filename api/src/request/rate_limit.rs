@@ -5,7 +5,7 @@
 use std::fmt;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use governor::clock::{Clock as _, MonotonicClock};
@@ -64,6 +64,9 @@ struct KeyedLimit {
     rate: Rate,
     /// `None` when the rate is zero.
     counts: Option<Arc<RateCounts>>,
+    /// Counts in their place while more nodes share the limit than its burst has requests. Its burst is that number
+    /// of nodes, so each allows one request at once.
+    widened: Mutex<Option<(NonZeroU32, RateCounts)>>,
 }
 
 /// governor's default clock can run backwards between processors, and then refuses too early.
@@ -232,40 +235,57 @@ impl Limiter {
             if let Some(counts) = &limit.counts {
                 counts.retain_recent();
             }
+            if let Some((_, counts)) = &*limit.widened() {
+                counts.retain_recent();
+            }
         }
     }
 }
 
 impl KeyedLimit {
     fn new(name: &'static str, rate: Rate) -> Self {
-        let counts = NonZeroU32::new(rate.per_second).map(|per_second| {
-            let quota = Quota::per_second(per_second).allow_burst(burst(rate));
-            let store = DefaultKeyedStateStore::default();
-            Arc::new(RateLimiter::new(quota, store, MonotonicClock))
-        });
-        Self { name, rate, counts }
+        Self {
+            name,
+            rate,
+            counts: new_counts(rate.per_second, burst(rate)).map(Arc::new),
+            widened: Mutex::default(),
+        }
     }
 
-    /// Counts a request as often as `nodes` says, but not for more than the whole burst.
+    /// Counts a request as often as `nodes` says.
     fn count(
         &self,
         counts: &RateCounts,
         key: LimitKey,
         nodes: NonZeroU32,
     ) -> Result<Allowance, Allowance> {
-        let times = nodes.min(burst(self.rate));
+        let burst = burst(self.rate).max(nodes);
         let allowance = |left: u32, wait: Duration| Allowance {
             limit: self.name,
-            burst: burst(self.rate).get() / times,
-            window_s: burst(self.rate).get().div_ceil(self.rate.per_second),
-            left: left / times,
+            burst: burst.get() / nodes,
+            window_s: burst.get().div_ceil(self.rate.per_second),
+            left: left / nodes,
             wait,
         };
-        let counted = counts.check_key_n(&key, times);
-        match counted.expect("a burst has room for itself") {
+        let counted = if burst == self::burst(self.rate) {
+            counts.check_key_n(&key, nodes)
+        } else {
+            let mut widened = self.widened();
+            if widened.as_ref().is_none_or(|(before, _)| *before != burst) {
+                *widened = new_counts(self.rate.per_second, burst).map(|new| (burst, new));
+            }
+            let (_, counts) = widened.as_ref().expect("a limit with counts has a rate");
+            counts.check_key_n(&key, nodes)
+        };
+        match counted.expect("a burst has room for one request") {
             Ok(state) => Ok(allowance(state.remaining_burst_capacity(), Duration::ZERO)),
             Err(refused) => Err(allowance(0, refused.wait_time_from(MonotonicClock.now()))),
         }
+    }
+
+    fn widened(&self) -> MutexGuard<'_, Option<(NonZeroU32, RateCounts)>> {
+        // The value is replaced as a whole, so a panic leaves no half change.
+        self.widened.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -297,6 +317,13 @@ impl Allowance {
             (ALLOWANCE_HEADER, value(allowance)),
         ]
     }
+}
+
+/// Returns `None` for a rate of zero, which means no limit.
+fn new_counts(per_second: u32, burst: NonZeroU32) -> Option<RateCounts> {
+    let quota = Quota::per_second(NonZeroU32::new(per_second)?).allow_burst(burst);
+    let store = DefaultKeyedStateStore::default();
+    Some(RateLimiter::new(quota, store, MonotonicClock))
 }
 
 fn burst(rate: Rate) -> NonZeroU32 {
@@ -383,6 +410,19 @@ mod tests {
         limits.cluster_wide = true;
         assert_eq!(writes(&Limiter::new(&limits), 3), 2);
         assert_eq!(writes(&Limiter::new(&limits), 50), 1);
+    }
+
+    #[test]
+    fn a_small_burst_does_not_raise_the_share_of_the_rate() {
+        let limiter = Limiter::new(&RateLimits {
+            write_per_user: rate(1),
+            cluster_wide: true,
+            ..RateLimits::default()
+        });
+        assert!(write(&limiter, 1, 60));
+        let (key, nodes) = (LimitKey::User(UserId(1)), NonZeroU32::new(60).unwrap());
+        let refused = limiter.count(LimitScope::WritePerUser, key, nodes);
+        assert!(refused.unwrap_err().wait > Duration::from_secs(30));
     }
 
     #[test]
