@@ -56,8 +56,12 @@ impl LogMerger {
         }
     }
 
-    /// Adds the answers. A node with a problem has no more lines for now.
+    /// Adds the answers. A node with a problem has no more lines for now. Neither has one without an answer: it has
+    /// left the cluster.
     pub(crate) fn add(&mut self, pages: Vec<NodeLogPage>) {
+        for node in self.nodes.values_mut() {
+            node.is_end |= node.waiting.is_empty();
+        }
         for answer in pages {
             let node = self.nodes.entry(answer.node).or_default();
             if answer.problem.is_some() {
@@ -153,6 +157,16 @@ mod tests {
         merger.go_on();
         assert!(merger.request("", "").without.is_empty());
         assert!(!merger.is_done());
+    }
+
+    #[test]
+    fn a_node_that_has_left_holds_up_no_other() {
+        let mut merger = LogMerger::default();
+        merger.add(vec![page(1, &[], true), page(2, &[], true)]);
+        merger.go_on();
+        merger.add(vec![page(1, &[1], true)]);
+        assert_eq!(take(&mut merger), [(1, 1)]);
+        assert!(merger.is_done());
     }
 
     #[test]

@@ -71,7 +71,8 @@ async fn send_all(collector: Url, mut waiting: mpsc::Receiver<Trace>) {
             Err(error) => {
                 metrics::counter!("yin_traces_lost_total", "why" => "collector").increment(count);
                 if !std::mem::replace(&mut is_away, true) {
-                    let error = anyhow::Error::from(error);
+                    // The URL may have a key in its query.
+                    let error = anyhow::Error::from(error.without_url());
                     tracing::warn!(
                         error = format!("{error:#}"),
                         "the collector takes no traces: check trace.endpoint; requests are not affected"
