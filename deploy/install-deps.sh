@@ -8,8 +8,8 @@
 #                                   power and fill disks, strace for syncs that fail, ffmpeg for
 #                                   videos as many writers make them, Chromium and Node.js for the
 #                                   web app
-#   deploy/install-deps.sh --long   and for the long ones: mpv, which plays videos, Firefox, and the
-#                                   databases from which `yin import` reads
+#   deploy/install-deps.sh --long   and for the long ones: mpv, which plays videos, Firefox, the
+#                                   databases from which `yin import` reads, and tini for pods
 #   deploy/install-deps.sh --ci     and the linters of .ci/run
 #
 # Only for Debian and its derivatives (apt-get, as root or with sudo). This does not install Rust:
@@ -19,10 +19,10 @@ set -euo pipefail
 packages=(ca-certificates g++ libclang-dev make)
 case ${1:-} in
     "") ;;
-    --tests) packages+=(e2fsprogs ffmpeg git mount python3 strace) ;;
+    --tests) packages+=(curl e2fsprogs ffmpeg git mount python3 strace) ;;
     --long)
         packages+=(curl e2fsprogs ffmpeg git mount mpv openssl python3 python3-venv strace)
-        packages+=(mariadb-server redis-server)
+        packages+=(iproute2 mariadb-server redis-server tini)
         command -v firefox >/dev/null || packages+=(firefox-esr)
         command -v javac >/dev/null || packages+=(default-jdk-headless)
         ;;

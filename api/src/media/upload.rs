@@ -352,11 +352,12 @@ impl SpooledVideo {
         refused: &CancellationToken,
     ) -> Result<Content, ApiError> {
         let key = unfinished.key.clone();
-        let until = patience_end(app);
+        // Counted from the first failure, since a large video may take minutes to send.
+        let mut until = None;
+        let mut is_patient = || Instant::now() < *until.get_or_insert_with(|| patience_end(app));
         loop {
             match self.send(unfinished, layout.as_ref(), refused).await {
-                Err(StoreError::Unanswered(_))
-                    if Instant::now() < until && !refused.is_cancelled() => {}
+                Err(StoreError::Unanswered(_)) if is_patient() && !refused.is_cancelled() => {}
                 sent => return sent.map_err(ApiError::from),
             }
             time::sleep(RETRY_EVERY).await;

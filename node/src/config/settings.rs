@@ -409,6 +409,8 @@ fn is_argument(secret: &str) -> bool {
 
 /// Returns a secret that is given as a value or as a file.
 pub(crate) fn secret(value: Option<String>, file: Option<&Path>) -> Result<Option<String>> {
+    // Compose files and scripts often set a variable that has no value. It must not hide the file.
+    let value = value.filter(|value| file.is_none() || !value.trim().is_empty());
     match (value, file) {
         (Some(value), _) => Ok(Some(value.trim().to_owned())),
         (None, Some(path)) => {

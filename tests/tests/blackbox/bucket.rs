@@ -5,9 +5,13 @@ use harness::client::{Outcome, answered, clip};
 use harness::cluster::{Node, command};
 use harness::process::{Process, path, words, yin};
 use harness::wait::{self, PATIENCE};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedKey, IsCa, KeyPair};
 use serde_json::json;
 use tests::cluster::Cluster;
 use tests::process::{fatal, run};
+
+use crate::https::PemFiles;
+use crate::stores::refusing_store;
 
 /// Starts a node with other bucket settings than the cluster's.
 fn serve(cluster: &Cluster, data: &Path, flags: &[&str], environment: &[(&str, &str)]) -> Process {
@@ -191,4 +195,41 @@ async fn no_problem(node: &Node) {
         problem(node).is_none().then_some(())
     })
     .await;
+}
+
+/// Refusals as Ceph and versitygw word them, and a certificate as `openssl req -x509` makes it.
+#[tokio::test]
+async fn what_a_store_refuses_is_told_in_plain_words() {
+    let cluster = Cluster::start_with(1, |folder, node| {
+        let signing_key = KeyPair::generate().expect("a key");
+        let mut params = CertificateParams::new(["localhost".to_owned()]).expect("a name");
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let cert = params.self_signed(&signing_key).expect("a certificate");
+        let files = PemFiles::new(folder);
+        files.write_pair(&CertifiedKey { cert, signing_key });
+        node.extra = files.flags();
+    })
+    .await;
+    let silent = refusing_store(404, "<Code>NoSuchThing</Code><Message/>").await;
+    let escaped = "<Code>Odd</Code><Message>not &#34;this&#34;</Message>";
+    let escaped = refusing_store(400, escaped).await;
+    let tls = format!("https://localhost:{}", cluster.nodes[0].http.port());
+    let data = cluster.dir.path().join("new");
+    let (status, _, errors) = run(&words(&["init", "--data", path(&data)]));
+    assert!(status.success(), "{errors}");
+    for (endpoint, told) in [
+        (format!("http://{silent}"), "(404): check the endpoint"),
+        (format!("http://{escaped}"), "(400): not \"this\""),
+        (tls, "CA:FALSE"),
+    ] {
+        let listen = "127.0.0.1:0";
+        let listen = ["--http-listen", listen, "--cluster-listen", listen];
+        let flags = [
+            &listen[..],
+            &["--s3-path-style", "--s3-endpoint", &endpoint],
+        ]
+        .concat();
+        let line = last_words(serve(&cluster, &data, &flags, &[])).await;
+        assert!(line.contains(told), "{told}: {line}");
+    }
 }

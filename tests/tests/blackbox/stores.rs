@@ -9,7 +9,7 @@ use harness::client::{Client, answered, clip, upload};
 use harness::process::{path, yin};
 use harness::wait::{self, PATIENCE};
 use reqwest::header::RANGE;
-use reqwest::multipart::Part;
+use reqwest::multipart::{Form, Part};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
 use tests::cluster::Cluster;
@@ -76,23 +76,36 @@ async fn metadata_service() -> SocketAddr {
          <SessionToken>session</SessionToken><Expiration>2099-01-01T00:00:00Z</Expiration>\
          </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
     );
+    answering(move |request| {
+        let body = match request.split(' ').nth(1) {
+            Some("/latest/api/token") => "of-this-service".to_owned(),
+            Some("/latest/meta-data/iam/security-credentials/") => "node".to_owned(),
+            Some(path) if path.contains("WebIdentityToken=of-this-node") => {
+                keys_of_identity.clone()
+            }
+            _ => keys.to_string(),
+        };
+        (200, body)
+    })
+    .await
+}
+
+/// A store that gives the same error for each request.
+pub(crate) async fn refusing_store(status: u16, elements: &'static str) -> SocketAddr {
+    answering(move |_| (status, format!("<Error>{elements}</Error>"))).await
+}
+
+/// A server for short requests. `answer` gets the text of each, and returns status and body.
+async fn answering(answer: impl Fn(&str) -> (u16, String) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     tokio::spawn(async move {
         while let Ok((mut node, _)) = listener.accept().await {
             let mut request = vec![0; 4096];
             let read = node.read(&mut request).await.unwrap_or_default();
-            let request = String::from_utf8_lossy(&request[..read]).into_owned();
-            let body = match request.split(' ').nth(1) {
-                Some("/latest/api/token") => "of-this-service".to_owned(),
-                Some("/latest/meta-data/iam/security-credentials/") => "node".to_owned(),
-                Some(path) if path.contains("WebIdentityToken=of-this-node") => {
-                    keys_of_identity.clone()
-                }
-                _ => keys.to_string(),
-            };
+            let (status, body) = answer(&String::from_utf8_lossy(&request[..read]));
             let answer = format!(
-                "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+                "HTTP/1.1 {status} \r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
                 body.len()
             );
             // A node that has gone away asks again.
@@ -171,6 +184,67 @@ async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported()
     cluster.nodes[0].says(why).await;
 }
 
+/// versitygw answers an unknown access key with 404.
+#[tokio::test]
+async fn an_unknown_key_is_no_missing_video_and_fills_no_log() {
+    let mut cluster = Cluster::start(1).await;
+    let url = publish(&cluster.nodes[0].client(), "anna").await;
+    cluster.kill(0);
+    let store = refusing_store(404, "<Code>XAdminUserNotFound</Code>").await;
+    use_store(&mut cluster, store).await;
+    for _ in 0..50 {
+        let answer = reqwest::get(&url).await.expect("an answer");
+        assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
+    }
+    let node = &cluster.nodes[0];
+    node.says("does not know the access key").await;
+    // Lines are written in order.
+    node.client().get("/douyin/publish/list/", &[]).await;
+    node.says("/douyin/publish/list").await;
+    let log = node.log();
+    assert!(!log.contains("bytes are missing"), "{log}");
+    let about_it = |line: &&str| line.contains("XAdminUserNotFound") || line.contains("/media");
+    let lines = log.lines().filter(about_it).count();
+    assert!((1..=5).contains(&lines), "{log}");
+}
+
+/// Another program replaces temporary keys before they expire.
+#[tokio::test]
+async fn keys_in_files_are_read_again() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.kill(0);
+    let [(_, access_key), (_, secret_key)] = harness::cluster::KEYS;
+    let (told, mut tokens) = mpsc::channel(1);
+    let store = answering(move |request| {
+        let mut lines = request.lines();
+        let token = lines.find_map(|line| line.strip_prefix("x-amz-security-token: "));
+        // One at a time is enough.
+        drop(told.try_send(token.map(str::to_owned)));
+        (403, "<Error><Code>ExpiredToken</Code></Error>".to_owned())
+    });
+    let file = cluster.dir.path().join("YIN_S3_SESSION_TOKEN");
+    for (name, key) in [
+        ("YIN_S3_ACCESS_KEY", access_key),
+        ("YIN_S3_SECRET_KEY", secret_key),
+        ("YIN_S3_SESSION_TOKEN", "first"),
+    ] {
+        let file = file.with_file_name(name);
+        std::fs::write(&file, key).expect("written");
+        let variables = [
+            (name.to_owned(), String::new()),
+            (format!("{name}_FILE"), path(&file).to_owned()),
+        ];
+        cluster.nodes[0].environment.extend(variables);
+    }
+    use_store(&mut cluster, store.await).await;
+    let first = tokio::time::timeout(PATIENCE, tokens.recv()).await;
+    assert_eq!(first, Ok(Some(Some("first".to_owned()))));
+    std::fs::write(&file, "second").expect("written");
+    let renewed = async { while tokens.recv().await != Some(Some("second".to_owned())) {} };
+    let renewed = tokio::time::timeout(PATIENCE, renewed).await;
+    renewed.expect("the node, which asks its bucket again and again, uses the new token");
+}
+
 /// Publishes a video with keys from AWS's services, which these variables name.
 async fn publishes_with(variables: &[(&str, &str)]) {
     let mut cluster = Cluster::start(1).await;
@@ -233,29 +307,18 @@ fn unfinished(dir: &Path) -> Vec<PathBuf> {
     paths.filter(is_unfinished).collect()
 }
 
-/// Some stores keep unfinished uploads in memory. The node has the bytes.
-#[tokio::test]
-async fn a_store_that_restarts_and_forgets_half_an_upload_does_not_cost_it() {
+/// Returns a video that nodes send in parts. Behind the clip, there is a box that players skip.
+fn large_video() -> Vec<u8> {
     const ROOM: u32 = 24 << 20;
-    let mut cluster = Cluster::start(1).await;
-    let client = cluster.nodes[0].client();
-    let author = client.register("anna").await;
-    // Behind the clip, there is a box that players skip.
     let mut video = clip();
     video.extend(ROOM.to_be_bytes());
     video.extend(b"free");
     video.resize(clip().len() + ROOM as usize, 7);
+    video
+}
 
-    let (sender, pieces) = mpsc::channel::<std::io::Result<Vec<u8>>>(1);
-    let body = futures_util::stream::unfold(pieces, async |mut pieces| {
-        pieces.recv().await.map(|piece| (piece, pieces))
-    });
-    let part = Part::stream(reqwest::Body::wrap_stream(Box::pin(body))).file_name("large.mp4");
-    let form = upload(&author.token, "large", part);
-    let request = client.raw(Method::POST, "/douyin/publish/action/");
-    let published = tokio::spawn(harness::client::send(request.multipart(form)));
-    let (first, rest) = video.split_at(12 << 20);
-    sender.send(Ok(first.to_vec())).await.expect("it is taken");
+/// Restarts the S3 server as soon as it has a part of an upload. It has lost that part then.
+async fn forget_half_an_upload(cluster: &mut Cluster) {
     let store = cluster.dir.path().join("s3");
     let is_part = |path: &PathBuf| path.to_string_lossy().contains(".part-");
     wait::until("a part to arrive", PATIENCE, || async {
@@ -268,6 +331,26 @@ async fn a_store_that_restarts_and_forgets_half_an_upload_does_not_cost_it() {
         std::fs::remove_file(file).expect("deleted");
     }
     cluster.start_s3().await;
+}
+
+/// Some stores keep unfinished uploads in memory. The node has the bytes.
+#[tokio::test]
+async fn a_store_that_restarts_and_forgets_half_an_upload_does_not_cost_it() {
+    let mut cluster = Cluster::start(1).await;
+    let client = cluster.nodes[0].client();
+    let author = client.register("anna").await;
+    let video = large_video();
+    let (sender, pieces) = mpsc::channel::<std::io::Result<Vec<u8>>>(1);
+    let body = futures_util::stream::unfold(pieces, async |mut pieces| {
+        pieces.recv().await.map(|piece| (piece, pieces))
+    });
+    let part = Part::stream(reqwest::Body::wrap_stream(Box::pin(body))).file_name("large.mp4");
+    let form = upload(&author.token, "large", part);
+    let request = client.raw(Method::POST, "/douyin/publish/action/");
+    let published = tokio::spawn(harness::client::send(request.multipart(form)));
+    let (first, rest) = video.split_at(12 << 20);
+    sender.send(Ok(first.to_vec())).await.expect("it is taken");
+    forget_half_an_upload(&mut cluster).await;
     sender.send(Ok(rest.to_vec())).await.expect("it is taken");
     drop(sender);
     let published = published.await.expect("no panic").outcome;
@@ -277,4 +360,62 @@ async fn a_store_that_restarts_and_forgets_half_an_upload_does_not_cost_it() {
     let url = feed["video_list"][0]["play_url"].as_str().expect("a url");
     let played = reqwest::get(url).await.expect("an answer");
     assert!(played.bytes().await.expect("the video") == video);
+}
+
+/// The video comes before the token, so the node sends it to the bucket only when it has all of it.
+#[tokio::test]
+async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.kill(0);
+    // One answer takes longer than the node waits for a store that is down.
+    let config = cluster.dir.path().join("yin.toml");
+    let text = std::fs::read_to_string(&config).expect("it is there");
+    let text = text.replace("[api.upload]", "[api.upload]\nbucket_wait_ms = 500");
+    std::fs::write(config, text).expect("written");
+    let late = Duration::from_millis(600);
+    let store = odd_store(cluster.s3.address, "HTTP/1.1 200", "HTTP/1.1 200", late);
+    use_store(&mut cluster, store.await).await;
+    let client = cluster.nodes[0].client();
+    let author = client.register("anna").await;
+    let video = large_video();
+    let form = Form::new()
+        .part("data", Part::bytes(video.clone()).file_name("large.mp4"))
+        .text("token", author.token)
+        .text("title", "large");
+    let request = client.raw(Method::POST, "/douyin/publish/action/");
+    let published = tokio::spawn(harness::client::send(request.multipart(form)));
+    forget_half_an_upload(&mut cluster).await;
+    let published = answered("publish", published.await.expect("no panic").outcome);
+    assert_eq!(published["status_code"], 0, "{published}");
+
+    let feed = client.get_newest("/douyin/feed/", &[]).await;
+    let url = feed["video_list"][0]["play_url"].as_str().expect("a url");
+    let mut playing = reqwest::get(url).await.expect("an answer");
+    let first = playing.chunk().await.expect("it plays").expect("bytes");
+    cluster.s3.kill();
+    let (rest, ()) = tokio::join!(playing.bytes(), cluster.start_s3());
+    assert!([first, rest.expect("the rest")].concat() == video);
+}
+
+/// What other programs need of `yin dev s3`. curl signs the requests.
+#[tokio::test]
+async fn the_own_store_refuses_a_wrong_checksum_and_lists_unfinished_uploads() {
+    let cluster = Cluster::start(1).await;
+    let [(_, access_key), (_, secret_key)] = harness::cluster::KEYS;
+    let ask = |method: &str, target: &str, checksum: &str| {
+        let mut curl = std::process::Command::new("curl");
+        curl.args(["--silent", "--include", "--noproxy", "*", "--data", "bytes"]);
+        curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--request", method]);
+        curl.args(["--user", &format!("{access_key}:{secret_key}")]);
+        curl.args(["--header", &format!("x-amz-content-sha256: {checksum}")]);
+        let output = curl.arg(format!("http://{}/yin{target}", cluster.s3.address));
+        let output = output.output().expect("curl is installed");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    let refused = ask("PUT", "/file", &"0".repeat(64));
+    assert!(refused.starts_with("HTTP/1.1 400"), "{refused}");
+    let begun = ask("POST", "/half?uploads=", "UNSIGNED-PAYLOAD");
+    assert!(begun.starts_with("HTTP/1.1 200"), "{begun}");
+    let listed = ask("GET", "?uploads=", "UNSIGNED-PAYLOAD");
+    assert!(listed.contains("<Key>half</Key>"), "{listed}");
 }

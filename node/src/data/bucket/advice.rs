@@ -34,6 +34,11 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
             "the clocks of this machine and of the bucket's server {server} differ too much ({why}): \
              set them right"
         ),
+        // rustls refuses such a certificate even if it is trusted, and has no words for that.
+        Problem::Certificate { why } if why.contains("CaUsedAsEndEntity") => format!(
+            "the bucket's server {server} shows the certificate of a CA as its own, as `openssl req -x509` makes \
+             them: make it again with `-addext basicConstraints=critical,CA:FALSE`, and name it in SSL_CERT_FILE"
+        ),
         Problem::Certificate { why } => format!(
             "no trusted connection to the bucket's server {server} ({why}): name the issuer of its \
              certificate in SSL_CERT_FILE, or begin s3.endpoint with http:// if it speaks no TLS{}",
