@@ -67,7 +67,7 @@ pub(crate) struct AdminContext {
     pub(crate) settings: ClusterSettings,
     pub(crate) backups: Backups,
     /// Set when the node has to end: how long load balancers have to notice.
-    pub(crate) leave: watch::Sender<Option<Duration>>,
+    pub(crate) leave: watch::Sender<Option<drain::Departure>>,
     /// Why the cluster does not accept this node at its address.
     pub(crate) misplaced: watch::Receiver<Option<String>>,
     pub(crate) traces: ClusterTraces,
@@ -94,18 +94,25 @@ impl AdminContext {
 
     /// As [`AdminContext::propose`], with the reply.
     pub(crate) async fn write(&self, operation: Operation) -> Result<Reply, Response> {
-        let proposal = Proposal {
-            request: RequestId(random::bytes()),
-            issued: None,
-            actor: None,
-            operation,
-        };
-        let written = self.replica.write(proposal, WITHIN).await;
-        match written.map_err(unavailable)?.reply {
+        match write(&self.replica, operation).await.map_err(unavailable)? {
             Reply::Rejected(rejection) => Err(failure(StatusCode::CONFLICT, rejection)),
             reply => Ok(reply),
         }
     }
+}
+
+/// Writes an operator's command to the log, and returns its reply.
+///
+/// # Errors
+/// When the cluster does not answer in time.
+pub(crate) async fn write(replica: &Replica, operation: Operation) -> anyhow::Result<Reply> {
+    let proposal = Proposal {
+        request: RequestId(random::bytes()),
+        issued: None,
+        actor: None,
+        operation,
+    };
+    Ok(replica.write(proposal, WITHIN).await?.reply)
 }
 
 /// The user at the other end of the socket.

@@ -123,12 +123,28 @@ fn warnings_of_cluster(status: &StatusShape, members: &MemberList) -> Vec<String
     }
     for member in members.values().filter(|member| !member.is_alive) {
         let peer = member.peer;
+        let is_voter = status.voters.contains(&peer.0);
+        let replace = match pod_of(&member.report.cluster_name).filter(|_| is_voter) {
+            Some((pod, namespace)) => format!(
+                "run `kubectl -n {namespace} delete pvc data-{pod} --wait=false` and \
+                 `kubectl -n {namespace} delete pod {pod} --force`"
+            ),
+            None => format!("add a node and run `yin retire {peer}`"),
+        };
         warnings.push(format!(
-            "node {peer} is not alive: start it again, or, if it is gone for good, add a node and run \
-             `yin retire {peer}`"
+            "node {peer} is not alive: start it again, or, if it is gone for good, {replace}"
         ));
     }
     warnings
+}
+
+/// Returns the pod and the namespace in a name as `deploy/chart` gives it, such as `yin-2.yin-nodes.video.svc:7001`.
+fn pod_of(name: &str) -> Option<(&str, &str)> {
+    let (host, _port) = name.rsplit_once(':')?;
+    match host.split('.').collect::<Vec<_>>()[..] {
+        [pod, service, namespace, "svc"] if service.ends_with("-nodes") => Some((pod, namespace)),
+        _ => None,
+    }
 }
 
 /// Returns what an operator should know of this node itself. The page for operators shows that of all nodes.

@@ -294,6 +294,9 @@ pub(crate) struct DrainArgs {
     /// How many seconds load balancers have to notice. Requests are still served meanwhile.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(..=3_600))]
     pub(crate) wait_s: u64,
+    /// After its last request, the node leaves the cluster for good. For nodes without a vote whose disk is deleted.
+    #[arg(long)]
+    pub(crate) retire: bool,
 }
 
 #[derive(Debug, Args)]

@@ -20,6 +20,7 @@ use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
 use transport::network::{Handler, Network, Service};
 
+use crate::admin::drain;
 use crate::admin::page::part;
 use crate::admin::server::{AdminContext, AdminState};
 use crate::backup::job::{BackupJob, Backups};
@@ -128,8 +129,8 @@ struct NodeTasks {
     signalled: CancellationToken,
     /// Cancelled when this node's name leads to another address.
     moved: CancellationToken,
-    /// Set when an operator drains this node: how long load balancers have to notice.
-    leave: watch::Sender<Option<Duration>>,
+    /// Set when an operator drains this node.
+    leave: watch::Sender<Option<drain::Departure>>,
     /// Why the cluster does not accept this node at its address.
     misplaced: watch::Sender<Option<String>>,
     backups: Backups,
@@ -321,6 +322,8 @@ impl RunningNode {
         {
             tracing::warn!(%error, "the HTTP server ended badly");
         }
+        let departure = *self.tasks.leave.borrow();
+        drain::finish(departure, &self.replica, NodeId(self.identity.node)).await;
     }
 
     /// Waits until this node has to leave: an operator drained it and load balancers had time to notice, it
@@ -337,7 +340,7 @@ impl RunningNode {
                 return ExitReason::Stopped;
             }
         }
-        let wait = leave.borrow().unwrap_or_default();
+        let wait = leave.borrow().unwrap_or_default().wait;
         tracing::info!(wait_s = wait.as_secs(), "an operator drains this node");
         self.draining.send_replace(true);
         tokio::time::sleep(wait).await;

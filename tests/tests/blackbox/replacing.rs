@@ -118,6 +118,30 @@ async fn a_cluster_whose_machines_all_got_new_addresses_finds_itself_again() {
     }
 }
 
+/// Kubernetes and Docker give the addresses of ended containers to the next ones, in any order.
+#[tokio::test]
+async fn nodes_that_got_the_addresses_of_each_other_find_each_other() {
+    let mut cluster = Cluster::start(3).await;
+    // First all three move on by one. Then two swap.
+    for from in [[1, 2, 0], [1, 0, 2]] {
+        let addresses = from.map(|n| cluster.nodes[n].cluster);
+        for n in 0..3 {
+            cluster.kill(n);
+        }
+        for (n, address) in addresses.into_iter().enumerate() {
+            cluster.nodes[n].cluster = address;
+            cluster.run(n);
+        }
+        for node in &cluster.nodes {
+            node.ready().await;
+        }
+        let is_well = |it: &Value| it["voters"] == json!([1, 2, 3]) && it["warnings"] == json!([]);
+        for node in &cluster.nodes {
+            status_when(node, "three voters and no warning", is_well).await;
+        }
+    }
+}
+
 /// Starts three nodes. The third one has a name, which leads to the address in the file `hosts`. Returns `None`
 /// without root.
 async fn with_a_name(hosts: &Path) -> Option<Cluster> {
@@ -452,4 +476,22 @@ async fn a_cluster_goes_on_from_its_last_survivor() {
     let is_whole = |it: &Value| it["voters"] == json!([3, 4, 5]);
     status_when(&cluster.nodes[2], "three voters", is_whole).await;
     cluster.verify().await;
+}
+
+/// An autoscaler removes a node, and its disk with it.
+#[tokio::test]
+async fn a_node_without_a_vote_can_retire_itself_after_its_drain() {
+    let mut cluster = Cluster::start(1).await;
+    let n = cluster.add_with(&["--may-vote", "false"]);
+    cluster.nodes[n].ready().await;
+    let drain = ["drain", "--retire", "--wait-s", "0"];
+    let voter = &cluster.nodes[0];
+    let (status, _, errors) = run(&words(
+        &[&drain[..], &["--data", path(&voter.data)]].concat(),
+    ));
+    assert!(!status.success() && errors.contains("votes"), "{errors}");
+    told(&cluster.nodes[n], &drain);
+    // A node that only stops stays a member for ten minutes.
+    let is_gone = |it: &Value| it["learners"] == json!([]) && it["warnings"] == json!([]);
+    status_when(voter, "the node to be gone without a trace", is_gone).await;
 }
