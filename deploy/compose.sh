@@ -23,7 +23,8 @@ compose=(docker compose --file compose.yaml "$@")
 running=$("${compose[@]}" ps --services --status running)
 if [ "$(grep -c '^node' <<<"$running")" -ge 2 ]; then
     "${compose[@]}" run --rm --no-deps init
-    for node in node1 node2 node3; do
+    # A stopped node comes first. Otherwise only one would run while another is replaced, and writes would stop.
+    for node in $(printf 'node%s\n' 1 2 3 | grep -vxF "$running" || true) $(grep '^node' <<<"$running"); do
         echo "compose: $node" >&2
         "${compose[@]}" up --detach --no-deps --wait --wait-timeout 3600 "$node"
     done

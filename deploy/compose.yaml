@@ -3,7 +3,8 @@
 #   deploy/compose.sh                      starts them, and upgrades them one after the other
 #   deploy/compose.sh --profile grafana    with Grafana and the dashboards, too
 #
-# Nodes: http://localhost:8080, :8081, :8082. Prometheus: :9090, Jaeger: :16686, Grafana: :3000. The S3 server is
+# Nodes: http://localhost:8080, :8081, :8082. Prometheus: :9090, Jaeger: :16686, Grafana: :3000. The page for
+# operators: :9180, with the password that `docker exec yin-node1-1 cat /run/yin-admin/token` prints. The S3 server is
 # the one in the binary, which is meant for a single machine. In production set another one (YIN_S3_ENDPOINT) and
 # remove the service `s3`.
 name: yin
@@ -56,8 +57,8 @@ services:
     networks:
       cluster: { ipv4_address: 172.30.77.10 }
 
-  # Makes the first node's identity once, and stores the join token for the others. Also makes the admin token, with
-  # which Prometheus reads the metrics.
+  # Makes the first node's identity once, and stores the join token. With it, each node whose volume was emptied joins
+  # again, also years later. Also makes the admin token, with which Prometheus reads the metrics.
   init:
     <<: *node
     restart: "no"
@@ -67,7 +68,7 @@ services:
     command:
       - |
         if [ ! -s /run/yin-join/token ]; then
-          yin init --data /var/lib/yin --zone one --uses 2 --ttl-hours 24 > /run/yin-join/token.new
+          yin init --data /var/lib/yin --zone one --uses 1000000 --ttl-hours 876000 > /run/yin-join/token.new
           mv /run/yin-join/token.new /run/yin-join/token
         fi
         if [ ! -s /run/yin-admin/token ]; then
@@ -91,8 +92,10 @@ services:
       - --s3-endpoint=http://172.30.77.10:9000
       - --s3-bucket=yin
       - --s3-path-style
+      - --zone=one
+      - --join=172.30.77.12:7001,172.30.77.13:7001
     healthcheck: *healthy-node
-    ports: ["127.0.0.1:8080:8080"]
+    ports: ["127.0.0.1:8080:8080", "127.0.0.1:9180:9180"]
     volumes: ["node1:/var/lib/yin", "join:/run/yin-join", "admin:/run/yin-admin:ro"]
     networks:
       cluster: { ipv4_address: 172.30.77.11 }
@@ -112,7 +115,7 @@ services:
       - --s3-bucket=yin
       - --s3-path-style
       - --zone=two
-      - --join=172.30.77.11:7001
+      - --join=172.30.77.11:7001,172.30.77.13:7001
     healthcheck: *healthy-node
     ports: ["127.0.0.1:8081:8080"]
     volumes: ["node2:/var/lib/yin", "join:/run/yin-join:ro", "admin:/run/yin-admin:ro"]
@@ -132,7 +135,7 @@ services:
       - --s3-bucket=yin
       - --s3-path-style
       - --zone=three
-      - --join=172.30.77.11:7001
+      - --join=172.30.77.11:7001,172.30.77.12:7001
     healthcheck: *healthy-node
     ports: ["127.0.0.1:8082:8080"]
     volumes: ["node3:/var/lib/yin", "join:/run/yin-join:ro", "admin:/run/yin-admin:ro"]

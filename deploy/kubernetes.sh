@@ -6,7 +6,7 @@
 #
 # It runs `helm upgrade --install` with the chart in deploy/chart. The first time, it founds the cluster and stores
 # the join token in a Secret. With this token, pods with an empty disk join, also years later. Without it they
-# wait, so lost disks never found a second cluster. Then it waits until all pods are ready.
+# wait, so lost disks never found a second cluster. Then it waits until all voters are ready.
 set -euo pipefail
 
 chart=$(dirname "${BASH_SOURCE[0]}")/chart
@@ -42,11 +42,9 @@ token=(--uses 1000000 --ttl-hours 876000)
 
 say() { echo "kubernetes: $*" >&2; }
 
-# in_pod CONTAINER COMMAND...: runs it in the first pod.
+# in_pod POD CONTAINER COMMAND...
 in_pod() {
-    local container=$1
-    shift
-    "${kubectl[@]}" exec "$first" --container "$container" -- "$@"
+    "${kubectl[@]}" exec "$1" --container "$2" -- "${@:3}"
 }
 
 # runs POD CONTAINER: whether it runs now.
@@ -55,6 +53,36 @@ runs() {
     [ "$2" = yin ] || list=initContainerStatuses
     [ -n "$("${kubectl[@]}" get pod "$1" --ignore-not-found --output \
         "jsonpath={.status.${list}[?(@.name=='$2')].state.running.startedAt}")" ]
+}
+
+# within_10_minutes POD COMMAND...: repeats a question about this pod until it succeeds.
+within_10_minutes() {
+    local tries=300
+    until "${@:2}"; do
+        tries=$((tries - 1))
+        if [ "$tries" -eq 0 ]; then
+            say "$1 does not start. The reason: kubectl describe pod $1"
+            exit 1
+        fi
+        sleep 2
+    done
+}
+
+# look_at_disk POD: sets `disk` to "data" or "empty". Fails while the pod cannot tell.
+look_at_disk() {
+    if runs "$1" yin; then
+        disk=data
+    else
+        # shellcheck disable=SC2016  # the pod's shell reads the variable
+        runs "$1" place &&
+            disk=$(in_pod "$1" place bash -c '[ -e "$YIN_DATA/identity.json" ] && echo data || echo empty')
+    fi
+}
+
+# has_data POD: asks its disk. A pod with data may also wait, for a machine or for its name.
+has_data() {
+    within_10_minutes "$1" look_at_disk "$1"
+    [ "$disk" != empty ]
 }
 
 # store TOKEN
@@ -70,37 +98,28 @@ store() {
 
 secret=$("${kubectl[@]}" get secret "$name-join" --ignore-not-found --output name)
 if [ -z "$secret" ]; then
-    say "there is no join token yet: waiting for the pod $first (at most 10 minutes)"
-    tries=300
-    until runs "$first" place || runs "$first" yin; do
-        tries=$((tries - 1))
-        if [ "$tries" -eq 0 ]; then
-            say "$first does not start. The reason: kubectl describe pod $first"
-            exit 1
-        fi
-        sleep 2
-    done
-    if runs "$first" yin; then
+    say "there is no join token yet: waiting for the pods (at most 10 minutes each)"
+    if has_data "$first"; then
         # An earlier run was interrupted, or the Secret was deleted.
-        made=$(in_pod yin yin token "${token[@]}")
+        within_10_minutes "$first" runs "$first" yin
+        made=$(in_pod "$first" yin yin token "${token[@]}")
     else
-        # Other pods with data belong to a cluster that exists.
-        pods=$("${kubectl[@]}" get pods --output name --selector \
-            "app.kubernetes.io/instance=$release,app.kubernetes.io/component=voter")
-        for pod in $pods; do
-            if runs "${pod#pod/}" yin; then
-                say "$first has no data, but ${pod#pod/} has: this cluster exists. Let $first join it again:"
-                say "    kubectl exec ${pod#pod/} -c yin -- yin token ${token[*]} |"
+        # Other pods with data belong to a cluster that exists. So each one has to answer.
+        voters=$("${kubectl[@]}" get "statefulset/$name" --output 'jsonpath={.spec.replicas}')
+        for ((number = 1; number < voters; number++)); do
+            if has_data "$name-$number"; then
+                say "$first has no data, but $name-$number has: this cluster exists. Let $first join it again:"
+                say "    kubectl exec $name-$number -c yin -- yin token ${token[*]} |"
                 say "        kubectl create secret generic $name-join --from-file=token=/dev/stdin"
                 exit 1
             fi
         done
         say "founding the cluster"
         # shellcheck disable=SC2016  # the pod's shell reads the variables
-        made=$(in_pod place bash -c 'exec yin init --data "$YIN_DATA" --zone "$YIN_ZONE" "$@"' - "${token[@]}")
+        made=$(in_pod "$first" place bash -c 'exec yin init --data "$YIN_DATA" --zone "$YIN_ZONE" "$@"' - "${token[@]}")
     fi
     store "$made"
 fi
 
-say "waiting until all pods are ready"
+say "waiting until all voters are ready"
 "${kubectl[@]}" rollout status "statefulset/$name" --timeout 1h

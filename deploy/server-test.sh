@@ -178,6 +178,17 @@ until_true "clients get a renewed certificate" asks_over_https
 inside bash -c 'printf "#!/bin/sh\n[ \"\$1\" = --version ]\n" >/opt/test/broken && chmod +x /opt/test/broken'
 must_refuse "To go back" server /opt/test/broken
 must_refuse "To go back" server /opt/test/broken
+# This one tells systemd that it has started, and fails before it is ready.
+inside tee /opt/test/crashing >/dev/null <<'EOF'
+#!/usr/bin/python3
+import os, socket, sys, time
+if sys.argv[1] == "serve":
+    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"READY=1", os.environ["NOTIFY_SOCKET"])
+    time.sleep(2)
+sys.exit(sys.argv[1] != "--version")
+EOF
+inside chmod +x /opt/test/crashing
+must_refuse "To go back" server /opt/test/crashing
 server /usr/local/bin/yin.old
 until_true "the old build runs again" ready
 

@@ -11,6 +11,8 @@ set -euo pipefail
 
 deploy=$(dirname "${BASH_SOURCE[0]}")
 data=/var/lib/yin
+# Exists while the installed build was never ready.
+untried=/usr/local/bin/yin.untried
 say() { echo "server: $*" >&2; }
 fail() {
     say "$*"
@@ -24,14 +26,18 @@ version=$("$binary" --version)
 
 # ready: waits until the node can serve clients. A node that copies much data may take hours.
 ready() {
+    local process
     say "waiting until the node is ready. Its log: journalctl -u yin -f"
+    process=$(systemctl show --property=MainPID --value yin)
     until yin status --ready --data "$data" >/dev/null 2>&1; do
-        if systemctl is-failed --quiet yin; then
+        # systemd starts a node that fails again and again, so the unit itself never stays failed.
+        if [ "$process" = 0 ] || [ "$(systemctl show --property=MainPID --value yin)" != "$process" ]; then
             journalctl -u yin -n 20 --no-pager >&2
             return 1
         fi
         sleep 1
     done
+    rm -f "$untried"
     say "ready: $version"
 }
 
@@ -39,8 +45,11 @@ if [ $# -eq 1 ]; then
     [ -e "$data/identity.json" ] || fail "there is no node on this machine yet: add --found or --join HOST:PORT"
     # The old binary runs, so it is moved, not written. It may also be the one to install.
     install -m 0755 "$binary" /usr/local/bin/yin.new
-    # After a second try with the same build, the way back must still lead to the one before it.
-    cmp -s "$binary" /usr/local/bin/yin || mv /usr/local/bin/yin /usr/local/bin/yin.old
+    # However many builds fail, the way back must lead to the last one that worked.
+    if ! cmp -s "$binary" /usr/local/bin/yin; then
+        [ -e "$untried" ] || mv /usr/local/bin/yin /usr/local/bin/yin.old
+        touch "$untried"
+    fi
     mv /usr/local/bin/yin.new /usr/local/bin/yin
     unit=/etc/systemd/system/yin.service
     if [ -e "$unit" ] && ! cmp -s "$deploy/yin.service" "$unit"; then

@@ -10,7 +10,8 @@ trap 'rm -rf "$work"' EXIT
 export WORK=$work PATH=$work/bin:$PATH
 mkdir "$work/bin"
 
-# The files pod-0 to pod-2 have the name of the container that runs there. `secret` is the Secret.
+# The files pod-0 to pod-2 have the name of the container that runs there, and yin-0 to yin-2 are their disks.
+# `secret` is the Secret.
 cat >"$work/bin/kubectl" <<'EOF'
 #!/usr/bin/env bash
 set -euo pipefail
@@ -24,13 +25,12 @@ case "$1 $2" in
         esac
         [ "$(cat "$WORK/pod-${3##*-}")" != "$running" ] || echo now
         ;;
-    "get pods") printf 'pod/yin-%s\n' 0 1 2 ;;
+    "get statefulset/yin") echo 3 ;;
     "get secret") [ ! -e "$WORK/secret" ] || echo secret/yin-join ;;
     "create secret") cat >"$WORK/secret" ;;
-    "exec yin-0")
-        [ "$(cat "$WORK/pod-0")" = "$4" ]
-        shift 5
-        YIN_DATA=/data YIN_ZONE=a "$@"
+    "exec yin-"*)
+        [ "$(cat "$WORK/pod-${2##*-}")" = "$4" ]
+        YIN_DATA=$WORK/$2 YIN_ZONE=a "${@:6}"
         ;;
     "rollout status") ;;
     *) echo "unexpected: $*" >&2 && exit 1 ;;
@@ -60,7 +60,7 @@ expect() {
 touch "$work/silent"
 expect "an empty answer must not become a token" '! start place place place && [ ! -e "$work/secret" ]'
 rm "$work/silent"
-expect "new pods: it founds a cluster" 'start place place place && grep -q "^init --data /data --zone a" "$work/calls"'
+expect "new pods: it founds a cluster" 'start place place place && grep -q "^init --data .*0 --zone a" "$work/calls"'
 expect "the Secret has the token" '[ "$(cat "$work/secret")" = YINJOIN-init ]'
 expect "an upgrade founds nothing" 'start yin yin yin && [ ! -e "$work/calls" ]'
 expect "the first disk was lost: the pod joins by itself" 'start place yin yin && [ ! -e "$work/calls" ]'
@@ -68,4 +68,7 @@ rm "$work/secret"
 expect "the Secret was lost: it gets a new token" 'start yin yin yin && [ "$(cat "$work/secret")" = YINJOIN-token ]'
 rm "$work/secret"
 expect "both were lost: it refuses" '! start place yin yin && [ ! -e "$work/calls" ] && [ ! -e "$work/secret" ]'
+mkdir "$work/yin-2"
+touch "$work/yin-2/identity.json"
+expect "a pod with data that still waits: it refuses" '! start place place place && [ ! -e "$work/calls" ]'
 echo "  kubernetes.sh: founds a cluster once"
