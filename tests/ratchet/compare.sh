@@ -13,7 +13,7 @@ YIN_ROCKSDB=static
 export YIN_ROCKSDB
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
-commit=${1:-c9e55109}
+commit=${1:-a57ae6c}
 more_max=3
 here=$YIN_ROOT
 old=$YIN_CACHE/compare/$commit
