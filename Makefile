@@ -66,7 +66,7 @@ bench: release-rocksdb ## measures yin, and what this machine allows (ROUNDS=, S
 		$(if $(filter 1,$(HIQLITE)),--hiqlite $(HIQLITE_TARGET)/release/hiqlite-peer)
 
 # The last commit before nodes had traces, a log on disk, traffic by city, and profiles.
-bench-before: BEFORE := 0a77f5ae
+bench-before: BEFORE := a57ae6c
 bench-before: release-rocksdb ## compares the processor time of feeds and likes with an older build (BEFORE=COMMIT, PAIRS=, SECONDS=, CITIES=FOLDER)
 	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
 	@$(ENV); before=$$(deploy/old-yin.sh $(BEFORE)); exec "$$CARGO_TARGET_DIR/release/bench" compare \
@@ -102,8 +102,9 @@ test-long: long-deps release-rocksdb ## also runs the long tests, with RocksDB a
 	@$(MAKE) clients
 	@$(MAKE) bench-micro ONLY=words
 	@deploy/chart-check.sh
-	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then deploy/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) distance; \
-		else echo "left out: deploy/server-test.sh and make distance (they need root)"; fi
+	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then deploy/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
+		deploy/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) distance; \
+		else echo "left out: deploy/server-test.sh, the chart's pods, and make distance (they need root)"; fi
 
 foreign-s3: build ## tries common mistakes with a bucket on another project's S3 server (needs Go)
 	@deploy/foreign-s3.sh

@@ -16,6 +16,8 @@ s3:
   pathStyle: false
   # Name of a Secret with the keys `access-key` and `secret-key`. The chart never makes or stores secrets.
   existingSecret: ""
+  # On AWS, instead of the Secret: name of a ServiceAccount with a role for the bucket. The pods get temporary keys.
+  serviceAccount: ""
 
 # These pods have all data on disks of their own, and three of them vote. They do not scale with the load: see
 # README.md. 1 is for a trial: its loss stops the cluster.

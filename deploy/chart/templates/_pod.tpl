@@ -25,6 +25,9 @@ spec:
   # Otherwise Kubernetes adds variables with the names of services, such as YIN_PORT.
   enableServiceLinks: false
   automountServiceAccountToken: false
+  {{- with $values.s3.serviceAccount }}
+  serviceAccountName: {{ . }}
+  {{- end }}
   # The drain, 5 s for the hand-over, 30 s for running uploads, and some to spare.
   terminationGracePeriodSeconds: {{ add $drain 60 }}
   {{- with $values.image.pullSecrets }}
@@ -109,10 +112,12 @@ spec:
           value: {{ $values.s3.region | quote }}
         - name: YIN_S3_PATH_STYLE
           value: {{ $values.s3.pathStyle | quote }}
+        {{- if $values.s3.existingSecret }}
         - name: YIN_S3_ACCESS_KEY_FILE
           value: /run/yin/s3/access-key
         - name: YIN_S3_SECRET_KEY_FILE
           value: /run/yin/s3/secret-key
+        {{- end }}
         {{- if $values.https.existingSecret }}
         - name: YIN_HTTPS_CERTIFICATE_FILE
           value: /run/yin/https/tls.crt
@@ -146,8 +151,10 @@ spec:
         # Whole folders, not `subPath`: only these get new secrets while the pod runs.
         - name: join
           mountPath: /run/yin/join
+        {{- if $values.s3.existingSecret }}
         - name: s3
           mountPath: /run/yin/s3
+        {{- end }}
         {{- if $values.https.existingSecret }}
         - name: https
           mountPath: /run/yin/https
@@ -175,8 +182,17 @@ spec:
       lifecycle:
         preStop:
           exec:
-            # Only a drain: the node stays a member. If it hangs, SIGTERM comes in time.
-            command: [timeout, {{ add $drain 45 | quote }}, yin, drain, --wait-s, {{ $drain | quote }}]
+            # A voter stays a member. A learner leaves, since its data ends with the pod. If the drain hangs, SIGTERM
+            # comes in time.
+            command:
+              - timeout
+              - {{ add $drain 45 | quote }}
+              - yin
+              - drain
+              - --wait-s={{ $drain }}
+              {{- if eq .role "learner" }}
+              - --retire
+              {{- end }}
       # A new pod is ready once it caught up with a leader, so a rollout waits for it. It may take a day to copy
       # the data, and is not restarted meanwhile.
       startupProbe:
@@ -206,10 +222,12 @@ spec:
         # It is made when the cluster is founded.
         optional: true
         defaultMode: 0440
+    {{- if $values.s3.existingSecret }}
     - name: s3
-      secret:
-        secretName: {{ required "s3.existingSecret: name a Secret with the keys access-key and secret-key" $values.s3.existingSecret }}
-        defaultMode: 0440
+      secret: { secretName: {{ $values.s3.existingSecret }}, defaultMode: 0440 }
+    {{- else if not $values.s3.serviceAccount }}
+    {{- fail "s3.existingSecret: name a Secret with the keys access-key and secret-key. On AWS, s3.serviceAccount will do" }}
+    {{- end }}
     {{- with $values.https.existingSecret }}
     - name: https
       secret: { secretName: {{ . }}, defaultMode: 0440 }
