@@ -1,50 +1,55 @@
-//! Takes the asked range from an answer that has status 200 instead of 206.
+//! Takes the asked range from an answer that has more bytes, or status 200 instead of 206.
 //!
-//! A server may ignore a range. rclone sends the right bytes, but calls them the whole blob. s3rver and
-//! some caches send all bytes. object_store refuses both.
+//! A server may ignore a range. rclone sends the right bytes, but calls them the whole blob. Some caches send all
+//! bytes, and s3rver 3.7.1 calls them a part when the first byte alone is asked for. object_store refuses all three.
 
+use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes};
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE};
-use http::{HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use http_body::{Body, Frame};
 use object_store::client::{HttpError, HttpResponse, HttpResponseBody};
 
 use super::ByteRange;
 use super::transport::{refusal, refused};
 
-/// Returns the answer to a request with the header `Range: {range}` as a partial one. Other answers than
-/// 200 stay as they are, and so does one without a length.
+/// Returns the answer to a request with the header `Range: {range}` as a partial one with just these bytes. An answer
+/// that does not have all of them, or does not say which it has, stays as it is.
 pub(super) fn partial(
     answer: HttpResponse,
     range: &HeaderValue,
 ) -> Result<HttpResponse, HttpError> {
-    if answer.status() != StatusCode::OK {
+    let is_content = match answer.status() {
+        StatusCode::OK => true,
+        StatusCode::PARTIAL_CONTENT => answer.headers().contains_key(CONTENT_RANGE),
+        _ => false,
+    };
+    let wanted = range.to_str().ok().and_then(parse).filter(|_| is_content);
+    let (Some(wanted), Some((sent, bytes))) = (wanted, sent_part(answer.headers())) else {
         return Ok(answer);
-    }
-    let (mut parts, body) = answer.into_parts();
-    if parts.headers.contains_key(CONTENT_RANGE) {
-        parts.status = StatusCode::PARTIAL_CONTENT;
-        return Ok(HttpResponse::from_parts(parts, body));
-    }
-    let bytes = parts.headers.get(CONTENT_LENGTH).and_then(number);
-    let (Some(bytes), Some(wanted)) = (bytes, range.to_str().ok().and_then(parse)) else {
-        return Ok(HttpResponse::from_parts(parts, body));
     };
     let range = wanted.of(bytes);
     if range.is_empty() {
         return Err(refused(refusal(416, b"")));
     }
+    if range.start < sent.start || sent.end < range.end {
+        return Ok(answer);
+    }
+    let (mut parts, body) = answer.into_parts();
+    parts.status = StatusCode::PARTIAL_CONTENT;
+    if range == sent && parts.headers.contains_key(CONTENT_RANGE) {
+        return Ok(HttpResponse::from_parts(parts, body));
+    }
     let shown = format!("bytes {}-{}/{bytes}", range.start, range.end - 1);
     if let Ok(shown) = HeaderValue::from_str(&shown) {
         parts.headers.insert(CONTENT_RANGE, shown);
     }
-    parts.status = StatusCode::PARTIAL_CONTENT;
     let body = HttpResponseBody::new(RangeOfBody {
         body,
-        skip: range.start,
+        skip: range.start - sent.start,
         left: range.end - range.start,
     });
     Ok(HttpResponse::from_parts(parts, body))
@@ -92,8 +97,20 @@ fn at_most(bytes: u64, limit: usize) -> usize {
     usize::try_from(bytes).map_or(limit, |bytes| bytes.min(limit))
 }
 
-fn number(value: &HeaderValue) -> Option<u64> {
-    value.to_str().ok()?.parse().ok()
+/// Returns which bytes of the blob an answer has, and how many the whole blob has.
+fn sent_part(headers: &HeaderMap) -> Option<(Range<u64>, u64)> {
+    let Some(shown) = headers.get(CONTENT_RANGE) else {
+        let bytes = headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
+        return Some((0..bytes, bytes));
+    };
+    let (range, bytes) = shown
+        .to_str()
+        .ok()?
+        .strip_prefix("bytes ")?
+        .split_once('/')?;
+    let (first, last) = range.split_once('-')?;
+    let end = last.parse::<u64>().ok()?.checked_add(1)?;
+    Some((first.parse().ok()?..end, bytes.parse().ok()?))
 }
 
 /// Reads a range as object_store writes it.
@@ -138,6 +155,22 @@ mod tests {
         let beyond = HeaderValue::from_static("bytes=10-12");
         let refused = partial(answer(200, None, "0123456789"), &beyond);
         assert!(refused.is_err(), "{refused:?}");
+    }
+
+    #[tokio::test]
+    async fn a_larger_part_is_cut_and_another_one_is_left_alone() {
+        for (range, shown, expected) in [
+            ("bytes=2-2", "bytes 2-2/10", "2"),
+            ("bytes=3-5", "bytes 3-5/10", "345"),
+            // object_store refuses these two.
+            ("bytes=1-3", "bytes 2-6/10", "23456"),
+            ("bytes=-5", "bytes 2-6/10", "23456"),
+        ] {
+            let sent = answer(206, Some("bytes 2-6/10"), "23456");
+            let part = partial(sent, &HeaderValue::from_static(range)).unwrap();
+            assert_eq!(part.headers()[CONTENT_RANGE], shown);
+            assert_eq!(part.into_body().bytes().await.unwrap(), expected, "{range}");
+        }
     }
 
     #[tokio::test]
