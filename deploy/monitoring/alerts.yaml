@@ -57,7 +57,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} knows no leader"
+          summary: "{{ $labels.instance }} hears from no leader"
           description: "Its clients cannot write. If the others have a leader, the network between them and this node is broken."
 
       - alert: YinLeaderChangesOften

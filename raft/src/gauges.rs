@@ -2,6 +2,7 @@
 //! in between.
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use metrics::gauge;
 use model::id::NodeId;
@@ -18,7 +19,7 @@ static SHOWN: Mutex<BTreeSet<NodeId>> = Mutex::new(BTreeSet::new());
 pub(crate) fn update(core: &Core) {
     let status = status::now(core);
     gauge!("yin_raft_is_leader").set(u8::from(status.role == Role::Leader));
-    gauge!("yin_raft_has_leader").set(u8::from(status.leader.is_some()));
+    gauge!("yin_raft_has_leader").set(u8::from(has_leader(core, &status)));
     gauge!("yin_raft_term").set(status.term as f64);
     gauge!("yin_raft_committed_index").set(status.committed_index as f64);
     gauge!("yin_raft_applied_index").set(status.applied_index as f64);
@@ -30,6 +31,14 @@ pub(crate) fn update(core: &Core) {
     let places = core.options.limits.writes_max.min(Semaphore::MAX_PERMITS);
     let in_flight = places.saturating_sub(core.places.available_permits());
     gauge!("yin_raft_writes_in_flight").set(in_flight as f64);
+}
+
+/// A node that cannot reach a majority begins no election, so it keeps naming its last leader. That leader only
+/// counts if it sent a message within the time of two elections.
+fn has_leader(core: &Core, status: &Status) -> bool {
+    let patience = Duration::from_millis(2 * core.options.timing.election_max_ms);
+    let is_heard = core.leader_contact.last().elapsed() < patience;
+    status.role == Role::Leader || status.leader.is_some() && is_heard
 }
 
 /// A gauge cannot be removed. So a lag that this node does not know any more becomes "not a number". The last

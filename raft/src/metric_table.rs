@@ -76,7 +76,7 @@ fn describe_leadership() {
     describe_gauge!(
         "yin_raft_has_leader",
         Unit::Count,
-        "1 while this node knows a leader: at 0, its clients cannot write"
+        "1 while this node leads or hears from a leader: at 0, its clients cannot write"
     );
     describe_gauge!(
         "yin_raft_term",
