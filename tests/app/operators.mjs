@@ -1,27 +1,29 @@
-// Opens the page for operators on a phone and on a wide screen, kills a node, and waits until both say what to do. Then
-// it takes pictures in both themes, and has axe-core look for faults. Exits with 1 at the first fault.
+// Opens the page for operators at three nodes: on a phone, on a wide screen, and at the node that it then kills. Waits
+// until each says what to do. Then it takes pictures in both themes, and has axe-core look for faults. Exits with 1 at
+// the first fault.
 //
-//   node operators.mjs BROWSER OUT PAGE TOKEN URL NODE=PID
+//   node operators.mjs BROWSER OUT URL NODE=PID PAGE TOKEN PAGE TOKEN PAGE TOKEN
 //
-// PAGE is the page's address and TOKEN its password. URL is a node for clients. NODE is the number of the node that
-// dies. OUT gets the pictures. `tests/tests/blackbox/page.rs` starts this.
+// URL is a node for clients. NODE is the number of the node that dies. PAGE is the address of a page and TOKEN its
+// password; the last page is that of NODE. OUT gets the pictures. `tests/tests/blackbox/page.rs` starts this.
 import { strict as assert } from "node:assert";
 
 import { DESKTOP, PHONE, Person, openBrowser } from "./people.mjs";
 import { addSample } from "./sample.mjs";
 import { audit } from "./screens.mjs";
 
-const [program, out, url, password, clients, victim] = process.argv.slice(2);
+const [program, out, clients, victim, ...pages] = process.argv.slice(2);
 const [number, pid] = victim.split("=").map(Number);
 
 await addSample(clients);
 const browser = await openBrowser(program);
-const httpCredentials = { username: "anna", password };
-const people = {
-  phone: await Person.arrive(browser, url, { ...PHONE, httpCredentials }),
-  wide: await Person.arrive(browser, url, { ...DESKTOP, httpCredentials }),
+const openNextPage = (size) => {
+  const [url, password] = pages.splice(0, 2);
+  return Person.arrive(browser, url, { ...size, httpCredentials: { username: "anna", password } });
 };
-for (const { page } of Object.values(people)) {
+const people = { phone: await openNextPage(PHONE), wide: await openNextPage(DESKTOP) };
+const atVictim = await openNextPage(PHONE);
+for (const { page } of [...Object.values(people), atVictim]) {
   await page.getByRole("heading", { name: "All is well" }).waitFor();
   await page.locator("#requests .bars").first().waitFor();
 }
@@ -47,5 +49,10 @@ for (const [size, person] of Object.entries(people)) {
   if (needed > there) faults.push(`${size}: the page is ${needed} pixels wide`);
   faults.push(...person.faults);
 }
+// The page of the dead node must not go on saying that all is well.
+await atVictim.page.getByRole("alert").filter({ hasText: "this node does not answer" }).waitFor();
+assert.equal(await atVictim.page.getByRole("heading", { name: "All is well" }).count(), 0);
+await atVictim.page.screenshot({ path: `${out}/dead.png` });
+for (const fault of await audit(atVictim.page)) faults.push(`at the dead node: ${fault}`);
 await browser.close();
 assert.deepEqual(faults, []);

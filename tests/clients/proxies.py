@@ -181,6 +181,9 @@ def refuses_early(phone):
     body, kind = form("yin1.1.old", "refused", b"")
     size, piece = 100 << 20, bytes(64 << 10)
     connection = phone.connect()
+    # This reads the session tickets of TLS. Otherwise they would look like the answer below.
+    connection.request("GET", "/douyin/feed/")
+    connection.getresponse().read()
     connection.putrequest("POST", "/douyin/publish/action/")
     connection.putheader("Content-Type", kind)
     connection.putheader("Content-Length", str(size))

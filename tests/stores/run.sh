@@ -178,7 +178,8 @@ try() {
     within_60_s "refused files to leave the bucket" has_only "$before"
     cluster=$(field "$("$yin" status --output json || true)" cluster_id)
     orphan=/yin/$cluster/v/20200101/orphan.mp4
-    s3 PUT "$orphan" --data-binary "@$clip" --output "$run/answer"
+    # Without a type, curl calls the bytes a form, which S3Proxy refuses.
+    s3 PUT "$orphan" --header "Content-Type: video/mp4" --data-binary "@$clip" --output "$run/answer"
     planted=$(date +%s)
     within_60_s "the file's age" is_old
     # A node sweeps when it becomes the leader.

@@ -49,7 +49,7 @@ fn page_of(node: &Node) -> (String, String) {
 #[tokio::test]
 async fn the_page_says_what_to_do_when_a_node_dies() {
     let cluster = cluster().await;
-    let (url, token) = page_of(&cluster.nodes[0]);
+    let (_, token) = page_of(&cluster.nodes[0]);
     let overview = wait::until("all nodes to tell their part", PATIENCE, || async {
         let text = cluster.nodes[0].told_operators("overview").await;
         let overview: Value = serde_json::from_str(&text).expect("JSON");
@@ -83,8 +83,9 @@ async fn the_page_says_what_to_do_when_a_node_dies() {
         .arg(app::root().join("tests/app/operators.mjs"))
         .arg(chromium)
         .arg(pictures)
-        .args([&url, &token, &cluster.nodes[1].url()])
+        .arg(cluster.nodes[1].url())
         .arg(format!("{number}={pid}"))
+        .args(cluster.nodes.iter().map(page_of).flat_map(<[_; 2]>::from))
         .env("YIN_APP_TOOLS", tools.trim());
     println!("{}", app::run(&mut looking).await);
 }
