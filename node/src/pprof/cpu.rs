@@ -50,14 +50,14 @@ fn resolve(address: usize, table: &mut StackTable) -> Resolved {
         let Some(name) = symbol.name() else {
             return;
         };
+        let file = symbol.filename().map(|file| file.to_string_lossy());
+        let file = file.unwrap_or_default().into_owned();
+        // Without the hash that the compiler adds.
+        let function = format!("{name:#}");
         let line = CodeLine {
-            // Without the hash that the compiler adds.
-            function: format!("{name:#}"),
+            function: with_module(&function, &file).unwrap_or(function),
             linker_name: String::from_utf8_lossy(name.as_bytes()).into_owned(),
-            file: symbol
-                .filename()
-                .map(|file| file.to_string_lossy().into_owned())
-                .unwrap_or_default(),
+            file,
             line: symbol.lineno().unwrap_or_default(),
         };
         resolved.is_handler |= line.function.ends_with(HANDLER);
@@ -75,6 +75,25 @@ fn resolve(address: usize, table: &mut StackTable) -> Resolved {
         }));
     }
     resolved
+}
+
+/// Puts its module in front of the name of an inlined Rust function; `None` for any other function. The program's
+/// tables only have a short name for these, and pprof would add up all functions that are called `poll`.
+fn with_module(function: &str, file: &str) -> Option<String> {
+    let name = function.split('<').next()?;
+    if name.is_empty() || name.contains("::") {
+        return None;
+    }
+    let (folder, module) = file.strip_suffix(".rs")?.rsplit_once("/src/")?;
+    let folder = folder.rsplit('/').next()?;
+    // The folder of a library ends with its version.
+    let is_word = |part: &&str| !part.contains('.');
+    let package: Vec<&str> = folder.split('-').take_while(is_word).collect();
+    let module = module
+        .split('/')
+        .filter(|part| !["lib", "main", "mod"].contains(part));
+    let module: String = module.flat_map(|part| [part, "::"]).collect();
+    Some(format!("{}::{module}{name}", package.join("_")))
 }
 
 #[cfg(test)]
@@ -101,6 +120,23 @@ mod tests {
         let end = used() + time;
         while used() < end {
             black_box((0..10_000_u64).map(black_box).sum::<u64>());
+        }
+    }
+
+    #[test]
+    fn inlined_functions_get_their_module() {
+        for (function, file, named) in [
+            ("hash", "/yin/api/src/a/b.rs", Some("api::a::b::hash")),
+            (
+                "poll<a::B>",
+                "/c/h-b-1.0.0-rc.1/src/lib.rs",
+                Some("h_b::poll"),
+            ),
+            ("api::a::hash", "/yin/api/src/a.rs", None),
+            ("<a::B as c::D>::poll", "/yin/api/src/a.rs", None),
+            ("malloc", "/jemalloc/src/jemalloc.c", None),
+        ] {
+            assert_eq!(with_module(function, file).as_deref(), named, "{function}");
         }
     }
 
