@@ -34,16 +34,7 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
             "the clocks of this machine and of the bucket's server {server} differ too much ({why}): \
              set them right"
         ),
-        // rustls refuses such a certificate even if it is trusted, and has no words for that.
-        Problem::Certificate { why } if why.contains("CaUsedAsEndEntity") => format!(
-            "the bucket's server {server} shows the certificate of a CA as its own, as `openssl req -x509` makes \
-             them: make it again with `-addext basicConstraints=critical,CA:FALSE`, and name it in SSL_CERT_FILE"
-        ),
-        Problem::Certificate { why } => format!(
-            "no trusted connection to the bucket's server {server} ({why}): name the issuer of its \
-             certificate in SSL_CERT_FILE, or begin s3.endpoint with http:// if it speaks no TLS{}",
-            or_path_style(s3)
-        ),
+        Problem::Certificate { why } => of_certificate(why, &server, s3),
         Problem::NotS3 { why } => format!(
             "what answers at {server} is no S3 ({why}): change host or port in s3.endpoint{}{}",
             or_without_path(s3),
@@ -90,6 +81,21 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
             format!("the bucket {bucket:?} refuses {}: {why}", right.action())
         }
     }
+}
+
+fn of_certificate(why: &str, server: &str, s3: &S3Config) -> String {
+    // rustls refuses such a certificate even if it is trusted, and has no words for that.
+    if why.contains("CaUsedAsEndEntity") {
+        return format!(
+            "the bucket's server {server} shows the certificate of a CA as its own, as `openssl req -x509` makes \
+             them: make it again with `-addext basicConstraints=critical,CA:FALSE`, and name it in SSL_CERT_FILE"
+        );
+    }
+    format!(
+        "no trusted connection to the bucket's server {server} ({why}): name the issuer of its \
+         certificate in SSL_CERT_FILE, or begin s3.endpoint with http:// if it speaks no TLS{}",
+        or_path_style(s3)
+    )
 }
 
 fn actions<'a>(rights: impl IntoIterator<Item = &'a Right>) -> String {
