@@ -85,7 +85,8 @@ bench-depth: release-rocksdb ## measures the processor time of requests with muc
 		$(if $(BIG),--big $(BIG)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(filter 1,$(KEEP)),--keep)
 
 release: release-rocksdb ## builds `yin` for servers: optimised, RocksDB inside, one file to copy
-	@$(RELEASE_ENV); $(RELEASE) -p node --bin yin; ls -l "$$CARGO_TARGET_DIR/release/yin"
+	@$(RELEASE_ENV); $(RELEASE) -p node --bin yin; deploy/smoke-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
+		ls -l "$$CARGO_TARGET_DIR/release/yin"
 
 # `--test house` gives the libraries the features that the tests need. Otherwise cargo would compile tokio and
 # all that depends on it a second time for the tests.
@@ -100,6 +101,7 @@ test-long: long-deps release-rocksdb ## also runs the long tests, with RocksDB a
 	@deploy/foreign-s3.sh
 	@tests/stores/run.sh
 	@$(MAKE) clients
+	@$(MAKE) release
 	@$(MAKE) bench-micro ONLY=words
 	@deploy/chart-check.sh
 	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then deploy/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \

@@ -19,6 +19,7 @@ RUN --mount=type=cache,target=/cache \
     && export YIN_ROCKSDB=static \
     && source deploy/env.sh \
     && cargo build --locked --release -p node --features jemalloc --bin yin \
+    && deploy/smoke-test.sh "$CARGO_TARGET_DIR/release/yin" \
     && install -m 0755 "$CARGO_TARGET_DIR/release/yin" /usr/local/bin/yin
 
 FROM debian:bookworm-slim

@@ -94,6 +94,18 @@ impl Operation {
     /// is proposed only when all members run a build that knows it.
     #[must_use]
     pub fn level(&self) -> u32 {
+        // A loop, and no recursion with `max`: rustc 1.95 compiles that wrongly for releases
+        // (findings/rustc-recursive-max.sh).
+        let (mut level, mut operation) = (self.own_level(), self);
+        while let Self::Idempotent(wrapper) = operation {
+            operation = &wrapper.operation;
+            level = level.max(operation.own_level());
+        }
+        level
+    }
+
+    /// Returns the level of this command, without that of a command inside it.
+    fn own_level(&self) -> u32 {
         match self {
             Self::Register(_)
             | Self::Login(_)
@@ -117,7 +129,7 @@ impl Operation {
             Self::AdvanceClock(_) => CLOCKS,
             Self::MarkBucket(_) | Self::ClaimBucket(_) => BUCKET_MARKS,
             Self::RenewNode(_) | Self::WithdrawJoinToken(_) => RENEWALS,
-            Self::Idempotent(it) => it.operation.level().max(IDEMPOTENCY_KEYS),
+            Self::Idempotent(_) => IDEMPOTENCY_KEYS,
             Self::ReportTraffic(_) => TRAFFIC,
             Self::ChangeSettings(_) => CLUSTER_SETTINGS,
             Self::Import(_) => IMPORTS,
