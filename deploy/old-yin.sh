@@ -33,14 +33,10 @@ build() {
 }
 
 if [ ! -x "$yin" ]; then
-    if ! git -C "$YIN_ROOT" cat-file -e "$commit^{commit}" 2>/dev/null; then
-        echo "old-yin: this clone does not reach back to $commit: git fetch --unshallow" >&2
-        exit 1
-    fi
     mkdir -p "$YIN_CACHE/old"
     building=$(mktemp -d "$YIN_CACHE/old/building-XXXXXX")
     trap 'rm -rf "$building"' EXIT
-    git -C "$YIN_ROOT" archive "$commit" | tar -x -C "$building"
+    "$YIN_ROOT/deploy/old-tree.sh" "$commit" "$building"
     # A separate target directory, so that the present binary is not replaced.
     (cd "$building" && build) >&2
     mv "$building/target/$profile/yin" "$yin"

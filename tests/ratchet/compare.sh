@@ -24,10 +24,6 @@ if ! command -v valgrind >/dev/null; then
     echo "compare: valgrind is missing: apt-get install valgrind" >&2
     exit 2
 fi
-if ! git -C "$here" cat-file -e "$commit^{commit}" 2>/dev/null; then
-    echo "compare: this clone does not reach back to $commit: git fetch --unshallow" >&2
-    exit 2
-fi
 
 # Builds `reads` in a tree and moves it away, since the next build has the same target directory.
 build() {
@@ -69,8 +65,7 @@ cost() {
     echo "$few $many" | awk '{ printf "%.0f %.1f\n", ($3 - $1) / 400, ($4 - $2) / 400 }'
 }
 
-mkdir -p "$old"
-git -C "$here" archive "$commit" | tar -x -C "$old"
+"$here/deploy/old-tree.sh" "$commit" "$old"
 cp -p "$here"/tests/ratchet/src/*.rs "$old/tests/ratchet/src/"
 # The API of an older commit may lack this field of `NodeParts`.
 if ! grep -q 'pub follows: ' "$old/api/src/server/app.rs"; then

@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Puts the files of an older commit into a folder, so that they can be built and compared with the present ones.
+#
+#   deploy/old-tree.sh COMMIT FOLDER
+set -euo pipefail
+
+root=$(dirname "${BASH_SOURCE[0]}")/..
+if ! git -C "$root" cat-file -e "$1^{commit}" 2>/dev/null; then
+    echo "old-tree: this clone does not reach back to $1: git fetch --unshallow" >&2
+    exit 2
+fi
+mkdir -p "$2"
+git -C "$root" archive "$1" | tar -x -C "$2"
+# Releases with this line refuse every write (findings/rustc-recursive-max.sh). The change keeps its meaning.
+levels=$2/storage/model/src/level.rs
+[ ! -e "$levels" ] || sed -i 's/it.operation.level().max(IDEMPOTENCY_KEYS)/std::hint::black_box(&)/' "$levels"
