@@ -9,8 +9,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use harness::client::Login;
+use harness::cluster::Node;
 use harness::process::path;
 use harness::wait::{self, PATIENCE};
+use serde_json::Value;
 use tests::cluster::Cluster;
 
 use crate::backups::{run_for, says, start};
@@ -18,6 +21,8 @@ use crate::config::has_risen;
 
 /// Each of the first thousand users follows all others, so there are a million follows.
 const FOLLOWERS: u64 = 1_000;
+/// Of so many users, one has its whole list compared after the restore.
+const COMPARED_EVERY: usize = 10;
 const WRITERS: usize = 8;
 const ROUNDS: usize = 5;
 /// How many writes are counted without a backup, in each round.
@@ -74,6 +79,7 @@ async fn a_million_records_are_backed_up_beside_writes() {
     println!("{calm:.0} writes/s, and {busy:.0} during backups");
     assert!(busy >= SHARE_MIN * calm, "{busy:.0} of {calm:.0} writes/s");
 
+    let reader = old.client().register("reader").await;
     // Nothing is written any more, so old and new must be equal.
     let (place, new) = (dir.join("backups"), dir.join("new"));
     let backup = ["backup", "--data", data, "--to", path(&place)];
@@ -82,12 +88,43 @@ async fn a_million_records_are_backed_up_beside_writes() {
     let restored = run_for(LIMIT, &restore).await.expect("restored");
     println!("{restored}");
     let node = start(&cluster, &new, &[]).await;
+    for number in (1..=FOLLOWERS).step_by(COMPARED_EVERY) {
+        let (before, after) = tokio::join!(
+            follows(old, &reader, number),
+            follows(&node, &reader, number)
+        );
+        assert!(
+            before.len() as u64 >= FOLLOWERS - 1 && before == after,
+            "u{number}"
+        );
+    }
     let [old, new] = [old, &node].map(|node| node.ask("verify").expect("verify answers"));
     assert_eq!(old["follows"], FOLLOWERS * FOLLOWERS, "{old:#}");
     for name in ["users", "follows", "messages", "difference_count"] {
         assert_eq!(old[name], new[name], "{name}");
     }
     assert_eq!(new["difference_count"], 0, "{new:#}");
+}
+
+/// Returns the users that `u{number}` follows at this node, in their order: id, name and counters of each.
+async fn follows(node: &Node, reader: &Login, number: u64) -> Vec<[Value; 4]> {
+    let name = format!("u{number}");
+    let show = [
+        "show", "user", "--name", &name, "--output", "json", "--data",
+    ];
+    let shown = run_for(LIMIT, &[&show[..], &[path(&node.data)]].concat()).await;
+    let shown: Value = serde_json::from_str(&shown.expect("a user")).expect("JSON");
+    let id = shown["user"]["id"].to_string();
+    let parameters = [("token", reader.token.as_str()), ("user_id", &id)];
+    let client = node.client();
+    let list = client
+        .get("/douyin/relation/follow/list/", &parameters)
+        .await;
+    let users = list["user_list"].as_array().expect("a list").iter();
+    let fields = ["id", "name", "follow_count", "follower_count"];
+    users
+        .map(|user| fields.map(|field| user[field].clone()))
+        .collect()
 }
 
 /// Returns how many writes there are each second without a backup, and during one.
