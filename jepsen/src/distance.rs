@@ -30,14 +30,15 @@ use crate::world::stall::Probe;
 enum Check {
     /// Reads of clients that stay at a node, and the first read after a move.
     Staying,
+    // Before the checks that change the leader often: after those, a cluster leaves it alone for half an hour.
+    /// Leadership follows the writes.
+    Likes,
     /// Writes and reads at changing nodes.
     Pairs,
     /// How old each answer can be.
     Staleness,
     /// Lines that lose packets, and a node that comes and goes.
     Lines,
-    /// Leadership follows the writes.
-    Likes,
     /// Which node clients are sent to.
     Nearest,
 }
