@@ -8,7 +8,7 @@ use axum::extract::Query;
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::cluster::RetireNode;
-use model::command::Operation;
+use model::command::{Operation, Reply};
 use model::id::NodeId;
 use raft::replica::Replica;
 use serde::Deserialize;
@@ -66,6 +66,7 @@ pub(crate) async fn finish(departure: Option<Departure>, replica: &Replica, me: 
         return;
     }
     match server::write(replica, Operation::RetireNode(RetireNode { node: me })).await {
+        Ok(Reply::Rejected(why)) => tracing::warn!(%why, "the cluster refused to retire this node"),
         Ok(_) => tracing::info!(target: "audit", peer = me.0, "a node was retired"),
         Err(error) => tracing::warn!(
             %error,

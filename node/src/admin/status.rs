@@ -225,3 +225,17 @@ pub(crate) async fn members(ReadyNode(admin): ReadyNode) -> Json<Vec<MemberShape
         .collect();
     Json(shapes)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_of_the_chart_have_a_pod() {
+        let pod = pod_of("yin-2.yin-nodes.video.svc:7001");
+        assert_eq!(pod, Some(("yin-2", "video")));
+        for name in ["", "third.test:7001", "a.other.video.svc:7001"] {
+            assert_eq!(pod_of(name), None, "{name}");
+        }
+    }
+}
