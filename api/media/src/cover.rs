@@ -4,6 +4,7 @@
 //! a server's.
 
 use std::fs::File;
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -84,10 +85,13 @@ fn cover_picture(movie: &Movie, file: &mut File) -> Result<RgbImage, CoverError>
         });
     };
     let mut search = CoverSearch::new(movie, avc);
-    let mut end = search.run(file, &mut OpenH264::new(avc)?);
+    let all = 0..movie.opening.len();
+    let mut end = search.run(file, &mut OpenH264::new(avc)?, all.clone());
     if search.best.is_none() && !needs_ffmpeg(avc) {
-        search.is_large = pixels(avc) > FRAME_4K;
-        end = search.run(file, &mut Oxideav::new(avc));
+        end = match pixels(avc) > FRAME_4K {
+            true => search.run_large(file),
+            false => search.run(file, &mut Oxideav::new(avc), all),
+        };
     }
     match search.best {
         // Damage behind it does not matter.
@@ -125,8 +129,8 @@ struct CoverSearch<'m> {
     avc: &'m Avc,
     /// Number of the picture that players show first.
     first: usize,
-    /// The pictures are so large that the process has no memory to decode many of them. Only the first
-    /// shown one is looked at. If it is dark, it is no cover, since the video may fade in.
+    /// The pictures are so large that the process can decode only a few of them. A dark one is no cover
+    /// then, since the video may fade in later.
     is_large: bool,
     /// A picture that is as light as that ends the search.
     enough: u8,
@@ -169,15 +173,41 @@ impl<'m> CoverSearch<'m> {
         }
     }
 
-    fn run(&mut self, file: &mut File, decoder: &mut dyn Decoder) -> Result<(), CoverError> {
+    /// Looks at the first shown picture, and then only at keyframes: each takes a second, and needs no memory
+    /// for earlier pictures. Without later keyframes it decodes one picture after another.
+    fn run_large(&mut self, file: &mut File) -> Result<(), CoverError> {
+        self.is_large = true;
+        let opening = &self.movie.opening;
+        let later = self.first.saturating_add(1).min(opening.len());
+        let keys = (later..opening.len()).filter(|number| opening[*number].is_key);
+        let keys: Vec<Range<usize>> = keys.map(|number| number..number + 1).collect();
+        let start = 0..if keys.is_empty() {
+            opening.len()
+        } else {
+            later
+        };
+        for pictures in std::iter::once(start).chain(keys) {
+            self.run(file, &mut Oxideav::new(self.avc), pictures)?;
+            if self.is_found() || self.started.elapsed() > DECODING_MAX {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Decodes these `pictures` of the opening, until one is good enough. The first must be a keyframe.
+    fn run(
+        &mut self,
+        file: &mut File,
+        decoder: &mut dyn Decoder,
+        pictures: Range<usize>,
+    ) -> Result<(), CoverError> {
         let (movie, avc) = (self.movie, self.avc);
-        for number in 0..movie.opening.len() {
+        for number in pictures.clone() {
             let Some(sample) = movie.picture(file, number)? else {
                 break;
             };
-            let is_last = number + 1 == movie.opening.len()
-                || self.started.elapsed() > DECODING_MAX
-                || (self.is_large && number >= self.first);
+            let is_last = number + 1 == pictures.end || self.started.elapsed() > DECODING_MAX;
             // Pictures behind an error are often damaged, and OpenH264 returns them without another one.
             decoder.decode(avc, &sample, &mut |frame| {
                 self.consider(number, frame, is_last);

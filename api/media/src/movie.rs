@@ -29,6 +29,8 @@ pub(crate) struct CodedPicture {
     pub(crate) bytes: u64,
     /// When players show it, counted from the moment at which they begin. Below 0 they don't show it.
     pub(crate) shown_us: i64,
+    /// It is a keyframe: a decoder can begin with it.
+    pub(crate) is_key: bool,
 }
 
 /// How the numbers of a picture become colours: the codes of ISO/IEC 23091-2, as in `colr` boxes and

@@ -250,6 +250,7 @@ impl SegmentScan {
             at: block.at,
             bytes: block.bytes,
             shown_us: shown_us(*time),
+            is_key: block.is_key,
         };
         self.opening.iter().map(coded).collect()
     }

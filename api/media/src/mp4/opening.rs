@@ -73,6 +73,7 @@ impl Opening {
             at: sample.at,
             bytes: sample.bytes,
             shown_us: us(*time),
+            is_key: sample.is_key,
         };
         self.kept.iter().map(coded).collect()
     }
