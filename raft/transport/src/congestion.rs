@@ -22,6 +22,9 @@ const ROUND_TRIP_MIN: Duration = Duration::from_millis(10);
 const LOST_ONE_IN: u64 = 50;
 /// The share is that of about so many sent bytes: a thousand packets.
 const MEMORY_BYTES: u64 = 1_450_000;
+/// The shortest round trip is that of the present period and the one before. A route can get longer while a
+/// connection stays open, for example after a cable broke. That must not count as a queue for ever.
+const PERIOD: Duration = Duration::from_secs(15);
 
 /// Makes the controllers of new connections.
 pub(crate) struct LossTolerantConfig;
@@ -48,11 +51,25 @@ struct Line {
     sent: u64,
     lost: u64,
     round_trip: Duration,
-    /// The shortest round trip so far: without a queue.
+    /// The shortest round trip lately: without a queue.
     round_trip_min: Duration,
+    /// When the present period began, and its shortest round trip.
+    period: Option<(Instant, Duration)>,
 }
 
 impl Line {
+    fn note_round_trip(&mut self, now: Instant, time: Duration) {
+        self.round_trip = time;
+        let (begun, shortest) = self.period.unwrap_or((now, time));
+        if self.period.is_none() || now - begun >= PERIOD {
+            self.round_trip_min = shortest.min(time);
+            self.period = Some((now, time));
+        } else {
+            self.round_trip_min = self.round_trip_min.min(time);
+            self.period = Some((begun, shortest.min(time)));
+        }
+    }
+
     fn note_sent(&mut self, bytes: u64) {
         self.sent += bytes;
         if self.sent > MEMORY_BYTES {
@@ -86,7 +103,9 @@ impl Controller for LossTolerant {
         app_limited: bool,
         rtt: &RttEstimator,
     ) {
-        (self.line.round_trip, self.line.round_trip_min) = (rtt.get(), rtt.min());
+        self.line.note_round_trip(now, rtt.get());
+        // Before its first measurement quinn has only a guess, which may be too short.
+        self.line.round_trip_min = self.line.round_trip_min.max(rtt.min());
         self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
     }
 
@@ -177,6 +196,23 @@ mod tests {
     fn a_queue_or_a_short_line_makes_each_loss_count() {
         assert_eq!(count(line(240, 180), 1_000), 100);
         assert_eq!(count(line(1, 1), 1_000), 100);
+    }
+
+    #[test]
+    fn a_route_that_got_longer_is_no_queue_after_half_a_minute() {
+        let (start, mut line) = (Instant::now(), Line::default());
+        let mut pass = |seconds: std::ops::Range<u64>, round_trip_ms| {
+            for second in seconds {
+                let now = start + Duration::from_secs(second);
+                line.note_round_trip(now, Duration::from_millis(round_trip_ms));
+            }
+            count(line, 100)
+        };
+        assert_eq!(pass(0..100, 80), 0);
+        assert_eq!(pass(100..114, 180), 100);
+        assert_eq!(pass(114..131, 180), 0);
+        assert_eq!(pass(131..132, 80), 0);
+        assert_eq!(pass(132..133, 180), 100);
     }
 
     #[test]
