@@ -5,6 +5,9 @@
 //! majority of the voters. Example: eu and us are 80 ms apart, the leader is in eu, and most likes come from
 //! us. Each of these takes 160 ms, but with a leader in us only 80 ms.
 //!
+//! The zone with most writes goes before a zone between it and the others, even if that has a better mean. So
+//! most clients write without a long way to the leader.
+//!
 //! A zone counts as one place. So leadership never moves for this reason inside a zone, or between zones that
 //! are near each other: there, load changes the round trips more than the distance does.
 use std::cmp::Reverse;
@@ -21,14 +24,15 @@ use crate::round_trips::RoundTrips;
 /// A move must save this much of the mean time of a write, and at least a fifth of it.
 const SAVING_MIN: Duration = Duration::from_millis(10);
 const SAVING_PARTS: u32 = 5;
-/// For so many seconds in a row, a move must be worth it.
-const LASTS_S: u32 = 12;
-/// Each second takes this part of the counted writes away. So half of them count after 8 s.
-const FADING_PARTS: u64 = 12;
-/// The unit of counted writes, because parts of a write count too.
-const ONE_WRITE: u64 = 1_000;
-/// Fewer writes say too little: this is what remains of one write a second.
-const WRITES_MIN: u64 = 10 * ONE_WRITE;
+/// A tenth is enough for a move to the zone where over two thirds of the writes enter.
+const SAVING_PARTS_BUSIEST: u32 = 10;
+/// The writes of so many seconds count.
+const WRITES_FOR_S: usize = 10;
+/// For so many seconds in a row, a move must be worth it. By then, no write from before counts any more: with
+/// those, leadership would move to a zone halfway between the old and the new clients.
+const LASTS_S: u32 = 20;
+/// Fewer writes say too little: one a second.
+const WRITES_MIN: u64 = WRITES_FOR_S as u64;
 /// The shortest round trip of the last one to two minutes counts.
 const ROUND_TRIPS_FOR_S: u64 = 60;
 /// Time between a change of the leader and a move. It doubles with each further change of the last half hour.
@@ -58,8 +62,8 @@ pub struct LeaderPlacement {
     leader: Option<NodeId>,
     /// When the leader changed in the last half hour, the latest last.
     changes: VecDeque<u64>,
-    /// Recent writes by the node where they entered, in parts of [`ONE_WRITE`].
-    writes: BTreeMap<NodeId, u64>,
+    /// The writes of each of the last seconds, by the node where they entered.
+    writes: VecDeque<BTreeMap<NodeId, u64>>,
     /// Round trips of the present minute and of the one before.
     round_trips: [RoundTrips; 2],
     /// For how many seconds in a row a move was worth it.
@@ -105,15 +109,8 @@ impl LeaderPlacement {
     }
 
     fn remember(&mut self, standing: &Standing, writes: &BTreeMap<NodeId, u64>) {
-        for count in self.writes.values_mut() {
-            *count -= count.div_ceil(FADING_PARTS);
-        }
-        for (node, count) in writes {
-            *self.writes.entry(*node).or_default() += count * ONE_WRITE;
-        }
-        let is_there = |node: &NodeId| standing.alive.contains(node);
-        self.writes
-            .retain(|node, count| *count > 0 && is_there(node));
+        self.writes.push_front(writes.clone());
+        self.writes.truncate(WRITES_FOR_S);
         if self.now_s.is_multiple_of(ROUND_TRIPS_FOR_S) {
             self.round_trips.swap(0, 1);
             self.round_trips[0] = RoundTrips::default();
@@ -123,54 +120,47 @@ impl LeaderPlacement {
         }
     }
 
+    /// Returns the recent writes by the living node where they entered.
+    fn recent_writes(&self, standing: &Standing) -> BTreeMap<NodeId, u64> {
+        let mut sums = BTreeMap::new();
+        for (node, count) in self.writes.iter().flatten() {
+            if standing.alive.contains(node) {
+                *sums.entry(*node).or_default() += count;
+            }
+        }
+        sums
+    }
+
     /// Returns the best move, if one is worth it.
     fn better_leader(&self, standing: &Standing, survey: &Survey) -> Option<LeaderMove> {
         let leader = standing.leader?;
+        let writes = self.recent_writes(standing);
+        let all: u64 = writes.values().sum();
         // A change of the voters needs its leader to the end.
-        if standing.is_changing || self.writes.values().sum::<u64>() < WRITES_MIN {
+        if standing.is_changing || all < WRITES_MIN {
             return None;
         }
+        let is_busiest = |node: NodeId| {
+            let there = writes.iter();
+            let there = there.filter(|(entry, _)| standing.zone(**entry) == standing.zone(node));
+            3 * there.map(|(_, count)| count).sum::<u64>() > 2 * all
+        };
         let distances = ZoneDistances::new(standing, &self.round_trips);
-        let now = self.write_time(standing, &distances, leader)?;
+        let now = write_time(standing, &distances, &writes, leader)?;
         let others = standing.voters.iter().copied();
         let others = others.filter(|node| {
             standing.zone(*node) != standing.zone(leader) && may_lead(standing, survey, *node)
         });
         let moves = others.filter_map(|to| {
-            let then = self.write_time(standing, &distances, to)?;
-            Some(LeaderMove { to, now, then })
+            let then = write_time(standing, &distances, &writes, to)?;
+            let saving = now.saturating_sub(then);
+            let parts = match is_busiest(to) {
+                true => SAVING_PARTS_BUSIEST,
+                false => SAVING_PARTS,
+            };
+            (saving >= SAVING_MIN && saving * parts >= now).then_some(LeaderMove { to, now, then })
         });
-        let best = moves.min_by_key(|it| (it.then, Reverse(self.writes.get(&it.to))))?;
-        let saving = now.saturating_sub(best.then);
-        (saving >= SAVING_MIN && saving * SAVING_PARTS >= now).then_some(best)
-    }
-
-    /// Returns the mean time of the recent writes if `leader` led; `None` while a distance is not known.
-    fn write_time(
-        &self,
-        standing: &Standing,
-        distances: &ZoneDistances<'_>,
-        leader: NodeId,
-    ) -> Option<Duration> {
-        let zone = standing.zone(leader);
-        let (mut sum_us, mut count) = (0, 0);
-        for (entry, writes) in &self.writes {
-            let way = distances.between(standing.zone(*entry), zone)?;
-            sum_us += way.as_micros() * u128::from(*writes);
-            count += u128::from(*writes);
-        }
-        let mean_us = u64::try_from(sum_us / count.max(1)).ok()?;
-        let others = standing.voters.intersection(&standing.alive);
-        let others = others.filter(|voter| **voter != leader);
-        let answers = others.filter_map(|voter| distances.between(zone, standing.zone(*voter)));
-        let mut answers: Vec<Duration> = answers.collect();
-        answers.sort_unstable();
-        // The leader itself is one of the majority.
-        let majority = match standing.voters.len() / 2 {
-            0 => Duration::ZERO,
-            others => *answers.get(others - 1)?,
-        };
-        Some(Duration::from_micros(mean_us) + majority)
+        moves.min_by_key(|it| (!is_busiest(it.to), it.then, Reverse(writes.get(&it.to))))
     }
 
     fn is_pausing(&self) -> bool {
@@ -186,6 +176,34 @@ impl LeaderPlacement {
             self.changes.push_back(self.now_s);
         }
     }
+}
+
+/// Returns the mean time of `writes` if `leader` led; `None` while a distance is not known.
+fn write_time(
+    standing: &Standing,
+    distances: &ZoneDistances<'_>,
+    writes: &BTreeMap<NodeId, u64>,
+    leader: NodeId,
+) -> Option<Duration> {
+    let zone = standing.zone(leader);
+    let (mut sum_us, mut count) = (0, 0);
+    for (entry, writes) in writes {
+        let way = distances.between(standing.zone(*entry), zone)?;
+        sum_us += way.as_micros() * u128::from(*writes);
+        count += u128::from(*writes);
+    }
+    let mean_us = u64::try_from(sum_us / count.max(1)).ok()?;
+    let others = standing.voters.intersection(&standing.alive);
+    let others = others.filter(|voter| **voter != leader);
+    let answers = others.filter_map(|voter| distances.between(zone, standing.zone(*voter)));
+    let mut answers: Vec<Duration> = answers.collect();
+    answers.sort_unstable();
+    // The leader itself is one of the majority.
+    let majority = match standing.voters.len() / 2 {
+        0 => Duration::ZERO,
+        others => *answers.get(others - 1)?,
+    };
+    Some(Duration::from_micros(mean_us) + majority)
 }
 
 /// Returns whether `node` is healthy enough to lead.

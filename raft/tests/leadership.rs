@@ -98,6 +98,21 @@ fn leadership_follows_the_clients_within_half_a_minute() {
     assert!((310..340).contains(&at), "it moved after {} s", at - 300);
 }
 
+/// With a leader in us the mean is a little better, but writes from asia take 160 ms instead of 120.
+#[test]
+fn leadership_goes_to_most_clients_and_not_halfway() {
+    let mut zones = Zones::apart([40, 120, 180]);
+    zones.pass(300, &[(EU, 49), (US, 4), (ASIA, 2)]);
+    zones.pass(600, &[(EU, 4), (US, 4), (ASIA, 28)]);
+    let [(at, ASIA)] = zones.moves[..] else {
+        panic!("{:?}", zones.moves);
+    };
+    assert!((310..340).contains(&at), "it moved after {} s", at - 300);
+    // No zone has most writes: then the best mean counts.
+    zones.pass(600, &[(EU, 50), (ASIA, 50)]);
+    assert_eq!(zones.standing.leader, Some(US));
+}
+
 #[test]
 fn a_small_or_short_advantage_moves_nothing() {
     let mut zones = Zones::apart([80, 120, 180]);
