@@ -51,7 +51,8 @@ pub(crate) struct Seen {
 }
 
 impl Region {
-    /// Starts the nodes close to each other, registers users, and then moves the zones apart.
+    /// Starts the nodes in their zones, and registers users. The zones are apart from the beginning, since
+    /// nodes remember the shortest round trips for minutes.
     ///
     /// # Errors
     /// If something does not start.
@@ -64,6 +65,10 @@ impl Region {
             zones: (0..plan.nodes).map(|node| ZONES[zone_of(node)]).collect(),
             has_clocks: false,
         };
+        let nodes = (0..plan.nodes).map(|node| (Member::Node(node), zone_of(node)));
+        let network = ground.net.router();
+        let network = network.context("there is no simulated network")?;
+        zones::connect(network, &nodes.collect::<Vec<_>>(), 0.0, None);
         let world = World::start(ground, options, Begun::now()).await?;
         let client = Client::new(world.node(0).url());
         let mut users = Vec::new();

@@ -55,7 +55,7 @@ pub(crate) struct Options {
 /// What must exist before any thread runs.
 pub(crate) struct Ground {
     pub(crate) abilities: Abilities,
-    net: Net,
+    pub(crate) net: Net,
 }
 
 impl Ground {
