@@ -31,18 +31,6 @@ stop() {
 }
 trap 'stop "$node"; stop "$server"; rm -rf "$work"' EXIT
 
-# The kernel never gives these ports to outgoing connections. One of those could take the port while a server restarts.
-free_port() {
-    python3 -c 'import random, socket
-while True:
-    try:
-        with socket.create_server(("127.0.0.1", random.randrange(10_240, 32_768))) as server:
-            print(server.getsockname()[1])
-            break
-    except OSError:
-        continue'
-}
-
 # within_30_s WHAT COMMAND...: repeats the command until it succeeds, for 30 s at most.
 within_30_s() {
     local what=$1 end=$((SECONDS + 30))
@@ -57,7 +45,7 @@ within_30_s() {
     done
 }
 
-s3_port=$(free_port)
+s3_port=$("$YIN_ROOT/deploy/free-port.py")
 endpoint=http://127.0.0.1:$s3_port
 export ADMIN_ACCESS_KEY=root ADMIN_SECRET_KEY=root-secret ADMIN_ENDPOINT_URL=$endpoint
 mkdir "$work/buckets" "$work/users"
@@ -138,7 +126,7 @@ goes_on() {
     stop "$node"
     node=
 }
-YIN_S3_ENDPOINT=http://127.0.0.1:$(free_port) goes_on "wrong port, first start" "change s3.endpoint"
+YIN_S3_ENDPOINT=http://127.0.0.1:$("$YIN_ROOT/deploy/free-port.py") goes_on "wrong port, first start" "change s3.endpoint"
 YIN_S3_BUCKET=yni goes_on "wrong bucket, later start" "change s3.bucket"
 YIN_S3_PATH_STYLE=false goes_on "path_style forgotten, later start" "s3.path_style = true"
 

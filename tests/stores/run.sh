@@ -44,18 +44,6 @@ within_60_s() {
     done
 }
 
-# The kernel never gives these ports to outgoing connections. One of those could take the port while a server restarts.
-free_port() {
-    python3 -c 'import random, socket
-while True:
-    try:
-        with socket.create_server(("127.0.0.1", random.randrange(10_240, 32_768))) as server:
-            print(server.getsockname()[1])
-            break
-    except OSError:
-        continue'
-}
-
 # field JSON PATH...: prints a field of an answer.
 field() {
     python3 -c 'import json, sys
@@ -135,12 +123,12 @@ is_gone() {
 }
 
 try() {
-    run=$work/$name data=$work/$name/buckets port=$(free_port)
+    run=$work/$name data=$work/$name/buckets port=$("$YIN_ROOT/deploy/free-port.py")
     mkdir -p "$data"
     local path=path_of_$name answer before cluster orphan size
     export YIN_S3_ENDPOINT=http://127.0.0.1:$port${!path:-} YIN_S3_BUCKET=yin YIN_S3_PATH_STYLE=true
     export YIN_S3_ACCESS_KEY=$access_key YIN_S3_SECRET_KEY=$secret_key
-    url=http://127.0.0.1:$(free_port)
+    url=http://127.0.0.1:$("$YIN_ROOT/deploy/free-port.py")
     export YIN_DATA=$run/node YIN_HTTP_LISTEN=${url#http://} YIN_CLUSTER_LISTEN=127.0.0.1:0
     printf '[api.upload]\norphan_age_s = 1\nbucket_wait_ms = 40_000\n' >"$run/yin.toml"
     start_server
