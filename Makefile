@@ -67,10 +67,11 @@ bench: release-rocksdb ## measures yin, and what this machine allows (ROUNDS=, S
 
 # The last commit before nodes had traces, a log on disk, traffic by city, and profiles.
 bench-before: BEFORE := a57ae6c
-bench-before: release-rocksdb ## compares the processor time of feeds and likes with an older build (BEFORE=COMMIT, PAIRS=, SECONDS=, CITIES=FOLDER)
+bench-before: release-rocksdb ## compares the processor time of requests with an older build (BEFORE=COMMIT, ONLY=feed,like, AT_MOST=1.05, PAIRS=, SECONDS=, CITIES=FOLDER)
 	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
 	@$(ENV); before=$$(deploy/old-yin.sh $(BEFORE)); exec "$$CARGO_TARGET_DIR/release/bench" compare \
 		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" --dir $(DATA)/bench $(if $(PAIRS),--pairs $(PAIRS)) \
+		$(if $(ONLY),--only $(ONLY)) $(if $(AT_MOST),--at-most $(AT_MOST)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(CITIES),--city-data $(CITIES))
 
 bench-micro: release-rocksdb ## measures single steps: apply, keys, feed, log, QUIC, sensitive words (ONLY=like: by name)

@@ -400,7 +400,7 @@ pub(crate) struct BenchArgs {
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) node: Vec<String>,
     /// What to measure: like, like-hot, follow, comment, chat, register, login, feed, feed-viewer,
-    /// feed-roaming, read, read-roaming, read-local, read-linearizable, publish, media.
+    /// feed-roaming, read, read-roaming, read-staying, read-local, read-linearizable, publish, media.
     #[arg(
         long,
         value_delimiter = ',',

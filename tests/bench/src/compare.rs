@@ -1,4 +1,4 @@
-//! Compares this build with an older one: the processor time that the nodes need for a feed and for a like.
+//! Compares this build with an older one: the processor time that the nodes need for a request.
 //!
 //! Two clusters run at the same time and get the same requests in turn. The nodes of the new build do everything by
 //! which operators can watch them: they send traces, open the ports for metrics and profiles, find out where clients
@@ -20,7 +20,6 @@ use crate::small::Small;
 use crate::spread::Spread;
 
 const NODES: usize = 3;
-const SCENARIOS: [Scenario; 2] = [Scenario::Feed, Scenario::Like];
 const SCRAPE_EVERY: Duration = Duration::from_secs(1);
 const SCRAPE_WITHIN: Duration = Duration::from_secs(10);
 
@@ -38,7 +37,10 @@ pub(crate) struct Compare {
     /// Directory for data; the contents of its `compare` folder are deleted.
     #[arg(long, default_value = "data/bench")]
     dir: PathBuf,
-    /// Number of measurements of each build for a feed, and of those for a like.
+    /// The scenarios, by the names of `yin bench`.
+    #[arg(long, value_delimiter = ',', default_value = "feed,like", value_parser = scenario)]
+    only: Vec<Scenario>,
+    /// Number of measurements of each build for each scenario.
     #[arg(long, default_value_t = 10)]
     pairs: usize,
     /// Seconds of one measurement, after a warm-up of a fifth of that.
@@ -47,6 +49,11 @@ pub(crate) struct Compare {
     /// Fails if the median of the new build is more than this part of the older one's.
     #[arg(long, default_value_t = 1.05)]
     at_most: f64,
+}
+
+fn scenario(name: &str) -> Result<Scenario, String> {
+    let known = || Scenario::ALL.map(Scenario::name).join(", ");
+    Scenario::parse(name).ok_or_else(|| format!("choose from {}", known()))
 }
 
 impl Compare {
@@ -97,7 +104,7 @@ impl Compare {
         let nodes = now.cluster().data_directories();
         watchers.read_metrics(&nodes);
         let mut is_fast = true;
-        for scenario in SCENARIOS {
+        for &scenario in &self.only {
             let (mut times_before, mut times_now) = (Vec::new(), Vec::new());
             for pair in 1..=self.pairs {
                 let mut sides = [

@@ -51,7 +51,7 @@ struct Cli {
 enum Command {
     /// Starts an S3 and three nodes, loads data, measures, and prints tables.
     Run(Box<Run>),
-    /// Compares the processor time of feeds and likes with that of an older build.
+    /// Compares the processor time of requests with that of an older build.
     Compare(compare::Compare),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]

@@ -32,8 +32,10 @@ pub enum Scenario {
     FeedRoaming,
     /// A user's own profile; the client sends its position.
     Read,
-    /// The same without a position.
+    /// The same without a position. Each token is used at all nodes.
     ReadRoaming,
+    /// The same, but each token stays with one connection, as that of an existing app does.
+    ReadStaying,
     /// The same, answered from what the node has applied.
     ReadLocal,
     /// The same, answered from what is committed now.
@@ -51,7 +53,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios of the contract, in the order of the report.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::Like,
         Self::LikeHot,
         Self::Follow,
@@ -65,6 +67,7 @@ impl Scenario {
         Self::FeedRoaming,
         Self::Read,
         Self::ReadRoaming,
+        Self::ReadStaying,
         Self::ReadLocal,
         Self::ReadLinearizable,
         Self::Publish,
@@ -86,6 +89,7 @@ impl Scenario {
             Self::FeedRoaming => "feed-roaming",
             Self::Read => "read",
             Self::ReadRoaming => "read-roaming",
+            Self::ReadStaying => "read-staying",
             Self::ReadLocal => "read-local",
             Self::ReadLinearizable => "read-linearizable",
             Self::Publish => "publish",
@@ -126,6 +130,7 @@ impl Scenario {
             Self::FeedRoaming => feed(client, Some(world), Fresh::Default).await,
             Self::Read => read(world, client, Fresh::Position).await,
             Self::ReadRoaming => read(world, client, Fresh::Default).await,
+            Self::ReadStaying => profile(world.user(client.index), client, Fresh::Default).await,
             Self::ReadLocal => read(world, client, Fresh::Local).await,
             Self::ReadLinearizable => read(world, client, Fresh::Linearizable).await,
             Self::Publish => publish(world, client).await,
@@ -312,7 +317,10 @@ async fn feed(client: &mut Client, world: Option<&World>, fresh: Fresh) -> Resul
 }
 
 async fn read(world: &World, client: &mut Client, fresh: Fresh) -> Result<(), Trouble> {
-    let user = world.any_user(&mut client.rng);
+    profile(world.any_user(&mut client.rng), client, fresh).await
+}
+
+async fn profile(user: &User, client: &mut Client, fresh: Fresh) -> Result<(), Trouble> {
     let path = format!("/douyin/user/?user_id={}&token={}", user.id, user.token);
     client.send(Ask::get(path).fresh(fresh)).await.map(drop)
 }
