@@ -44,6 +44,9 @@ const ANSWER_GRACE: Duration = Duration::from_secs(15);
 const BUFFER_BYTES: usize = 12 << 10;
 /// The same for the kernel's buffer, without the bytes that fit into the client's own buffer.
 const UNSENT_BYTES: u32 = 64 << 10;
+/// New connections that may wait for this server. tokio allows 128; the kernel drops further ones, and their
+/// clients try again after a second. Linux allows at most `net.core.somaxconn`, by default this number.
+const BACKLOG: i32 = 4_096;
 /// The pause before the next try when the system has no more sockets.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How often a silent connection gets a ping.
@@ -125,6 +128,7 @@ pub async fn serve(
     shutdown: impl Future<Output = ()>,
     bounds: Bounds,
 ) -> io::Result<()> {
+    socket2::SockRef::from(&listener).listen(BACKLOG)?;
     let server = Arc::new(http(bounds.idle_max));
     let https = bounds.https;
     let router = match &https {

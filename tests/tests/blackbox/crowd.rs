@@ -8,7 +8,7 @@ use harness::client::{Client, answered, clip};
 use harness::cluster::Node;
 use harness::process::words;
 use harness::wait::PATIENCE;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tests::cluster::Cluster;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
@@ -17,7 +17,7 @@ use transport::join::{JoinError, JoinRequest, join};
 use transport::token::PlainJoinToken;
 
 /// The most connections that a node accepts.
-const CONNECTIONS: usize = 10_000;
+pub(crate) const CONNECTIONS: usize = 10_000;
 const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
 
 async fn connect(to: SocketAddr) -> std::io::Result<TcpStream> {
@@ -46,8 +46,8 @@ async fn slowest(client: &Client, name: &str) -> Duration {
     lap()
 }
 
-#[tokio::test]
-async fn ten_thousand_connections_of_one_client_shut_nobody_out() {
+/// Lets this process hold [`CONNECTIONS`].
+pub(crate) fn allow_open_files() {
     let wanted = CONNECTIONS as u64 + 1_000;
     let limit = getrlimit(Resource::Nofile);
     if limit.maximum.is_some_and(|most| most < wanted) {
@@ -58,6 +58,29 @@ async fn ten_thousand_connections_of_one_client_shut_nobody_out() {
         ..limit
     };
     setrlimit(Resource::Nofile, raised).expect("the soft limit can be raised");
+}
+
+/// The kernel drops a connection that finds the listener's queue full, and the client tries again after a second.
+#[tokio::test]
+async fn a_burst_of_connections_waits_for_a_node_that_stands_still() {
+    allow_open_files();
+    let mut cluster = Cluster::start(1).await;
+    let address = cluster.nodes[0].http;
+    let process = cluster.nodes[0].process.as_mut().expect("it runs");
+    process.signal(Signal::STOP).expect("it stands still");
+    let mut burst = Vec::new();
+    while burst.len() < 1_000
+        && let Ok(stream) = tokio::time::timeout(PATIENCE / 6, connect(address)).await
+    {
+        burst.push(stream.expect("connected"));
+    }
+    process.signal(Signal::CONT).expect("it goes on");
+    assert_eq!(burst.len(), 1_000);
+}
+
+#[tokio::test]
+async fn ten_thousand_connections_of_one_client_shut_nobody_out() {
+    allow_open_files();
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     // A machine that stands still makes any request slow, but not each time.
