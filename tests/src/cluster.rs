@@ -63,7 +63,7 @@ impl Cluster {
         Self::start_as(count, "", |dir, n| dir.join(format!("n{n}")), equip).await
     }
 
-    async fn start_as(
+    pub(crate) async fn start_as(
         count: usize,
         lines: &str,
         place: impl Fn(&Path, usize) -> PathBuf,

@@ -12,4 +12,5 @@ pub mod disk_runs;
 pub mod hostile;
 pub mod model_runs;
 pub mod process;
+pub mod processors;
 pub mod sim;

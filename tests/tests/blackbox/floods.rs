@@ -1,16 +1,18 @@
 //! A flood of one kind of work leaves the other routes answering: each kind has places of its own.
-use std::net::{IpAddr, Ipv4Addr};
-use std::sync::Arc;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, Outcome, answered, clip};
 use harness::cluster::Node;
-use harness::process::words;
 use harness::wait::{self, PATIENCE};
-use reqwest::{Method, Response};
+use reqwest::Method;
 use tests::cluster::Cluster;
-use tests::process::run_program;
+use tests::processors::PinnedNode;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 
 /// The floods come from another address than the usual requests.
@@ -37,41 +39,54 @@ enum FloodKind {
 
 const FLOODS: [FloodKind; 3] = [FloodKind::LongLists, FloodKind::Logins, FloodKind::Uploads];
 
-/// The processor of the node. The clients and the bucket get the others.
-const NODES_PROCESSOR: &str = "0";
-
-/// Keeps this process and the bucket off the node's processor, until it is dropped.
-struct OwnProcessors {
-    all: String,
+/// Asks for all comments of a video with next to no work of its own. A full HTTP client takes more time for the
+/// flood than the node does, and the measured requests would wait for it in this process.
+#[derive(Clone)]
+struct ListReader {
+    node: SocketAddr,
+    request: Arc<str>,
+    /// Connections between two requests, each with its buffer.
+    idle: Arc<Mutex<Vec<(TcpStream, Vec<u8>)>>>,
 }
 
-impl OwnProcessors {
-    fn take(cluster: &Cluster) -> Self {
-        let count = std::thread::available_parallelism().expect("a number");
-        assert!(count.get() > 1, "this test needs two processors");
-        let last = count.get() - 1;
-        let bucket = cluster.s3.process.as_ref().expect("it runs").pid();
-        for process in [std::process::id(), bucket] {
-            pin(process, &format!("1-{last}"));
-        }
+impl ListReader {
+    fn new(node: SocketAddr, video: u64) -> Self {
         Self {
-            all: format!("0-{last}"),
+            node,
+            request: format!("GET {COMMENTS}?video_id={video} HTTP/1.1\r\nHost: x\r\n\r\n").into(),
+            idle: Arc::default(),
         }
     }
-}
 
-impl Drop for OwnProcessors {
-    fn drop(&mut self) {
-        pin(std::process::id(), &self.all);
+    /// Returns whether all of the list came, or a refusal.
+    async fn read(&self) -> io::Result<bool> {
+        const LAST_CHUNK: &[u8] = b"\r\n0\r\n\r\n";
+        let idle = self.idle.lock().expect("no holder panics").pop();
+        let (mut stream, mut buffer) = match idle {
+            Some(idle) => idle,
+            None => {
+                let socket = TcpSocket::new_v4()?;
+                socket.bind((STRANGER, 0).into())?;
+                (socket.connect(self.node).await?, vec![0; 256 << 10])
+            }
+        };
+        stream.write_all(self.request.as_bytes()).await?;
+        let mut status = [0; 12];
+        stream.read_exact(&mut status).await?;
+        let is_list = status.ends_with(b"200");
+        let end: &[u8] = if is_list { LAST_CHUNK } else { b"}" };
+        let mut tail = Vec::new();
+        while !tail.ends_with(end) {
+            let count = stream.read(&mut buffer).await?;
+            if count == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            tail.extend(&buffer[count.saturating_sub(end.len())..count]);
+        }
+        let mut idle = self.idle.lock().expect("no holder panics");
+        idle.push((stream, buffer));
+        Ok(is_list)
     }
-}
-
-/// Lets all threads of a process run on these processors only.
-fn pin(process: u32, processors: &str) {
-    let arguments = words(&["--all-tasks", "--cpu-list", "--pid", processors]);
-    let arguments = [arguments, vec![process.to_string()]].concat();
-    let (status, _, errors) = run_program("taskset".as_ref(), &arguments);
-    assert!(status.success(), "taskset: {errors}");
 }
 
 /// What all requests of a test are about.
@@ -82,6 +97,7 @@ struct Stage {
     anna: Login,
     /// A video with many comments.
     video: u64,
+    lists: ListReader,
 }
 
 impl Stage {
@@ -90,9 +106,11 @@ impl Stage {
         let anna = client.register("anna").await;
         answered("an upload", client.publish(&anna, "one", clip()).await);
         let feed = client.get("/douyin/feed/", &[]).await;
+        let video = feed["video_list"][0]["id"].as_u64().expect("a video");
         let stage = Self {
             stranger: Client::at_address(node.url(), Some(STRANGER)),
-            video: feed["video_list"][0]["id"].as_u64().expect("a video"),
+            video,
+            lists: ListReader::new(node.http, video),
             client,
             anna,
         };
@@ -116,9 +134,7 @@ impl Stage {
     /// Sends one request of a flood, and waits for all of its answer, which may be a refusal.
     async fn flood_once(&self, kind: FloodKind) {
         match kind {
-            FloodKind::LongLists => {
-                self.long_list().await;
-            }
+            FloodKind::LongLists => drop(self.lists.read().await),
             FloodKind::Logins => {
                 let parameters = [("username", "anna"), ("password", "secret-1")];
                 drop(self.stranger.try_post(LOGIN, &parameters).await);
@@ -127,16 +143,6 @@ impl Stage {
                 drop(self.stranger.publish(&self.anna, "flood", clip()).await);
             }
         }
-    }
-
-    /// Asks for all comments of the video. Returns whether all of them came.
-    async fn long_list(&self) -> bool {
-        let request = self.stranger.raw(Method::GET, COMMENTS);
-        let answer = request.query(&[("video_id", self.video)]).send().await;
-        let Ok(answer) = answer.and_then(Response::error_for_status) else {
-            return false;
-        };
-        answer.bytes().await.is_ok()
     }
 
     /// Returns how many of the long lists the node sends in a second when it has nothing else to do.
@@ -148,7 +154,7 @@ impl Stage {
             clients.spawn(async move {
                 let mut count = 0_u32;
                 while begun.elapsed() < time {
-                    assert!(stage.long_list().await, "a list, alone");
+                    assert!(stage.lists.read().await.expect("an answer"), "refused");
                     count += 1;
                 }
                 count
@@ -160,15 +166,15 @@ impl Stage {
 
     /// Asks for the long list so often, however long the answers take, until the result is dropped.
     fn ask_for_lists(&self, per_second: f64) -> JoinSet<()> {
-        let stage = self.clone();
+        let lists = self.lists.clone();
         let mut flood = JoinSet::new();
         flood.spawn(async move {
             let mut requests = JoinSet::new();
             let mut due = tokio::time::interval(Duration::from_secs_f64(1.0 / per_second));
             loop {
                 due.tick().await;
-                let stage = stage.clone();
-                requests.spawn(async move { stage.long_list().await });
+                let lists = lists.clone();
+                requests.spawn(async move { lists.read().await });
                 while requests.try_join_next().is_some() {}
             }
         });
@@ -301,14 +307,8 @@ async fn beside_a_flood_the_others_are_at_most_three_times_slower() {
         println!("left out: it needs YIN_LONG=1 and two processors without other work");
         return;
     }
-    let pinned = words(&["taskset", "--cpu-list", NODES_PROCESSOR]);
-    let mut cluster = Cluster::start_with(1, |_, node| node.under = pinned.clone()).await;
-    cluster.configure(WITHOUT_RATES);
-    cluster.stop(0).await;
-    cluster.run(0);
-    cluster.nodes[0].ready().await;
-    let _processors = OwnProcessors::take(&cluster);
-    let stage = Stage::new(&cluster.nodes[0], 5_000).await;
+    let pinned = PinnedNode::start(WITHOUT_RATES).await;
+    let stage = Stage::new(&pinned.cluster.nodes[0], 5_000).await;
     let time = Duration::from_secs(10);
     let lists = stage.lists_per_second(time).await;
     let quarter = stage.capacity(time).await / 4.0;

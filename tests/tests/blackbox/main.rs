@@ -19,6 +19,7 @@ mod contract;
 mod copies;
 mod credentials;
 mod crowd;
+mod crowd_cost;
 mod damage;
 mod edge;
 mod failover;
