@@ -5,8 +5,9 @@
 //! majority of the voters. Example: eu and us are 80 ms apart, the leader is in eu, and most likes come from
 //! us. Each of these takes 160 ms, but with a leader in us only 80 ms.
 //!
-//! The zone with most writes goes before a zone between it and the others, even if that has a better mean. So
-//! most clients write without a long way to the leader.
+//! If over two thirds of the writes enter in one zone, only those count. Otherwise a zone between this one and
+//! the others would often have the best mean, and most clients would still have a long way to the leader.
+//! Leadership stays in a zone while over half of the writes enter there.
 //!
 //! A zone counts as one place. So leadership never moves for this reason inside a zone, or between zones that
 //! are near each other: there, load changes the round trips more than the distance does.
@@ -24,12 +25,10 @@ use crate::round_trips::RoundTrips;
 /// A move must save this much of the mean time of a write, and at least a fifth of it.
 const SAVING_MIN: Duration = Duration::from_millis(10);
 const SAVING_PARTS: u32 = 5;
-/// A tenth is enough for a move to the zone where over two thirds of the writes enter.
-const SAVING_PARTS_BUSIEST: u32 = 10;
 /// The writes of so many seconds count.
 const WRITES_FOR_S: usize = 10;
-/// For so many seconds in a row, a move must be worth it. By then, no write from before counts any more: with
-/// those, leadership would move to a zone halfway between the old and the new clients.
+/// For so many seconds in a row, a move must be worth it. If the clients moved at once, no write from before
+/// counts any more by then.
 const LASTS_S: u32 = 20;
 /// Fewer writes say too little: one a second.
 const WRITES_MIN: u64 = WRITES_FOR_S as u64;
@@ -140,27 +139,34 @@ impl LeaderPlacement {
         if standing.is_changing || all < WRITES_MIN {
             return None;
         }
-        let is_busiest = |node: NodeId| {
-            let there = writes.iter();
-            let there = there.filter(|(entry, _)| standing.zone(**entry) == standing.zone(node));
-            3 * there.map(|(_, count)| count).sum::<u64>() > 2 * all
+        // The writes that entered in the zone of this node.
+        let beside = |node: NodeId| {
+            let mut there = writes.clone();
+            there.retain(|entry, _| standing.zone(*entry) == standing.zone(node));
+            there
         };
+        if 2 * beside(leader).values().sum::<u64>() > all {
+            return None;
+        }
         let distances = ZoneDistances::new(standing, &self.round_trips);
-        let now = write_time(standing, &distances, &writes, leader)?;
-        let others = standing.voters.iter().copied();
-        let others = others.filter(|node| {
+        let worthwhile = |to: NodeId, writes: &BTreeMap<NodeId, u64>| {
+            let now = write_time(standing, &distances, writes, leader)?;
+            let then = write_time(standing, &distances, writes, to)?;
+            let saving = now.saturating_sub(then);
+            let is_worth_it = saving >= SAVING_MIN && saving * SAVING_PARTS >= now;
+            is_worth_it.then_some(LeaderMove { to, now, then })
+        };
+        let others = standing.voters.iter().copied().filter(|node| {
             standing.zone(*node) != standing.zone(leader) && may_lead(standing, survey, *node)
         });
-        let moves = others.filter_map(|to| {
-            let then = write_time(standing, &distances, &writes, to)?;
-            let saving = now.saturating_sub(then);
-            let parts = match is_busiest(to) {
-                true => SAVING_PARTS_BUSIEST,
-                false => SAVING_PARTS,
-            };
-            (saving >= SAVING_MIN && saving * parts >= now).then_some(LeaderMove { to, now, then })
+        let to_most = others.clone().filter_map(|to| {
+            let there = beside(to);
+            let has_most = 3 * there.values().sum::<u64>() > 2 * all;
+            worthwhile(to, &there).filter(|_| has_most)
         });
-        moves.min_by_key(|it| (!is_busiest(it.to), it.then, Reverse(writes.get(&it.to))))
+        let to_any = others.filter_map(|to| worthwhile(to, &writes));
+        let rank = |it: &LeaderMove| (it.then, Reverse(writes.get(&it.to).copied()));
+        to_most.min_by_key(rank).or_else(|| to_any.min_by_key(rank))
     }
 
     fn is_pausing(&self) -> bool {

@@ -114,6 +114,17 @@ fn leadership_goes_to_most_clients_and_not_halfway() {
 }
 
 #[test]
+fn leadership_follows_clients_that_move_little_by_little() {
+    let mut zones = Zones::apart([40, 120, 180]);
+    for in_asia in (0..=70).chain((55..70).rev()) {
+        let others = (100 - in_asia) / 2;
+        zones.pass(60, &[(EU, others), (US, others), (ASIA, in_asia)]);
+    }
+    let leaders: Vec<NodeId> = zones.moves.iter().map(|(_, to)| *to).collect();
+    assert_eq!(leaders, [US, ASIA], "{:?}", zones.moves);
+}
+
+#[test]
 fn a_small_or_short_advantage_moves_nothing() {
     let mut zones = Zones::apart([80, 120, 180]);
     // Hardly more writes enter in us than in eu.
