@@ -173,26 +173,20 @@ impl<'m> CoverSearch<'m> {
         }
     }
 
-    /// Looks at the first shown picture, and then only at keyframes: each takes a second, and needs no memory
-    /// for earlier pictures. Without later keyframes it decodes one picture after another.
+    /// Decodes the [`large_runs`], each with a new decoder. Returns the last error.
     fn run_large(&mut self, file: &mut File) -> Result<(), CoverError> {
         self.is_large = true;
-        let opening = &self.movie.opening;
-        let later = self.first.saturating_add(1).min(opening.len());
-        let keys = (later..opening.len()).filter(|number| opening[*number].is_key);
-        let keys: Vec<Range<usize>> = keys.map(|number| number..number + 1).collect();
-        let start = 0..if keys.is_empty() {
-            opening.len()
-        } else {
-            later
-        };
-        for pictures in std::iter::once(start).chain(keys) {
-            self.run(file, &mut Oxideav::new(self.avc), pictures)?;
-            if self.is_found() || self.started.elapsed() > DECODING_MAX {
+        let mut end = Ok(());
+        for (number, pictures) in (0..).zip(large_runs(&self.movie.opening, self.first)) {
+            // One later keyframe is tried even on a busy machine.
+            if self.is_found() || (number > 1 && self.started.elapsed() > DECODING_MAX) {
                 break;
             }
+            end = self
+                .run(file, &mut Oxideav::new(self.avc), pictures)
+                .and(end);
         }
-        Ok(())
+        end
     }
 
     /// Decodes these `pictures` of the opening, until one is good enough. The first must be a keyframe.
@@ -265,6 +259,18 @@ impl<'m> CoverSearch<'m> {
     }
 }
 
+/// Chooses what to decode of very large pictures: all up to the `first` shown one, then each later keyframe
+/// alone. A picture takes a second, and a keyframe needs no memory for earlier pictures. Without later keyframes,
+/// the next two pictures follow the first; the decoder would have no memory to keep more.
+fn large_runs(opening: &[CodedPicture], first: usize) -> Vec<Range<usize>> {
+    let later = first.saturating_add(1).min(opening.len());
+    let keys = (later..opening.len()).filter(|number| opening[*number].is_key);
+    let mut runs: Vec<Range<usize>> = keys.map(|number| number..number + 1).collect();
+    let more = if runs.is_empty() { 2 } else { 0 };
+    runs.insert(0, 0..opening.len().min(later + more));
+    runs
+}
+
 fn turned(picture: RgbImage, orientation: Orientation) -> RgbImage {
     let mut turned = match orientation {
         Orientation::Upright | Orientation::Mirrored => picture,
@@ -310,8 +316,26 @@ fn jpeg(picture: &RgbImage) -> Result<Picture, CoverError> {
 mod tests {
     use image::RgbImage;
 
-    use super::{fit, turned};
-    use crate::movie::Orientation;
+    use super::{fit, large_runs, turned};
+    use crate::movie::{CodedPicture, Orientation};
+
+    #[test]
+    fn few_large_pictures_are_decoded() {
+        let runs = |kinds: &str, first| {
+            let coded = |kind| CodedPicture {
+                at: 0,
+                bytes: 1,
+                shown_us: 0,
+                is_key: kind == 'K',
+            };
+            let opening: Vec<_> = kinds.chars().map(coded).collect();
+            format!("{:?}", large_runs(&opening, first))
+        };
+        assert_eq!(runs("K..K..K.", 1), "[0..2, 3..4, 6..7]");
+        assert_eq!(runs("K.......", 0), "[0..3]");
+        assert_eq!(runs("K.", usize::MAX), "[0..2]");
+        assert_eq!(runs("", usize::MAX), "[0..0]");
+    }
 
     #[test]
     fn eight_ways_to_turn_a_picture() {
