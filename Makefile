@@ -97,12 +97,12 @@ build: test-deps rocksdb ## builds every program, with the profile of the tests
 test: test-deps rocksdb ## runs every test; ends with "N passed, N failed"
 	@deploy/test.sh
 
-test-long: long-deps release-rocksdb ## also runs the long tests, with RocksDB and allocator of a release (three hours or more)
-	@YIN_LONG=1 YIN_ROCKSDB=static YIN_FEATURES=node/jemalloc TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} deploy/test.sh
+test-long: long-deps release ## also runs the long tests, with RocksDB and allocator of a release (three hours or more)
+	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
+		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} deploy/test.sh
 	@deploy/foreign-s3.sh
 	@tests/stores/run.sh
 	@$(MAKE) clients
-	@$(MAKE) release
 	@$(MAKE) bench-micro ONLY=words
 	@deploy/chart-check.sh
 	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then deploy/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \

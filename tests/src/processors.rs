@@ -15,26 +15,35 @@ pub struct PinnedNode {
 }
 
 impl PinnedNode {
-    /// Starts the node with more `lines` in its configuration.
+    /// Starts the binary that `YIN_RELEASE` names, with more `lines` in its configuration. Without that variable
+    /// it prints that the test is left out, and returns `None`: a build for tests spends its time on other things.
     ///
     /// # Panics
     /// If the machine has only one processor, or no `taskset`.
-    pub async fn start(lines: &str) -> Self {
+    pub async fn start(lines: &str) -> Option<Self> {
+        let Some(release) = std::env::var_os("YIN_RELEASE") else {
+            println!("left out: it needs YIN_RELEASE=PATH and two processors without other work");
+            return None;
+        };
+        let pinned = words(&["taskset", "--cpu-list", NODES_PROCESSOR]);
+        let place = |dir: &std::path::Path, _| dir.join("n1");
+        let cluster = Cluster::start_as(1, lines, place, |_, node| {
+            node.under = pinned.clone();
+            node.program = Some(release.clone().into());
+        });
+        let cluster = cluster.await;
+        // Only now no other test has a cluster, or keeps this process off a processor.
         let count = std::thread::available_parallelism().expect("a number");
         assert!(count.get() > 1, "this test needs two processors");
         let last = count.get() - 1;
-        let pinned = words(&["taskset", "--cpu-list", NODES_PROCESSOR]);
-        let place = |dir: &std::path::Path, _| dir.join("n1");
-        let cluster = Cluster::start_as(1, lines, place, |_, node| node.under = pinned.clone());
-        let cluster = cluster.await;
         let bucket = cluster.s3.process.as_ref().expect("it runs").pid();
         for process in [std::process::id(), bucket] {
             pin(process, &format!("1-{last}"));
         }
-        Self {
+        Some(Self {
             cluster,
             all_processors: format!("0-{last}"),
-        }
+        })
     }
 }
 

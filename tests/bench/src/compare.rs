@@ -53,7 +53,12 @@ pub(crate) struct Compare {
 
 fn scenario(name: &str) -> Result<Scenario, String> {
     let known = || Scenario::ALL.map(Scenario::name).join(", ");
-    Scenario::parse(name).ok_or_else(|| format!("choose from {}", known()))
+    match Scenario::parse(name) {
+        Some(Scenario::Login) => {
+            Err("these users have cheap password hashes: use `bench run --only login`".to_owned())
+        }
+        found => found.ok_or_else(|| format!("choose from {}", known())),
+    }
 }
 
 impl Compare {

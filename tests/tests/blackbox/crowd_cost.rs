@@ -1,6 +1,6 @@
 //! Measures what crowds of hostile or slow clients cost the others, side by side with a node without them.
 //!
-//! Only with `YIN_LONG=1`, on two processors without other work: the node has one, the clients have the other.
+//! Only with `YIN_RELEASE`, on two processors without other work: the node has one, the clients have the other.
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,12 +25,9 @@ const SAMPLES: usize = 21;
 const VIDEO_BYTES: u32 = 20_000_000;
 
 async fn start() -> Option<PinnedNode> {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1 and two processors without other work");
-        return None;
-    }
+    let pinned = PinnedNode::start(MANY_UPLOADS).await?;
     allow_open_files();
-    Some(PinnedNode::start(MANY_UPLOADS).await)
+    Some(pinned)
 }
 
 /// Opens a connection with a small buffer, sends `text`, and reads nothing.
@@ -200,11 +197,12 @@ async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
         settle(node).await;
         let health = slowest_health_check(node).await;
         let beside = medians(&client, &anna).await;
+        let open = open_connections(node);
         println!(
-            "{kind}, {} still open: feed, like, login, upload {alone:.1?} alone, {beside:.1?} beside; \
-             /healthz within {health:.1?}",
-            open_connections(node)
+            "{kind}, {open} still open: feed, like, login, upload {alone:.1?} alone, {beside:.1?} beside; \
+             /healthz within {health:.1?}"
         );
+        assert!(open > 1_000, "the crowd was gone before it was measured");
         let is_slow = alone.iter().zip(beside).any(|(one, two)| two > 2 * *one);
         if is_slow || health > Duration::from_millis(100) {
             harmful.push(kind);

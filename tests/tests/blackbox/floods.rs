@@ -5,10 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use harness::client::{Client, Login, Outcome, answered, clip};
+use harness::client::{Client, Login, answered, clip};
 use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
-use reqwest::Method;
 use tests::cluster::Cluster;
 use tests::processors::PinnedNode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -28,6 +27,7 @@ upload_per_user = { per_second = 0, burst = 0 }
 write_per_address = { per_second = 0, burst = 0 }
 write_per_user = { per_second = 0, burst = 0 }
 ";
+const LIKE: &str = "/douyin/favorite/action/";
 const COMMENTS: &str = "/douyin/comment/list/";
 
 #[derive(Clone, Copy, Debug)]
@@ -39,65 +39,79 @@ enum FloodKind {
 
 const FLOODS: [FloodKind; 3] = [FloodKind::LongLists, FloodKind::Logins, FloodKind::Uploads];
 
-/// Asks for all comments of a video with next to no work of its own. A full HTTP client takes more time for the
-/// flood than the node does, and the measured requests would wait for it in this process.
+/// Sends requests with next to no work of its own. A full HTTP client takes more time than the node does. So it
+/// would not find the node's capacity, and the measured requests would wait for the flood in this process.
 #[derive(Clone)]
-struct ListReader {
+struct CheapClient {
     node: SocketAddr,
-    request: Arc<str>,
-    /// Connections between two requests, each with its buffer.
-    idle: Arc<Mutex<Vec<(TcpStream, Vec<u8>)>>>,
+    from: IpAddr,
+    idle: Arc<Mutex<Vec<IdleConnection>>>,
 }
 
-impl ListReader {
-    fn new(node: SocketAddr, video: u64) -> Self {
-        Self {
-            node,
-            request: format!("GET {COMMENTS}?video_id={video} HTTP/1.1\r\nHost: x\r\n\r\n").into(),
-            idle: Arc::default(),
-        }
+/// A connection between two requests, and its buffer.
+type IdleConnection = (TcpStream, Vec<u8>);
+
+impl CheapClient {
+    fn new(node: SocketAddr, from: IpAddr) -> Self {
+        let idle = Arc::default();
+        Self { node, from, idle }
     }
 
-    /// Returns whether all of the list came, or a refusal.
-    async fn read(&self) -> io::Result<bool> {
+    /// Sends a request like `GET /path?query`. Returns whether all of an answer with the code 0 came.
+    async fn succeeds(&self, request: &str) -> bool {
+        self.exchange(request).await.unwrap_or(false)
+    }
+
+    async fn exchange(&self, request: &str) -> io::Result<bool> {
         const LAST_CHUNK: &[u8] = b"\r\n0\r\n\r\n";
         let idle = self.idle.lock().expect("no holder panics").pop();
         let (mut stream, mut buffer) = match idle {
             Some(idle) => idle,
             None => {
                 let socket = TcpSocket::new_v4()?;
-                socket.bind((STRANGER, 0).into())?;
-                (socket.connect(self.node).await?, vec![0; 256 << 10])
+                socket.bind((self.from, 0).into())?;
+                (socket.connect(self.node).await?, vec![0; 128 << 10])
             }
         };
-        stream.write_all(self.request.as_bytes()).await?;
-        let mut status = [0; 12];
-        stream.read_exact(&mut status).await?;
-        let is_list = status.ends_with(b"200");
-        let end: &[u8] = if is_list { LAST_CHUNK } else { b"}" };
-        let mut tail = Vec::new();
-        while !tail.ends_with(end) {
-            let count = stream.read(&mut buffer).await?;
+        let request = format!("{request} HTTP/1.1\r\nHost: x\r\n\r\n");
+        stream.write_all(request.as_bytes()).await?;
+        // The node writes the head and the beginning of the body at once.
+        let mut count = stream.read(&mut buffer).await?;
+        let begins = String::from_utf8_lossy(&buffer[..count.min(1_024)]).into_owned();
+        let (head, body) = begins
+            .split_once("\r\n\r\n")
+            .ok_or(io::ErrorKind::InvalidData)?;
+        let length = head.split_once("content-length: ");
+        let length = length.and_then(|(_, rest)| rest.lines().next()?.parse::<usize>().ok());
+        let (mut received, mut tail) = (0, Vec::new());
+        loop {
+            received += count;
+            tail.extend(&buffer[count.saturating_sub(LAST_CHUNK.len())..count]);
+            match length {
+                Some(length) if received >= head.len() + 4 + length => break,
+                None if tail.ends_with(LAST_CHUNK) => break,
+                _ => count = stream.read(&mut buffer).await?,
+            }
             if count == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            tail.extend(&buffer[count.saturating_sub(end.len())..count]);
         }
         let mut idle = self.idle.lock().expect("no holder panics");
         idle.push((stream, buffer));
-        Ok(is_list)
+        Ok(body.contains(r#"{"status_code":0,"#))
     }
 }
 
 /// What all requests of a test are about.
 #[derive(Clone)]
 struct Stage {
-    client: Client,
     stranger: Client,
     anna: Login,
     /// A video with many comments.
     video: u64,
-    lists: ListReader,
+    /// The stranger asks for long lists with this one.
+    lists: CheapClient,
+    others: CheapClient,
 }
 
 impl Stage {
@@ -110,18 +124,17 @@ impl Stage {
         let stage = Self {
             stranger: Client::at_address(node.url(), Some(STRANGER)),
             video,
-            lists: ListReader::new(node.http, video),
-            client,
+            lists: CheapClient::new(node.http, STRANGER),
+            others: CheapClient::new(node.http, Ipv4Addr::LOCALHOST.into()),
             anna,
         };
         let mut writers = JoinSet::new();
         for writer in 0..16 {
-            let stage = stage.clone();
+            let (client, anna) = (client.clone(), stage.anna.clone());
             writers.spawn(async move {
                 for number in (writer..comments).step_by(16) {
                     let text = format!("comment number {number}");
-                    let written = stage.client.comment(&stage.anna, stage.video, &text).await;
-                    answered("a comment", written);
+                    answered("a comment", client.comment(&anna, video, &text).await);
                 }
             });
         }
@@ -134,7 +147,9 @@ impl Stage {
     /// Sends one request of a flood, and waits for all of its answer, which may be a refusal.
     async fn flood_once(&self, kind: FloodKind) {
         match kind {
-            FloodKind::LongLists => drop(self.lists.read().await),
+            FloodKind::LongLists => {
+                self.long_list().await;
+            }
             FloodKind::Logins => {
                 let parameters = [("username", "anna"), ("password", "secret-1")];
                 drop(self.stranger.try_post(LOGIN, &parameters).await);
@@ -143,6 +158,12 @@ impl Stage {
                 drop(self.stranger.publish(&self.anna, "flood", clip()).await);
             }
         }
+    }
+
+    /// Asks for all comments of the video. Returns whether all of them came.
+    async fn long_list(&self) -> bool {
+        let request = format!("GET {COMMENTS}?video_id={}", self.video);
+        self.lists.succeeds(&request).await
     }
 
     /// Returns how many of the long lists the node sends in a second when it has nothing else to do.
@@ -154,7 +175,7 @@ impl Stage {
             clients.spawn(async move {
                 let mut count = 0_u32;
                 while begun.elapsed() < time {
-                    assert!(stage.lists.read().await.expect("an answer"), "refused");
+                    assert!(stage.long_list().await, "a list, alone");
                     count += 1;
                 }
                 count
@@ -166,15 +187,15 @@ impl Stage {
 
     /// Asks for the long list so often, however long the answers take, until the result is dropped.
     fn ask_for_lists(&self, per_second: f64) -> JoinSet<()> {
-        let lists = self.lists.clone();
+        let stage = self.clone();
         let mut flood = JoinSet::new();
         flood.spawn(async move {
             let mut requests = JoinSet::new();
             let mut due = tokio::time::interval(Duration::from_secs_f64(1.0 / per_second));
             loop {
                 due.tick().await;
-                let lists = lists.clone();
-                requests.spawn(async move { lists.read().await });
+                let stage = stage.clone();
+                requests.spawn(async move { stage.long_list().await });
                 while requests.try_join_next().is_some() {}
             }
         });
@@ -201,28 +222,17 @@ impl Stage {
         flood
     }
 
-    /// Sends one of the usual requests, each kind in turn.
-    async fn usual(&self, number: usize) -> Outcome {
-        let Self {
-            client,
-            anna,
-            video,
-            ..
-        } = self;
-        let token = [("token", &anna.token)];
-        match number % 4 {
-            0 => client.send(client.raw(Method::GET, "/douyin/feed/")).await,
-            1 => {
-                let request = client.raw(Method::GET, "/douyin/user/");
-                client.send(request.query(&token)).await
-            }
-            2 => client.favorite(anna, *video, number % 8 == 2).await,
-            _ => {
-                let request = client.raw(Method::GET, "/douyin/message/chat/");
-                let request = request.query(&[("to_user_id", anna.id)]);
-                client.send(request.query(&token)).await
-            }
-        }
+    /// Sends one of the usual requests, each kind in turn. Returns whether it succeeded.
+    async fn usual(&self, number: usize) -> bool {
+        let (Login { id, token }, video) = (&self.anna, self.video);
+        let action = if number % 8 == 2 { 1 } else { 2 };
+        let request = match number % 4 {
+            0 => "GET /douyin/feed/".to_owned(),
+            1 => format!("GET /douyin/user/?token={token}"),
+            2 => format!("POST {LIKE}?token={token}&video_id={video}&action_type={action}"),
+            _ => format!("GET /douyin/message/chat/?token={token}&to_user_id={id}"),
+        };
+        self.others.succeeds(&request).await
     }
 
     /// Starts `per_second` of the usual requests a second, however long they take. Returns how long each
@@ -239,9 +249,8 @@ impl Stage {
             tokio::time::sleep_until((begun + due).into()).await;
             let stage = self.clone();
             requests.spawn(async move {
-                let outcome = stage.usual(number).await;
-                let took = begun.elapsed().saturating_sub(due);
-                matches!(outcome, Outcome::Answered(_)).then_some(took)
+                let is_answered = stage.usual(number).await;
+                is_answered.then(|| begun.elapsed().saturating_sub(due))
             });
         }
         let answers = requests.join_all().await;
@@ -260,7 +269,7 @@ impl Stage {
             clients.spawn(async move {
                 let mut count = 0;
                 while begun.elapsed() < time {
-                    answered("alone", stage.usual(first + count).await);
+                    assert!(stage.usual(first + count).await, "a request, alone");
                     count += 1;
                 }
                 count
@@ -282,8 +291,7 @@ async fn a_flood_of_one_kind_leaves_the_others_answering() {
         for number in 0..16 {
             let what = format!("an answer beside {kind:?}");
             wait::until(&what, PATIENCE, || async {
-                let outcome = stage.usual(number).await;
-                matches!(outcome, Outcome::Answered(_)).then_some(())
+                stage.usual(number).await.then_some(())
             })
             .await;
         }
@@ -303,11 +311,9 @@ async fn a_flood_of_one_kind_leaves_the_others_answering() {
 /// The node has one processor, and the clients have the others.
 #[tokio::test(flavor = "multi_thread")]
 async fn beside_a_flood_the_others_are_at_most_three_times_slower() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1 and two processors without other work");
+    let Some(pinned) = PinnedNode::start(WITHOUT_RATES).await else {
         return;
-    }
-    let pinned = PinnedNode::start(WITHOUT_RATES).await;
+    };
     let stage = Stage::new(&pinned.cluster.nodes[0], 5_000).await;
     let time = Duration::from_secs(10);
     let lists = stage.lists_per_second(time).await;
