@@ -32,7 +32,7 @@ impl PinnedNode {
             node.program = Some(release.clone().into());
         });
         let cluster = cluster.await;
-        // Only now no other test has a cluster, or keeps this process off a processor.
+        // Counted after the start: until then, another test may have pinned this process.
         let count = std::thread::available_parallelism().expect("a number");
         assert!(count.get() > 1, "this test needs two processors");
         let last = count.get() - 1;

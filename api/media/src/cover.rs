@@ -261,7 +261,7 @@ impl<'m> CoverSearch<'m> {
 
 /// Chooses what to decode of very large pictures: all up to the `first` shown one, then each later keyframe
 /// alone. A picture takes a second, and a keyframe needs no memory for earlier pictures. Without later keyframes,
-/// the next two pictures follow the first; the decoder would have no memory to keep more.
+/// the next two pictures follow the first. Each picture that the decoder keeps takes 200 MB of its 1 GiB.
 fn large_runs(opening: &[CodedPicture], first: usize) -> Vec<Range<usize>> {
     let later = first.saturating_add(1).min(opening.len());
     let keys = (later..opening.len()).filter(|number| opening[*number].is_key);
