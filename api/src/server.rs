@@ -2,6 +2,7 @@
 pub(crate) mod app;
 pub(crate) mod certificate;
 pub(crate) mod connections;
+pub(crate) mod cors;
 pub(crate) mod health;
 pub(crate) mod https;
 pub(crate) mod live_options;

@@ -14,7 +14,7 @@ use image::{ExtendedColorType, RgbImage};
 use serde::{Deserialize, Serialize};
 
 use crate::clip::read;
-use crate::decoder::{Decoder, OpenH264, Oxideav};
+use crate::decoder::{Decoder, Oxideav, RustH264};
 use crate::movie::{CodedPicture, ColorSpace, Movie, Orientation};
 use crate::mp4::Avc;
 use crate::yuv_frame::YuvFrame;
@@ -84,14 +84,20 @@ fn cover_picture(movie: &Movie, file: &mut File) -> Result<RgbImage, CoverError>
             codec: movie.clip.codec.clone(),
         });
     };
+    if needs_ffmpeg(avc) {
+        return Err(CoverError::undecodable(
+            "it is larger than 8K, or has a high dynamic range",
+        ));
+    }
     let mut search = CoverSearch::new(movie, avc);
     let all = 0..movie.opening.len();
-    let mut end = search.run(file, &mut OpenH264::new(avc)?, all.clone());
-    if search.best.is_none() && !needs_ffmpeg(avc) {
-        end = match pixels(avc) > FRAME_4K {
-            true => search.run_large(file),
-            false => search.run(file, &mut Oxideav::new(avc), all),
-        };
+    let mut end = search.run(file, &mut RustH264::new(avc), all.clone());
+    if end.is_ok() {
+        end = search.run_later_keyframes(file);
+    } else if search.best.is_none() {
+        // This decoder has too little memory for more than one large picture.
+        let pictures = if search.is_large { 0..1 } else { all };
+        end = search.run(file, &mut Oxideav::new(avc), pictures);
     }
     match search.best {
         // Damage behind it does not matter.
@@ -108,12 +114,13 @@ const FRAME_4K: u64 = 36_864 * 256;
 /// Pixels of the largest pictures of all levels, in which 8K is.
 const FRAME_8K: u64 = 139_264 * 256;
 
-/// Whether the second decoder would need too much memory, or its pictures would have wrong colours. Then a
+/// Whether the decoders would need too much memory, or their pictures would have wrong colours. Then a
 /// drawn poster is better, and an operator's ffmpeg may decode them.
 fn needs_ffmpeg(avc: &Avc) -> bool {
-    let signal = avc.sps.as_ref().and_then(|sps| sps.signal);
-    // The light is counted for screens of a high dynamic range (ITU-T H.273). On others it looks grey.
-    let codes = signal.and_then(|signal| signal.codes);
+    // The light is counted for screens of a high dynamic range (ITU-T H.273). On others it looks grey. Cameras
+    // record that with 10 bits; files with 8 bits mostly have kept the codes by mistake.
+    let sps = avc.sps.as_ref().filter(|sps| sps.bit_depth > 8);
+    let codes = sps.and_then(|sps| sps.signal?.codes);
     pixels(avc) > FRAME_8K || matches!(codes, Some([_, 16 | 18, _]))
 }
 
@@ -129,7 +136,9 @@ struct CoverSearch<'m> {
     avc: &'m Avc,
     /// Number of the picture that players show first.
     first: usize,
-    /// The pictures are so large that the process can decode only a few of them. A dark one is no cover
+    /// Number of the first picture that was not decoded yet.
+    next: usize,
+    /// The pictures are so large that the process can decode only some twenty of them. A dark one is no cover
     /// then, since the video may fade in later.
     is_large: bool,
     /// A picture that is as light as that ends the search.
@@ -153,9 +162,12 @@ const LIGHT: u8 = 128;
 /// A picture has to be lighter by so much to take the place of another: each costs some milliseconds.
 const LIGHTER: u8 = 8;
 
-/// After that time the best picture so far is the cover: the process that decodes may take 8 s of processor
+/// After that time the search goes on with keyframes only: the process that decodes may take 8 s of processor
 /// time, and the server waits 10 s for it.
 const DECODING_MAX: Duration = Duration::from_secs(4);
+
+/// After that time the best picture so far is the cover.
+const KEYFRAMES_MAX: Duration = Duration::from_secs(6);
 
 impl<'m> CoverSearch<'m> {
     fn new(movie: &'m Movie, avc: &'m Avc) -> Self {
@@ -166,27 +178,24 @@ impl<'m> CoverSearch<'m> {
             movie,
             avc,
             first: first.map_or(usize::MAX, |(number, _)| number),
-            is_large: false,
+            next: 0,
+            is_large: pixels(avc) > FRAME_4K,
             enough: DARK,
             started: Instant::now(),
             best: None,
         }
     }
 
-    /// Decodes the [`large_runs`], each with a new decoder. Returns the last error.
-    fn run_large(&mut self, file: &mut File) -> Result<(), CoverError> {
-        self.is_large = true;
-        let mut end = Ok(());
-        for (number, pictures) in (0..).zip(large_runs(&self.movie.opening, self.first)) {
-            // One later keyframe is tried even on a busy machine.
-            if self.is_found() || (number > 1 && self.started.elapsed() > DECODING_MAX) {
+    /// Decodes the keyframes that [`CoverSearch::run`] had no time for. They need no earlier pictures.
+    fn run_later_keyframes(&mut self, file: &mut File) -> Result<(), CoverError> {
+        let later = self.movie.opening.iter().enumerate().skip(self.next);
+        for (number, _) in later.filter(|(_, picture)| picture.is_key) {
+            if self.is_found() || self.started.elapsed() > KEYFRAMES_MAX {
                 break;
             }
-            end = self
-                .run(file, &mut Oxideav::new(self.avc), pictures)
-                .and(end);
+            self.run(file, &mut RustH264::new(self.avc), number..number + 1)?;
         }
-        end
+        Ok(())
     }
 
     /// Decodes these `pictures` of the opening, until one is good enough. The first must be a keyframe.
@@ -202,7 +211,8 @@ impl<'m> CoverSearch<'m> {
                 break;
             };
             let is_last = number + 1 == pictures.end || self.started.elapsed() > DECODING_MAX;
-            // Pictures behind an error are often damaged, and OpenH264 returns them without another one.
+            self.next = number + 1;
+            // Pictures behind an error are often damaged, and the decoders return them without another one.
             decoder.decode(avc, &sample, &mut |frame| {
                 self.consider(number, frame, is_last);
             })?;
@@ -259,18 +269,6 @@ impl<'m> CoverSearch<'m> {
     }
 }
 
-/// Chooses what to decode of very large pictures: all up to the `first` shown one, then each later keyframe
-/// alone. A picture takes a second, and a keyframe needs no memory for earlier pictures. Without later keyframes,
-/// the next two pictures follow the first. Each picture that the decoder keeps takes 200 MB of its 1 GiB.
-fn large_runs(opening: &[CodedPicture], first: usize) -> Vec<Range<usize>> {
-    let later = first.saturating_add(1).min(opening.len());
-    let keys = (later..opening.len()).filter(|number| opening[*number].is_key);
-    let mut runs: Vec<Range<usize>> = keys.map(|number| number..number + 1).collect();
-    let more = if runs.is_empty() { 2 } else { 0 };
-    runs.insert(0, 0..opening.len().min(later + more));
-    runs
-}
-
 fn turned(picture: RgbImage, orientation: Orientation) -> RgbImage {
     let mut turned = match orientation {
         Orientation::Upright | Orientation::Mirrored => picture,
@@ -316,26 +314,8 @@ fn jpeg(picture: &RgbImage) -> Result<Picture, CoverError> {
 mod tests {
     use image::RgbImage;
 
-    use super::{fit, large_runs, turned};
-    use crate::movie::{CodedPicture, Orientation};
-
-    #[test]
-    fn few_large_pictures_are_decoded() {
-        let runs = |kinds: &str, first| {
-            let coded = |kind| CodedPicture {
-                at: 0,
-                bytes: 1,
-                shown_us: 0,
-                is_key: kind == 'K',
-            };
-            let opening: Vec<_> = kinds.chars().map(coded).collect();
-            format!("{:?}", large_runs(&opening, first))
-        };
-        assert_eq!(runs("K..K..K.", 1), "[0..2, 3..4, 6..7]");
-        assert_eq!(runs("K.......", 0), "[0..3]");
-        assert_eq!(runs("K.", usize::MAX), "[0..2]");
-        assert_eq!(runs("", usize::MAX), "[0..0]");
-    }
+    use super::{fit, turned};
+    use crate::movie::Orientation;
 
     #[test]
     fn eight_ways_to_turn_a_picture() {

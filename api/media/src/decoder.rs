@@ -1,21 +1,20 @@
 //! The two H.264 decoders behind covers.
 //!
-//! OpenH264 is fast and decodes what phones record: pictures of 8 bits with a quarter of the numbers for
-//! colours, coded as whole frames, from an IDR picture on. `oxideav-h264` is several times slower and also
-//! decodes interlaced pictures, more bits, more colours, scaling lists, 8K, and videos that were cut at
-//! another keyframe. The cover search tries it when OpenH264 has refused a picture.
+//! `rust_h264` is fast and decodes what cameras record: 8 or 10 bits, 4:2:0 or 4:2:2, interlaced or not.
+//! `oxideav-h264` is several times slower and needs twice the memory, but it knows every profile, also 4:4:4
+//! and lossless coding. The cover search tries it when the first one has refused a picture.
 //!
 //! Both read hostile bytes. Call them in a sandboxed process only ([`crate::worker`]).
 
 use std::borrow::Cow;
 
-use openh264::formats::YUVSource;
 use oxideav_core::{CodecId, Decoder as _, Frame as OxideavFrame, Packet, TimeBase, VideoFrame};
 use oxideav_h264::h264_decoder::H264CodecDecoder;
+use rust_h264::nal::parse_annex_b;
 
 use crate::CoverError;
 use crate::mp4::{Avc, push, units_between_start_codes};
-use crate::sps::{Sps, has_scaling_lists};
+use crate::sps::Sps;
 use crate::yuv_frame::{Plane, YuvFrame};
 
 /// Decodes the pictures of one video in the order in which they are coded.
@@ -36,80 +35,68 @@ pub(crate) trait Decoder {
     fn finish(&mut self, on_picture: &mut dyn FnMut(&YuvFrame<'_>));
 }
 
-/// Cisco's decoder: C++, for 4:2:0 pictures of 8 bits that are not interlaced.
-pub(crate) struct OpenH264 {
-    decoder: openh264::decoder::Decoder,
-    units: Vec<u8>,
-    has_scaling_lists: bool,
-}
+/// The fast decoder.
+pub(crate) struct RustH264(rust_h264::decoder::Decoder);
 
-impl OpenH264 {
-    pub(crate) fn new(avc: &Avc) -> Result<Self, CoverError> {
-        let mut new = Self {
-            decoder: openh264::decoder::Decoder::new().map_err(CoverError::undecodable)?,
-            units: Vec::new(),
-            has_scaling_lists: false,
-        };
-        for unit in units_between_start_codes(&avc.parameters) {
-            new.push(unit);
+impl RustH264 {
+    pub(crate) fn new(avc: &Avc) -> Self {
+        let mut decoder = rust_h264::decoder::Decoder::new();
+        for unit in parse_annex_b(&avc.parameters) {
+            // Some files have parameter sets that no picture uses. If one is missing, a picture is refused.
+            let _ = decoder.decode_nal(&unit);
         }
-        Ok(new)
-    }
-
-    fn push(&mut self, unit: &[u8]) {
-        self.has_scaling_lists |= has_scaling_lists(unit);
-        match Sps::for_open_h264(unit) {
-            Some(bent) => push(&bent, &mut self.units),
-            None => push(unit, &mut self.units),
-        }
+        Self(decoder)
     }
 }
 
-impl Decoder for OpenH264 {
+impl Decoder for RustH264 {
     fn decode(
         &mut self,
         avc: &Avc,
         sample: &[u8],
         on_picture: &mut dyn FnMut(&YuvFrame<'_>),
     ) -> Result<(), CoverError> {
-        avc.each_unit(sample, |unit| self.push(unit))?;
-        let units = std::mem::take(&mut self.units);
-        if self.has_scaling_lists {
-            // It multiplies them in 16 bits (`pDequant_coeff_buffer4x4`). If the quality of a video is low,
-            // the results don't fit, and the cover is up to 50 of 255 too dark or too light.
-            return Err(CoverError::undecodable("OpenH264 miscounts scaling lists"));
+        let mut stream = Vec::new();
+        avc.append(sample, &mut stream)?;
+        for unit in parse_annex_b(&stream) {
+            let earlier = self.0.decode_nal(&unit);
+            if let Some(picture) = earlier.map_err(CoverError::undecodable)? {
+                convert_rust_h264(&picture, on_picture);
+            }
         }
-        // Each call returns the picture of this sample, whenever players show it: see
-        // `Sps::for_open_h264`.
-        let picture = self.decoder.decode(&units);
-        if let Some(picture) = picture.map_err(CoverError::undecodable)?
-            && let Some(frame) = frame_of_open_h264(avc, &picture)
-        {
-            on_picture(&frame);
-        }
+        // Otherwise the picture comes only with the next sample. If a sample has one field, the picture has every
+        // second row, which is enough for a cover.
+        self.finish(on_picture);
         Ok(())
     }
 
-    fn finish(&mut self, _on_picture: &mut dyn FnMut(&YuvFrame<'_>)) {}
-}
-
-fn frame_of_open_h264<'a>(
-    avc: &Avc,
-    picture: &'a openh264::decoder::DecodedYUV<'_>,
-) -> Option<YuvFrame<'a>> {
-    let (width, height) = picture.dimensions();
-    let (luma_stride, blue_stride, red_stride) = picture.strides();
-    let luma = Plane::new(picture.y(), luma_stride, (width, height));
-    if let Some(sps) = avc.sps.as_ref().filter(|sps| sps.is_grey) {
-        return YuvFrame::new(luma.cut(sps)?, None);
+    fn finish(&mut self, on_picture: &mut dyn FnMut(&YuvFrame<'_>)) {
+        if let Some(picture) = self.0.flush() {
+            convert_rust_h264(&picture, on_picture);
+        }
     }
-    let size = (width / 2, height / 2);
-    let blue = Plane::new(picture.u(), blue_stride, size);
-    let red = Plane::new(picture.v(), red_stride, size);
-    YuvFrame::new(luma, Some([blue, red]))
 }
 
-/// A decoder in Rust for every profile.
+fn convert_rust_h264(
+    picture: &rust_h264::decoder::Frame,
+    on_picture: &mut dyn FnMut(&YuvFrame<'_>),
+) {
+    let lost = u32::from(picture.bit_depth.saturating_sub(8));
+    let planes = [&picture.y, &picture.u, &picture.v];
+    let [luma, blue, red] = planes.map(|plane| in_eight_bits(plane, lost));
+    let size = (picture.width as usize, picture.height as usize);
+    let luma = Plane::new(&luma, size.0, size);
+    let size = (
+        picture.chroma_width() as usize,
+        picture.chroma_height() as usize,
+    );
+    let chroma = [&blue, &red].map(|numbers| Plane::new(numbers, size.0, size));
+    if let Some(frame) = YuvFrame::new(luma, Some(chroma)) {
+        on_picture(&frame);
+    }
+}
+
+/// The decoder for every profile.
 pub(crate) struct Oxideav {
     decoder: H264CodecDecoder,
 }

@@ -10,22 +10,15 @@ use self::bit_reader::{BitReader, escaped, unescaped};
 pub(crate) struct Sps {
     /// Width and height of the coded pictures, in whole blocks.
     pub(crate) coded: (u32, u32),
-    /// Column and row of the coded pictures at which the shown part begins.
-    pub(crate) corner: (u32, u32),
     /// Width and height of the shown part.
     pub(crate) size: (u32, u32),
-    /// The pictures have no colours.
-    pub(crate) is_grey: bool,
+    /// Bits of each number for light: 8 to 14.
+    pub(crate) bit_depth: u32,
     /// Width and height of a pixel, as a ratio.
     pub(crate) pixel: Option<(u64, u64)>,
     pub(crate) signal: Option<VideoSignal>,
-    has_scaling_lists: bool,
-    /// The bit behind which the higher profiles say more than others.
-    profile_end: usize,
     /// The bit that says whether numbers of pictures may be missing.
     gaps_at: usize,
-    /// The bit that says whether something is cut away.
-    crop_at: usize,
 }
 
 /// What the numbers of a picture mean.
@@ -39,7 +32,6 @@ pub(crate) struct VideoSignal {
 /// Of the first byte of a unit.
 const KIND_BITS: u8 = 0x1f;
 const KIND: u8 = 7;
-const PICTURE_KIND: u8 = 8;
 /// More than scaling lists and all else before the end of what we read can take.
 const BYTES_MAX: usize = 4096;
 
@@ -56,12 +48,11 @@ impl Sps {
         // Constraints and level.
         bits.take(16)?;
         bits.exp_golomb()?;
-        let profile_end = bits.at;
-        let (chroma, has_scaling_lists) = match profile {
+        let (chroma, bit_depth) = match profile {
             44 | 83 | 86 | 100 | 110 | 118 | 122 | 128 | 134 | 135 | 138 | 139 | 244 => {
                 high_profile(&mut bits)?
             }
-            _ => (Chroma::Quarter, false),
+            _ => (Chroma::Quarter, 8),
         };
         picture_order(&mut bits)?;
         // The most reference pictures.
@@ -69,59 +60,16 @@ impl Sps {
         let gaps_at = bits.at;
         bits.take(1)?;
         let coded = coded_size(&mut bits)?;
-        let crop_at = bits.at;
-        let [left, top, width, height] = shown(&mut bits, &coded, chroma)?;
+        let size = shown(&mut bits, &coded, chroma)?;
         let vui = vui(&mut bits).unwrap_or_default();
         Some(Self {
             coded: (coded.width, coded.height),
-            corner: (left, top),
-            size: (width, height),
-            is_grey: chroma == Chroma::None,
+            size,
+            bit_depth,
             pixel: vui.pixel,
             signal: vui.signal,
-            has_scaling_lists,
-            profile_end,
             gaps_at,
-            crop_at,
         })
-    }
-
-    /// The same unit for OpenH264 2.7; `None` for all other units, which stay as they are.
-    ///
-    /// It names a profile whose pictures that decoder gives back as soon as each is decoded, so that it is
-    /// clear which is which. Those of other profiles it first puts in the order in which they are shown
-    /// (`ReorderPicturesInDisplay`). And it says that nothing of grey pictures is cut away, since that
-    /// decoder cuts twice as much as it is told.
-    pub(crate) fn for_open_h264(unit: &[u8]) -> Option<Vec<u8>> {
-        const MAIN: u8 = 77;
-        const HIGH: u8 = 100;
-        const AT_ONCE: u8 = 83;
-        /// What the Main profile does not write: a quarter of the numbers for colours, 8 bits, no more.
-        const COLORS: [u8; 7] = [0, 1, 0, 1, 1, 0, 0];
-        let sps = Self::parse(unit).filter(|_| unit.len() <= BYTES_MAX)?;
-        let bytes = unescaped(unit);
-        let mut bits: Vec<u8> = bytes
-            .iter()
-            .flat_map(|byte| (0..8).rev().map(move |bit| byte >> bit & 1))
-            .collect();
-        if sps.is_grey && sps.size != sps.coded {
-            // Nothing to cut and no more to say, and the one that ends a unit.
-            bits.truncate(sps.crop_at);
-            bits.extend([0, 0, 1]);
-        }
-        let profile = *bytes.get(1)?;
-        if profile == MAIN {
-            bits.splice(sps.profile_end..sps.profile_end, COLORS);
-        }
-        let joined = |bits: &[u8]| bits.iter().fold(0_u8, |byte, bit| byte << 1 | bit);
-        let mut bytes: Vec<u8> = bits
-            .chunks(8)
-            .map(|bits| joined(bits) << (8 - bits.len()))
-            .collect();
-        if matches!(profile, MAIN | HIGH) {
-            bytes[1] = AT_ONCE;
-        }
-        Some(escaped(&bytes))
     }
 
     /// The same unit for `oxideav-h264`; `None` for all other units. It says that numbers of pictures may be
@@ -135,43 +83,6 @@ impl Sps {
     }
 }
 
-/// Whether a unit is a parameter set of a sequence or of pictures, and has scaling lists: their encoder
-/// rounded fine details more than the rest.
-pub(crate) fn has_scaling_lists(unit: &[u8]) -> bool {
-    match unit.first().map(|first| first & KIND_BITS) {
-        Some(KIND) => Sps::parse(unit).is_some_and(|sps| sps.has_scaling_lists),
-        Some(PICTURE_KIND) => pictures_have_scaling_lists(unit).unwrap_or_default(),
-        _ => false,
-    }
-}
-
-/// Reads a picture parameter set (7.3.2.2). `None` if it ends before it says anything about scaling lists.
-fn pictures_have_scaling_lists(unit: &[u8]) -> Option<bool> {
-    let bytes = unescaped(&unit[..unit.len().min(BYTES_MAX)]);
-    let mut bits = BitReader::new(&bytes);
-    bits.take(8)?;
-    // Its number, and that of its sequence.
-    bits.exp_golomb()?;
-    bits.exp_golomb()?;
-    // CABAC, and one more word on the order.
-    bits.take(2)?;
-    if bits.exp_golomb()? > 0 {
-        // Groups of slices: only profiles without scaling lists have them.
-        return Some(false);
-    }
-    // References, weights, quality, the offset for colours, and three words on slices.
-    bits.exp_golomb()?;
-    bits.exp_golomb()?;
-    bits.take(3)?;
-    for _ in 0..3 {
-        bits.exp_golomb()?;
-    }
-    bits.take(3)?;
-    // The end of a shorter set reads like a one and zeros.
-    bits.take(1)?;
-    Some(bits.take(1)? == 1)
-}
-
 /// How many numbers there are for colours, of those for light.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Chroma {
@@ -181,8 +92,8 @@ enum Chroma {
     Full,
 }
 
-/// What only the higher profiles have. Also returns whether there are scaling lists.
-fn high_profile(bits: &mut BitReader<'_>) -> Option<(Chroma, bool)> {
+/// What only the higher profiles have. Also returns the bit depth.
+fn high_profile(bits: &mut BitReader<'_>) -> Option<(Chroma, u32)> {
     let chroma = match bits.exp_golomb()? {
         0 => Chroma::None,
         1 => Chroma::Quarter,
@@ -194,12 +105,11 @@ fn high_profile(bits: &mut BitReader<'_>) -> Option<(Chroma, bool)> {
         bits.take(1)?;
     }
     // More than 8 bits for light, and for colours.
-    bits.exp_golomb()?;
+    let bit_depth = bits.exp_golomb()?.checked_add(8)?;
     bits.exp_golomb()?;
     // A special case without loss.
     bits.take(1)?;
-    let has_scaling_lists = bits.take(1)? == 1;
-    if has_scaling_lists {
+    if bits.take(1)? == 1 {
         let lists = if chroma == Chroma::Full { 12 } else { 8 };
         for number in 0..lists {
             if bits.take(1)? == 1 {
@@ -207,7 +117,7 @@ fn high_profile(bits: &mut BitReader<'_>) -> Option<(Chroma, bool)> {
             }
         }
     }
-    Some((chroma, has_scaling_lists))
+    Some((chroma, bit_depth))
 }
 
 /// Each entry is the difference to the one before; one that makes 0 is the last that is written.
@@ -264,8 +174,8 @@ fn coded_size(bits: &mut BitReader<'_>) -> Option<CodedSize> {
     })
 }
 
-/// What is left of them: the column and the row at which that begins, its width and its height.
-fn shown(bits: &mut BitReader<'_>, coded: &CodedSize, chroma: Chroma) -> Option<[u32; 4]> {
+/// Returns the width and the height of their shown part.
+fn shown(bits: &mut BitReader<'_>, coded: &CodedSize, chroma: Chroma) -> Option<(u32, u32)> {
     // Left, right, top, bottom, in steps that colours allow.
     let mut cut = [0; 4];
     if bits.take(1)? == 1 {
@@ -284,7 +194,7 @@ fn shown(bits: &mut BitReader<'_>, coded: &CodedSize, chroma: Chroma) -> Option<
     };
     let width = left(coded.width, column, cut[0], cut[1])?;
     let height = left(coded.height, row, cut[2], cut[3])?;
-    Some([cut[0] * column, cut[2] * row, width, height])
+    Some((width, height))
 }
 
 /// The beginning of the "video usability information".
@@ -351,7 +261,7 @@ fn vui(bits: &mut BitReader<'_>) -> Option<Vui> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Sps, VideoSignal, escaped, has_scaling_lists, unescaped};
+    use super::{Sps, VideoSignal, escaped, unescaped};
 
     /// From the `avcC` of clip1.mp4, clip2.mp4 and rotated.mp4.
     const BASELINE: [u8; 26] = [
@@ -415,11 +325,9 @@ mod tests {
             (&WIDE[..], (640, 368), (640, 360)),
         ] {
             let sps = Sps::parse(unit).unwrap();
-            assert_eq!((sps.coded, sps.corner, sps.size), (coded, (0, 0), size));
-            assert_eq!((sps.is_grey, sps.signal), (false, None));
+            assert_eq!((sps.coded, sps.size), (coded, size));
+            assert_eq!((sps.bit_depth, sps.signal), (8, None));
             assert_eq!(sps.pixel, Some((1, 1)));
-            let told = Sps::parse(&Sps::for_open_h264(unit).unwrap()).unwrap();
-            assert_eq!((told.coded, told.size), (coded, size));
             let gaps = Sps::with_gaps(unit).unwrap();
             assert_ne!(gaps, unit);
             assert_eq!(Sps::with_gaps(&gaps).unwrap(), gaps);
@@ -462,30 +370,13 @@ mod tests {
             codes: Some([1, 1, 1]),
         };
         assert_eq!(sps.signal, Some(signal));
-        assert!(has_scaling_lists(&unit));
     }
 
     #[test]
-    fn scaling_lists_of_pictures() {
-        // Written by x264, with `cqm=jvt` and without. The last ends before it could say anything.
-        let jvt = [0x68, 0xeb, 0xe0, 0x65, 0x2c, 0xc0, 0x0b];
-        assert!(has_scaling_lists(&jvt));
-        for unit in [
-            &[0x68, 0xdb, 0xa0, 0x57, 0x2c, 0x8b][..],
-            &[0x68, 0xce, 0x38, 0x80],
-            &HIGH,
-            &[0x68],
-            &[],
-        ] {
-            assert!(!has_scaling_lists(unit), "{unit:02x?}");
-        }
-    }
-
-    #[test]
-    fn grey_pictures_are_cut_by_the_row_and_by_us() {
-        // 4:0:0, 20x12 blocks, twelve rows less at the bottom.
+    fn grey_pictures_are_cut_by_the_row() {
+        // 4:0:0 of 10 bits, 20x12 blocks, twelve rows less at the bottom.
         let unit = high()
-            .numbers(&[0, 0, 0])
+            .numbers(&[0, 2, 2])
             .bits("00")
             .numbers(&[0, 0, 0, 1])
             .bits("0")
@@ -495,11 +386,8 @@ mod tests {
             .bits("0")
             .unit();
         let sps = Sps::parse(&unit).unwrap();
-        assert!(sps.is_grey);
+        assert_eq!(sps.bit_depth, 10);
         assert_eq!((sps.coded, sps.size), ((320, 192), (320, 180)));
-        let whole = Sps::parse(&Sps::for_open_h264(&unit).unwrap()).unwrap();
-        assert!(whole.is_grey);
-        assert_eq!((whole.coded, whole.size), ((320, 192), (320, 192)));
     }
 
     #[test]

@@ -6,7 +6,6 @@ use image::RgbImage;
 
 use crate::color::RgbConverter;
 use crate::movie::ColorSpace;
-use crate::sps::Sps;
 
 /// The shown part of a decoded picture.
 pub(crate) struct YuvFrame<'a> {
@@ -91,24 +90,6 @@ impl<'a> Plane<'a> {
             width,
             height,
         }
-    }
-
-    /// Cuts away what OpenH264 leaves there because it was told not to cut; see [`Sps::for_open_h264`].
-    pub(crate) fn cut(self, sps: &Sps) -> Option<Self> {
-        let side = |side: u32| usize::try_from(side).ok();
-        let (column, row) = (side(sps.corner.0)?, side(sps.corner.1)?);
-        let (width, height) = (side(sps.size.0)?, side(sps.size.1)?);
-        let is_uncut = (side(sps.coded.0)?, side(sps.coded.1)?) == (self.width, self.height);
-        if !is_uncut {
-            return Some(self);
-        }
-        let numbers = self.numbers.get(row * self.stride + column..)?;
-        Some(Self {
-            numbers,
-            stride: self.stride,
-            width,
-            height,
-        })
     }
 
     /// Whether every row is there, and something in it.

@@ -56,7 +56,7 @@ impl BaseUrl {
             .filter(|port| authority.port().is_none() && ![80, 443].contains(port));
         Some(Self(match port {
             Some(port) => format!("{scheme}://{authority}:{port}").into(),
-            None => format!("{scheme}://{authority}").into(),
+            None => [scheme, "://", host].concat().into(),
         }))
     }
 
@@ -88,11 +88,11 @@ fn needs_escape(url: &str) -> bool {
 /// Returns whether this is only a host and perhaps a port: no user name, and nothing that could
 /// break out of the URL.
 fn is_plain(authority: &Authority) -> bool {
-    let is_host = authority
-        .host()
+    let host = authority.host();
+    let is_host = host
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte));
-    is_host && !authority.host().is_empty() && !authority.as_str().contains('@')
+    is_host && !host.is_empty() && !authority.as_str().contains('@')
 }
 
 #[cfg(test)]

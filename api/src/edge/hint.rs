@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
-use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, LOCATION};
+use http::header::{CACHE_CONTROL, LOCATION};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use model::id::NodeId;
 use tokio::time::Instant;
@@ -125,8 +125,6 @@ pub(crate) fn redirect(
     let headers = [
         (LOCATION, HeaderValue::try_from(target).ok()?),
         (CACHE_CONTROL, HeaderValue::from_static("no-store")),
-        // The layer that adds this to other answers lies further inside.
-        (ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*")),
     ];
     Some((StatusCode::TEMPORARY_REDIRECT, headers).into_response())
 }

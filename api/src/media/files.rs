@@ -96,7 +96,7 @@ impl FromRequestParts<App> for RequestPermit {
     async fn from_request_parts(head: &mut Parts, app: &App) -> Result<Self, ApiError> {
         let proxies = &app.parsed.proxies;
         let origin = Origin::of(&head.extensions, &head.headers, proxies);
-        let trace: RequestTrace = head.extensions.get().cloned().unwrap_or_default();
+        let trace = RequestTrace::current();
         Ok(Self {
             _place: app.enter(&origin, trace.steps().route)?,
             client: origin.client,

@@ -88,7 +88,7 @@ impl Call {
             level: ConsistencyLevel::of(&head.headers)?,
             sent,
             idempotency_key: idempotency_key(&head.headers)?,
-            trace: head.extensions.get().cloned().unwrap_or_default(),
+            trace: RequestTrace::current(),
             body: app.bodies.share(origin.client),
             place: None,
             app: app.clone(),

@@ -6,6 +6,7 @@
 //! next. Example: of 4,096 places for requests, a client that begins 10,000 requests at once gets 2,048. The
 //! others find as many free.
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::hash::Hash;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -119,17 +120,18 @@ impl<K: Hash + Eq + Clone> Share<K> {
     pub(crate) fn grow(&mut self, amount: u64) -> bool {
         let mut held = self.pool.held();
         let free = held.most.saturating_sub(held.all);
-        let wanted = match &self.client {
-            Some(client) => held.by.get(client).copied().unwrap_or(0) + amount,
-            None => amount,
+        let entry = self.client.clone().map(|client| held.by.entry(client));
+        let before = match &entry {
+            Some(Entry::Occupied(entry)) => *entry.get(),
+            Some(Entry::Vacant(_)) | None => 0,
         };
-        if wanted > free {
+        if before + amount > free {
             return false;
         }
-        held.all += amount;
-        if let Some(client) = &self.client {
-            *held.by.entry(client.clone()).or_default() += amount;
+        if let Some(entry) = entry {
+            *entry.or_default() += amount;
         }
+        held.all += amount;
         self.amount += amount;
         true
     }
@@ -143,12 +145,12 @@ impl<K: Hash + Eq> Drop for Share<K> {
         let inner = &self.pool.0;
         let mut held = inner.held.lock().unwrap_or_else(PoisonError::into_inner);
         held.all -= self.amount;
-        if let Some(client) = &self.client
-            && let Some(its) = held.by.get_mut(client)
+        if let Some(client) = self.client.take()
+            && let Entry::Occupied(mut its) = held.by.entry(client)
         {
-            *its -= self.amount;
-            if *its == 0 {
-                held.by.remove(client);
+            *its.get_mut() -= self.amount;
+            if *its.get() == 0 {
+                its.remove();
             }
         }
         drop(held);

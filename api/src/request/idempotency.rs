@@ -1,13 +1,13 @@
 //! The header `Idempotency-Key`: a write that a client sends again with the same key happens once.
 //!
 //! The log remembers the keys, so it does not matter which node gets the repeat.
-use http::HeaderMap;
+use http::{HeaderMap, HeaderName};
 use model::idempotency::IdempotencyKey;
 use sha2::{Digest, Sha256};
 
 use crate::answer::error::{ApiError, Code};
 
-const IDEMPOTENCY_HEADER: &str = "idempotency-key";
+const IDEMPOTENCY_HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 
 /// The longest key of a client. A UUID has 36 bytes.
 const KEY_BYTES_MAX: usize = 255;
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     fn key(value: &str) -> Result<Option<IdempotencyKey>, Code> {
-        let headers = [(IDEMPOTENCY_HEADER.parse().unwrap(), value.parse().unwrap())];
+        let headers = [(IDEMPOTENCY_HEADER, value.parse().unwrap())];
         idempotency_key(&headers.into_iter().collect()).map_err(|error| error.code)
     }
 

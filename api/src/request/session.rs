@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderName};
 use model::id::UserId;
 use model::token::TokenHash;
 use raft::interface::Consistency;
@@ -17,8 +17,8 @@ use crate::answer::error::{ApiError, Code};
 use crate::seam::{self, Random};
 
 /// Carries a position, both ways.
-pub(crate) const POSITION_HEADER: &str = "x-yin-session";
-pub(crate) const CONSISTENCY_HEADER: &str = "x-yin-consistency";
+pub(crate) const POSITION_HEADER: HeaderName = HeaderName::from_static("x-yin-session");
+const CONSISTENCY_HEADER: HeaderName = HeaderName::from_static("x-yin-consistency");
 
 const SECRET_BYTES: usize = 32;
 /// The longest time that `bounded` takes, in milliseconds: an hour.
@@ -219,7 +219,7 @@ mod tests {
     fn tokens_and_positions_ask_for_a_session() {
         let position = Some(Position { epoch: 1, index: 5 });
         let header = |value: &str| {
-            let headers = [(CONSISTENCY_HEADER.parse().unwrap(), value.parse().unwrap())]
+            let headers = [(CONSISTENCY_HEADER, value.parse().unwrap())]
                 .into_iter()
                 .collect();
             ConsistencyLevel::of(&headers)

@@ -106,9 +106,14 @@ impl RequestTrace {
         }))
     }
 
-    /// Does `work` for this request, so that log lines know its trace.
-    pub(crate) async fn within<T>(&self, work: impl Future<Output = T>) -> T {
-        CURRENT.scope(self.clone(), work).await
+    /// Returns the trace of the request for which the present task works; a new one outside of requests.
+    pub(crate) fn current() -> Self {
+        CURRENT.try_with(Self::clone).unwrap_or_default()
+    }
+
+    /// Does `work` for this request, so that its handler and log lines know its trace.
+    pub(crate) fn within<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), work)
     }
 
     pub(crate) fn steps(&self) -> TracedSteps {

@@ -1,17 +1,23 @@
-//! The middleware around every handler. It counts and logs requests, adds the `X-Yin-*` headers, and gives
-//! failures their endpoint's fields.
+//! The middleware around every handler. It counts and logs requests, adds the `X-Yin-*` and CORS headers, answers
+//! for a handler that panics or takes too long, and gives failures their endpoint's fields.
+//!
+//! It is one layer, because the router copies and boxes each layer for every request.
 use std::any::Any;
+use std::convert::Infallible;
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use axum::BoxError;
 use axum::body::Body;
-use axum::extract::{MatchedPath, Request, State};
-use axum::middleware::Next;
+use axum::extract::{MatchedPath, Request};
 use axum::response::{IntoResponse, Response};
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use http::header::{CACHE_CONTROL, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
 use model::id::UserId;
-use tower::timeout::error::Elapsed;
+use tower::Service;
 use tracing::Level;
 
 use crate::answer::error::{ApiError, Code};
@@ -24,6 +30,7 @@ use crate::request::session::POSITION_HEADER;
 use crate::request::trace::{RequestTrace, TracedSteps, WriteStatus};
 use crate::seam;
 use crate::server::app::App;
+use crate::server::cors;
 use crate::server::routes::HttpRoute;
 use crate::traces::{self, FinishedRequest};
 
@@ -39,52 +46,80 @@ const SLOW: Duration = Duration::from_secs(1);
 const NO_STORE: HeaderValue = HeaderValue::from_static("no-store");
 
 /// The outermost layer.
-pub(crate) async fn around_handler(
-    State(app): State<App>,
-    mut request: Request,
-    next: Next,
+#[derive(Clone)]
+pub(crate) struct AroundHandler<S> {
+    app: App,
+    handler: S,
+}
+
+impl<S> AroundHandler<S> {
+    pub(crate) fn new(app: App, handler: S) -> Self {
+        Self { app, handler }
+    }
+}
+
+impl<S> Service<Request> for AroundHandler<S>
+where
+    S: Service<Request, Response: IntoResponse, Error = Infallible, Future: Send + 'static>,
+{
+    type Response = Response;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response, Infallible>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.handler.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request) -> Self::Future {
+        let app = self.app.clone();
+        let in_flight = app.parts.load.enter();
+        let info = RequestInfo::of(&app, &request);
+        let peer = request.extensions().get::<ConnectionInfo>();
+        let is_media = info.route.is_some_and(HttpRoute::is_media);
+        let in_use = peer.map(|peer| peer.usage.enter(is_media));
+        let early = cors::preflight(&info.method).or_else(|| info.redirect(&app, &request));
+        // The router's services begin their work only when the future is polled.
+        let answer = match early {
+            Some(early) => Err(early),
+            None => Ok(self.handler.call(request)),
+        };
+        Box::pin(async move {
+            let mut response = match answer {
+                Ok(answer) => {
+                    let answer = pin!(answer.map(IntoResponse::into_response));
+                    let answer = answer_or_error(answer, info.timeout(&app));
+                    info.trace.within(answer).await
+                }
+                Err(early) => early,
+            };
+            let steps = info.trace.steps();
+            info.fill_blanks(&mut response);
+            info.add_headers(&app, &mut response, steps);
+            info.count_and_log(&app, &response, steps);
+            // The request is in flight until the last byte of its answer is sent.
+            Ok(response.map(|body| Body::new(GuardedBody::new(body, (in_flight, in_use)))))
+        })
+    }
+}
+
+/// Returns a handler's answer, or an error if the handler panics or takes longer than `timeout`.
+async fn answer_or_error(
+    answer: impl Future<Output = Response> + Unpin,
+    timeout: Option<Duration>,
 ) -> Response {
-    let started = Instant::now();
-    let in_flight = app.parts.load.enter();
-    let matched = request.extensions().get::<MatchedPath>();
-    let route = matched.and_then(|path| HttpRoute::find(path.as_str()));
-    let origin = Origin::of(request.extensions(), request.headers(), &app.parsed.proxies);
-    let traced = app
-        .parts
-        .traces
-        .origin(request.headers(), origin.is_proxied);
-    let trace = RequestTrace::new(started, traced, route);
-    request.extensions_mut().insert(trace.clone());
-    if route.is_some_and(HttpRoute::is_endpoint) {
-        app.look_for_proxies(&request, &origin);
-    }
-    let info = RequestInfo {
-        id: request_id(&app, request.headers()),
-        nearest: hint::nearer_node(&app, &request, &origin, route),
-        origin,
-        method: request.method().clone(),
-        route,
+    let answer = AssertUnwindSafe(answer).catch_unwind();
+    let ended = match timeout {
+        Some(timeout) => tokio::time::timeout(timeout, answer).await,
+        None => Ok(answer.await),
     };
-    let peer = request.extensions().get::<ConnectionInfo>();
-    let is_media = route.is_some_and(HttpRoute::is_media);
-    let in_use = peer.map(|peer| peer.usage.enter(is_media));
-    let version = request.version();
-    let redirect = info.redirect(&app, &request);
-    let mut response = match redirect {
-        Some(redirect) => redirect,
-        None => trace.within(next.run(request)).await,
-    };
-    let steps = trace.steps();
-    info.fill_blanks(&mut response);
-    info.add_headers(&app, &mut response, steps);
-    // HTTP/2 has no such header. Its connections end when this node closes its port.
-    if version < Version::HTTP_2 && *app.parts.draining.borrow() {
-        let headers = response.headers_mut();
-        headers.insert(CONNECTION, HeaderValue::from_static("close"));
+    match ended {
+        Ok(Ok(response)) => response,
+        Ok(Err(panic)) => panic_answer(&*panic),
+        Err(_) => {
+            let advice = "this took too long here: try again, or another node";
+            ApiError::new(Code::Unavailable, advice).into_response()
+        }
     }
-    info.count_and_log(&app, &response, &trace, steps);
-    // The request is in flight until the last byte of its answer is sent.
-    response.map(|body| Body::new(GuardedBody::new(body, (in_flight, in_use))))
 }
 
 /// What is known of a request before it is handled.
@@ -94,11 +129,40 @@ struct RequestInfo {
     nearest: Option<HeaderValue>,
     origin: Origin,
     method: Method,
+    version: Version,
+    trace: RequestTrace,
     /// `None` if this node does not serve the path.
     route: Option<&'static HttpRoute>,
 }
 
 impl RequestInfo {
+    fn of(app: &App, request: &Request) -> Self {
+        let started = Instant::now();
+        let matched = request.extensions().get::<MatchedPath>();
+        let route = matched.and_then(|path| HttpRoute::find(path.as_str()));
+        let origin = Origin::of(request.extensions(), request.headers(), &app.parsed.proxies);
+        let traces = &app.parts.traces;
+        let traced = traces.origin(request.headers(), origin.is_proxied);
+        if route.is_some_and(HttpRoute::is_endpoint) {
+            app.look_for_proxies(request, &origin);
+        }
+        Self {
+            id: request_id(app, request.headers()),
+            nearest: hint::nearer_node(app, request, &origin, route),
+            origin,
+            method: request.method().clone(),
+            version: request.version(),
+            trace: RequestTrace::new(started, traced, route),
+            route,
+        }
+    }
+
+    /// Returns how long the handler may take until its answer begins.
+    fn timeout(&self, app: &App) -> Option<Duration> {
+        let has_timeout = self.route.is_none_or(HttpRoute::has_timeout);
+        has_timeout.then(|| Duration::from_millis(app.options().request_timeout_ms))
+    }
+
     /// The route, if it is an endpoint for clients.
     fn endpoint(&self) -> Option<&'static HttpRoute> {
         self.route.filter(|route| route.is_endpoint())
@@ -124,6 +188,7 @@ impl RequestInfo {
     fn add_headers(&self, app: &App, response: &mut Response, steps: TracedSteps) {
         let failed = response.extensions().get::<ApiError>().is_some();
         let headers = response.headers_mut();
+        cors::allow_any_origin(headers);
         headers.insert(REQUEST_ID_HEADER, self.id.clone());
         headers.insert(NODE_HEADER, app.node_header.clone());
         if let Some(nearest) = &self.nearest {
@@ -152,17 +217,21 @@ impl RequestInfo {
         if failed || self.endpoint().is_some() {
             headers.insert(CACHE_CONTROL, NO_STORE);
         }
+        // HTTP/2 has no such header. Its connections end when this node closes its port.
+        if self.version < Version::HTTP_2 && *app.parts.draining.borrow() {
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
     }
 
     /// Returns what the node needs for a trace. `answer` has the HTTP status and the error code.
     fn finished(
         &self,
-        trace: &RequestTrace,
         took: Duration,
         answer: (u16, u16),
         is_exported: bool,
         is_shown: bool,
     ) -> FinishedRequest {
+        let trace = &self.trace;
         FinishedRequest {
             trace: trace.id(),
             parent: trace.origin().parent.map(|parent| parent.span),
@@ -183,13 +252,8 @@ impl RequestInfo {
     /// Counts the request, and logs it if it failed or was slow, once a minute for each route and code.
     /// Others are logged only with `access=debug`, since a line costs about a tenth of a like. A line has
     /// no parameters, and of the address only the subnet.
-    fn count_and_log(
-        &self,
-        app: &App,
-        response: &Response,
-        trace: &RequestTrace,
-        steps: TracedSteps,
-    ) {
+    fn count_and_log(&self, app: &App, response: &Response, steps: TracedSteps) {
+        let trace = &self.trace;
         let took = trace.began().elapsed();
         let elapsed = took.saturating_sub(steps.waited);
         let status = response.status().as_u16();
@@ -218,7 +282,7 @@ impl RequestInfo {
         let is_exported = is_logged || trace.origin().is_sampled;
         let is_shown = meter.slowest.is_exceeded(trace.began() + took, elapsed) || is_logged;
         if is_exported || is_shown {
-            let finished = self.finished(trace, took, (status, code), is_exported, is_shown);
+            let finished = self.finished(took, (status, code), is_exported, is_shown);
             app.parts.traces.keep(finished);
         }
         if !is_logged && !tracing::enabled!(target: "access", Level::DEBUG) {
@@ -294,26 +358,15 @@ fn request_id(app: &App, headers: &HeaderMap) -> HeaderValue {
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(byte))
     });
     own.cloned().unwrap_or_else(|| {
-        let own = u64::from_be_bytes(seam::id(&*app.parts.random));
-        HeaderValue::try_from(format!("{own:016x}")).expect("hexadecimal digits are a header")
+        let own: [u8; 8] = seam::id(&*app.parts.random);
+        let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
+        let digits = own.map(|byte| [digit(byte >> 4), digit(byte & 0xf)]);
+        HeaderValue::from_bytes(digits.as_flattened()).expect("hexadecimal digits are a header")
     })
 }
 
-/// Turns an error of a middleware layer into an answer.
-pub(crate) async fn layer_error(error: BoxError) -> ApiError {
-    if error.is::<Elapsed>() {
-        ApiError::new(
-            Code::Unavailable,
-            "this took too long here: try again, or another node",
-        )
-    } else {
-        tracing::error!(error, "a layer failed");
-        Code::Internal.into()
-    }
-}
-
 /// Answers for a handler that panicked, without the cause.
-pub(crate) fn panic_answer(panic: Box<dyn Any + Send + 'static>) -> Response {
+fn panic_answer(panic: &(dyn Any + Send)) -> Response {
     let why = panic
         .downcast_ref::<String>()
         .map(String::as_str)
@@ -326,24 +379,17 @@ pub(crate) fn panic_answer(panic: Box<dyn Any + Send + 'static>) -> Response {
 
 #[cfg(test)]
 mod tests {
-    use axum::Router;
-    use axum::routing::get;
     use http::StatusCode;
     use http_body_util::BodyExt;
-    use tower::ServiceExt;
-    use tower_http::catch_panic::CatchPanicLayer;
 
     use super::*;
 
     #[tokio::test]
     async fn a_panic_is_an_answer_without_internals() {
-        async fn panics() -> &'static str {
+        async fn panics() -> Response {
             panic!("the secret at {}", "src/user.rs")
         }
-        let router: Router = Router::new()
-            .route("/", get(panics))
-            .layer(CatchPanicLayer::custom(panic_answer));
-        let response = router.oneshot(Request::new(Body::empty())).await.unwrap();
+        let response = answer_or_error(pin!(panics()), None).await;
         assert_eq!(response.status(), StatusCode::INTERNAL_SERVER_ERROR);
         let body = response.into_body().collect().await.unwrap().to_bytes();
         let body = String::from_utf8(body.to_vec()).unwrap();
@@ -352,9 +398,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn errors_of_layers_are_told_apart() {
-        let code = async |error: BoxError| layer_error(error).await.code;
-        assert_eq!(code(Box::new(Elapsed::new())).await, Code::Unavailable);
-        assert_eq!(code("something else".into()).await, Code::Internal);
+    async fn a_handler_that_takes_too_long_gets_an_error() {
+        let timeout = Some(Duration::from_millis(1));
+        let response = answer_or_error(std::future::pending(), timeout).await;
+        let error = response.extensions().get::<ApiError>();
+        assert_eq!(error.map(|error| error.code), Some(Code::Unavailable));
     }
 }

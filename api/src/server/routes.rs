@@ -1,33 +1,23 @@
 //! The table of all routes, and the router made of it.
-use std::time::Duration;
-
 use axum::Router;
-use axum::error_handling::HandleErrorLayer;
 use axum::extract::DefaultBodyLimit;
-use axum::middleware::from_fn_with_state;
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, get, post};
-use http::header::{
-    ACCEPT_RANGES, AUTHORIZATION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, RETRY_AFTER,
-};
-use http::{Extensions, HeaderMap, HeaderName, Method, StatusCode, Version};
+use http::header::CONTENT_TYPE;
+use http::{Extensions, HeaderMap, StatusCode, Version};
 use tower::ServiceBuilder;
-use tower::timeout::TimeoutLayer;
-use tower_http::catch_panic::CatchPanicLayer;
-use tower_http::compression::predicate::{NotForContentType, Predicate, SizeAbove};
+use tower_http::compression::predicate::{Predicate, SizeAbove};
 use tower_http::compression::{CompressionLayer, CompressionLevel};
-use tower_http::cors::{Any, CorsLayer};
 
 use self::RouteClass::{File, Health, Login, Read, Upload, Write};
 use crate::answer::error::{ApiError, Code};
 use crate::answer::patient::SentPieceByPiece;
 use crate::contract::{comment, favorite, feed, message, publish, relation, user};
-use crate::edge::{hint, nearest, probe};
+use crate::edge::{nearest, probe};
 use crate::media::files;
-use crate::request::rate_limit::{ALLOWANCE_HEADER, POLICY_HEADER};
-use crate::request::session;
 use crate::server::app::App;
-use crate::server::{health, middleware, page};
+use crate::server::middleware::AroundHandler;
+use crate::server::{health, page};
 
 /// A path that this node serves, and all that it needs to know of it.
 #[derive(Debug)]
@@ -113,7 +103,7 @@ impl HttpRoute {
 
     /// Finds the route for a path as the router matched it.
     pub(crate) fn find(matched: &str) -> Option<&'static Self> {
-        let bare = match matched.trim_end_matches('/') {
+        let bare = match matched.strip_suffix('/').unwrap_or(matched) {
             "" => "/",
             bare => bare,
         };
@@ -132,6 +122,11 @@ impl HttpRoute {
     /// Can its requests end with an error code? Those for health cannot.
     pub(crate) fn can_fail(&self) -> bool {
         self.class != Health
+    }
+
+    /// Must its answer begin within `request_timeout_ms`? Uploads have limits of their own.
+    pub(crate) fn has_timeout(&self) -> bool {
+        !matches!(self.class, Upload | Health)
     }
 
     /// A video or a cover, which may take long to send.
@@ -156,23 +151,19 @@ impl HttpRoute {
 
 /// Returns the router for all HTTP requests of this node.
 pub(crate) fn router(app: &App) -> Router {
-    let timeout = Duration::from_millis(app.options().request_timeout_ms);
-    let with_timeout = ServiceBuilder::new()
-        .layer(HandleErrorLayer::new(middleware::layer_error))
-        .layer(TimeoutLayer::new(timeout));
     let quick = routes(&[Read, Write, Login, File])
         .fallback(nothing_here)
-        .method_not_allowed_fallback(not_by_this_method)
-        .layer(with_timeout);
+        .method_not_allowed_fallback(not_by_this_method);
     let upload = routes(&[Upload])
         .method_not_allowed_fallback(not_by_this_method)
         .layer(DefaultBodyLimit::disable());
     // One layer: the router boxes each of its layers, and copies it for every request.
     let around_all = ServiceBuilder::new()
-        .layer(from_fn_with_state(app.clone(), middleware::around_handler))
-        .layer(cors())
-        .layer(compression())
-        .layer(CatchPanicLayer::custom(middleware::panic_answer));
+        .layer_fn({
+            let app = app.clone();
+            move |handler| AroundHandler::new(app.clone(), handler)
+        })
+        .layer(compression());
     quick
         .merge(upload)
         .merge(routes(&[Health]))
@@ -218,44 +209,18 @@ async fn not_by_this_method() -> impl IntoResponse {
 
 /// Videos and pictures are compressed already, and byte ranges must not change.
 fn compression() -> CompressionLayer<impl Predicate> {
-    let worthwhile = SizeAbove::new(1_024)
-        .and(NotForContentType::const_new("video/"))
-        .and(NotForContentType::const_new("image/"))
-        .and(NotForContentType::const_new("application/octet-stream"))
-        .and(
-            |_: StatusCode, _: Version, _: &HeaderMap, extensions: &Extensions| {
-                extensions.get::<SentPieceByPiece>().is_none()
-            },
-        );
+    let is_text = |_: StatusCode, _: Version, headers: &HeaderMap, extensions: &Extensions| {
+        let kind = headers
+            .get(CONTENT_TYPE)
+            .map_or(&[][..], |it| it.as_bytes());
+        let compressed = [&b"video/"[..], b"image/", b"application/octet-stream"];
+        !compressed.iter().any(|start| kind.starts_with(start))
+            && extensions.get::<SentPieceByPiece>().is_none()
+    };
+    let worthwhile = SizeAbove::new(1_024).and(is_text);
     CompressionLayer::new()
         .quality(CompressionLevel::Fastest)
         .compress_when(worthwhile)
-}
-
-/// Pages of any origin may use the API: rights depend on the token, never on a cookie.
-pub(crate) fn cors() -> CorsLayer {
-    CorsLayer::new()
-        .allow_origin(Any)
-        .allow_methods([Method::GET, Method::HEAD, Method::POST, Method::OPTIONS])
-        // By the Fetch standard, `*` does not stand for `Authorization`.
-        .allow_headers([HeaderName::from_static("*"), AUTHORIZATION])
-        .expose_headers([
-            HeaderName::from_static(session::POSITION_HEADER),
-            hint::NEAREST_HEADER,
-            middleware::NODE_HEADER,
-            middleware::OUTCOME_HEADER,
-            middleware::REQUEST_ID_HEADER,
-            middleware::STALENESS_HEADER,
-            RETRY_AFTER,
-            POLICY_HEADER,
-            ALLOWANCE_HEADER,
-            ETAG,
-            ACCEPT_RANGES,
-            CONTENT_RANGE,
-            CONTENT_LENGTH,
-            CONTENT_TYPE,
-        ])
-        .max_age(Duration::from_secs(86_400))
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! The answers of a node that is still starting: it is alive, but not ready.
 use axum::Router;
 use axum::body::Body;
-use axum::middleware::map_response;
+use axum::extract::Request;
+use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use http::header::CACHE_CONTROL;
@@ -9,8 +10,8 @@ use http::{HeaderValue, Uri};
 
 use crate::answer::error::{ApiError, Code};
 use crate::answer::wire;
-use crate::server::routes::{self, HttpRoute};
-use crate::server::{health, middleware};
+use crate::server::routes::HttpRoute;
+use crate::server::{cors, health, middleware};
 
 /// Returns the router of a node that is still starting. Only operators learn what the node waits
 /// for.
@@ -23,8 +24,7 @@ pub fn starting() -> Router {
         .route("/readyz", get(|| async { health::ready_or_not(false) }))
         .route("/metrics", get(health::no_metrics))
         .fallback(unavailable)
-        .layer(map_response(finish))
-        .layer(routes::cors())
+        .layer(from_fn(add_headers))
 }
 
 /// Answers with all fields of the endpoint: strict decoders throw if one is missing.
@@ -37,9 +37,14 @@ async fn unavailable(uri: Uri) -> Response {
     response
 }
 
-async fn finish(mut response: Response) -> Response {
+async fn add_headers(request: Request, next: Next) -> Response {
+    let mut response = match cors::preflight(request.method()) {
+        Some(preflight) => preflight,
+        None => next.run(request).await,
+    };
     let is_failure = response.extensions().get::<ApiError>().is_some();
     let headers = response.headers_mut();
+    cors::allow_any_origin(headers);
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     if is_failure {
         let outcome = HeaderValue::from_static("not_applied");
@@ -50,7 +55,6 @@ async fn finish(mut response: Response) -> Response {
 
 #[cfg(test)]
 mod tests {
-    use http::Request;
     use http_body_util::BodyExt as _;
     use tower::ServiceExt as _;
 
@@ -78,5 +82,6 @@ mod tests {
         );
         assert_eq!(head.headers["x-yin-outcome"], "not_applied");
         assert!(head.headers.contains_key("retry-after"));
+        assert_eq!(head.headers["access-control-allow-origin"], "*");
     }
 }

@@ -1,0 +1,72 @@
+//! Pages of any origin may use the API: rights depend on the token, never on a cookie.
+//!
+//! So the headers of the Fetch standard (CORS) are the same for all requests.
+use axum::response::Response;
+use http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE,
+};
+use http::{HeaderMap, HeaderValue, Method};
+
+const ANY_ORIGIN: HeaderValue = HeaderValue::from_static("*");
+
+/// The headers of an answer that a page's script may read.
+const EXPOSED: HeaderValue = HeaderValue::from_static(
+    "x-yin-session,x-yin-nearest,x-yin-node,x-yin-outcome,x-request-id,x-yin-staleness-ms,retry-after,\
+     ratelimit-policy,ratelimit,etag,accept-ranges,content-range,content-length,content-type",
+);
+
+/// Answers a preflight, in which a browser asks whether a page may send a request. Returns `None` for all other
+/// requests. The answer still needs [`allow_any_origin`].
+pub(crate) fn preflight(method: &Method) -> Option<Response> {
+    if method != Method::OPTIONS {
+        return None;
+    }
+    let mut response = Response::default();
+    for (name, value) in [
+        (ACCESS_CONTROL_ALLOW_METHODS, "GET,HEAD,POST,OPTIONS"),
+        // By the Fetch standard, `*` does not stand for `Authorization`.
+        (ACCESS_CONTROL_ALLOW_HEADERS, "*,authorization"),
+        // In seconds: a day.
+        (ACCESS_CONTROL_MAX_AGE, "86400"),
+    ] {
+        let value = HeaderValue::from_static(value);
+        response.headers_mut().insert(name, value);
+    }
+    Some(response)
+}
+
+/// Lets a page of any origin read the answer with these headers.
+pub(crate) fn allow_any_origin(headers: &mut HeaderMap) {
+    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, ANY_ORIGIN);
+    headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::EXPOSED;
+    use crate::edge::hint::NEAREST_HEADER;
+    use crate::request::rate_limit::{ALLOWANCE_HEADER, POLICY_HEADER};
+    use crate::request::session::POSITION_HEADER;
+    use crate::server::middleware::{
+        NODE_HEADER, OUTCOME_HEADER, REQUEST_ID_HEADER, STALENESS_HEADER,
+    };
+
+    #[test]
+    fn scripts_may_read_all_headers_of_a_node() {
+        let exposed = EXPOSED;
+        let exposed: Vec<&str> = exposed.to_str().unwrap().split(',').collect();
+        for name in [
+            ALLOWANCE_HEADER,
+            NEAREST_HEADER,
+            NODE_HEADER,
+            OUTCOME_HEADER,
+            POLICY_HEADER,
+            POSITION_HEADER,
+            REQUEST_ID_HEADER,
+            STALENESS_HEADER,
+        ] {
+            assert!(exposed.contains(&name.as_str()), "{name}");
+        }
+    }
+}
