@@ -132,7 +132,8 @@ impl FoldedText {
 /// Accents are left out, like characters that cannot be seen.
 fn is_shown(letter: char) -> bool {
     let is_accent = matches!(letter, '\u{300}'..='\u{36f}');
-    letter.is_ascii() || is_common(letter) || !is_accent && !is_hidden(letter)
+    let is_known = letter.is_ascii() || is_common(letter) || is_wide_clause_end(letter);
+    is_known || !is_accent && !is_hidden(letter)
 }
 
 /// Nearly all letters of Chinese, Japanese and Korean texts. They have one form only, which saves questions
@@ -153,11 +154,21 @@ fn is_chinese(letter: char) -> bool {
 }
 
 fn ends_clause(sign: char) -> bool {
-    "，。！？；：、,!?;:\n".contains(sign)
+    is_wide_clause_end(sign) || matches!(sign, ',' | '!' | '?' | ';' | ':' | '\n')
+}
+
+/// The most frequent signs in Chinese texts. They save questions to larger tables, too.
+fn is_wide_clause_end(sign: char) -> bool {
+    matches!(sign, '，' | '。' | '！' | '？' | '；' | '：' | '、')
 }
 
 fn is_of_word(letter: char) -> bool {
-    is_common(letter) || letter.is_alphanumeric() || !letter.is_ascii() && is_combining_mark(letter)
+    match letter {
+        '\0'..='\x7f' => letter.is_ascii_alphanumeric(),
+        _ if is_common(letter) => true,
+        _ if is_wide_clause_end(letter) => false,
+        _ => letter.is_alphanumeric() || is_combining_mark(letter),
+    }
 }
 
 /// Whether words of this letter's script stand between spaces, as in Latin, Greek, Cyrillic, Arabic or Hindi.
