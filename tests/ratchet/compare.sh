@@ -32,7 +32,8 @@ build() {
         source "$1/deploy/env.sh"
         cd "$1"
         deploy/rocksdb.sh static
-        cargo build --release --locked -p ratchet --bin reads
+        # Without this feature, rustix 1.1 crashes under valgrind when it first reads a clock.
+        cargo build --release --locked -p ratchet -p raft --features rustix/use-libc-auxv --bin reads
     ) >&2
     mv "$CARGO_TARGET_DIR/release/reads" "$2"
 }
@@ -67,12 +68,21 @@ cost() {
 
 "$here/deploy/old-tree.sh" "$commit" "$old"
 cp -p "$here"/tests/ratchet/src/*.rs "$old/tests/ratchet/src/"
-# The API of an older commit may lack this field of `NodeParts`.
-if ! grep -q 'pub follows: ' "$old/api/src/server/app.rs"; then
-    sed -i '/^ *follows: /d' "$old/tests/ratchet/src/lib.rs"
-fi
+# The API of an older commit may lack these fields of `NodeParts`.
+for field in follows on_feed traces; do
+    if ! grep -q "pub $field: " "$old/api/src/server/app.rs"; then
+        sed -i "/^ *$field: /d" "$old/tests/ratchet/src/lib.rs"
+    fi
+done
+# The files have the time of their commit, so cargo would take what it has built of another tree.
+find "$old" -name '*.rs' -exec touch {} +
 build "$old" "$scratch/before"
-build "$here" "$scratch/now"
+# The same the other way round. A copy, so that the next usual build has nothing to compile again.
+mkdir "$scratch/tree"
+git -C "$here" ls-files -z --cached --others --exclude-standard |
+    tar --create --null --directory "$here" --files-from=- --ignore-failed-read |
+    tar --extract --touch --directory "$scratch/tree"
+build "$scratch/tree" "$scratch/now"
 
 for kind in feed feed_with_viewer like; do
     before=$(cost "$scratch/before" "$kind")

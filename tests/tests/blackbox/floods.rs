@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use harness::client::{Client, Login, answered, clip};
+use harness::client::{Client, Login, Outcome, answered, clip};
 use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
@@ -112,6 +112,9 @@ struct Stage {
     /// The stranger asks for long lists with this one.
     lists: CheapClient,
     others: CheapClient,
+    /// Requests of floods that have ended, and those of them that succeeded.
+    ended: Arc<AtomicU64>,
+    served: Arc<AtomicU64>,
 }
 
 impl Stage {
@@ -126,6 +129,8 @@ impl Stage {
             video,
             lists: CheapClient::new(node.http, STRANGER),
             others: CheapClient::new(node.http, Ipv4Addr::LOCALHOST.into()),
+            ended: Arc::default(),
+            served: Arc::default(),
             anna,
         };
         let mut writers = JoinSet::new();
@@ -144,20 +149,20 @@ impl Stage {
         stage
     }
 
-    /// Sends one request of a flood, and waits for all of its answer, which may be a refusal.
+    /// Sends one request of a flood, and waits for all of its answer. Counts the answer, which may be a refusal.
     async fn flood_once(&self, kind: FloodKind) {
-        match kind {
-            FloodKind::LongLists => {
-                self.long_list().await;
-            }
+        let is_done =
+            |outcome| matches!(outcome, Outcome::Answered(body) if body["status_code"] == 0);
+        let is_served = match kind {
+            FloodKind::LongLists => self.long_list().await,
             FloodKind::Logins => {
                 let parameters = [("username", "anna"), ("password", "secret-1")];
-                drop(self.stranger.try_post(LOGIN, &parameters).await);
+                is_done(self.stranger.try_post(LOGIN, &parameters).await)
             }
-            FloodKind::Uploads => {
-                drop(self.stranger.publish(&self.anna, "flood", clip()).await);
-            }
-        }
+            FloodKind::Uploads => is_done(self.stranger.publish(&self.anna, "flood", clip()).await),
+        };
+        self.ended.fetch_add(1, Ordering::Relaxed);
+        self.served.fetch_add(is_served.into(), Ordering::Relaxed);
     }
 
     /// Asks for all comments of the video. Returns whether all of them came.
@@ -195,7 +200,7 @@ impl Stage {
             loop {
                 due.tick().await;
                 let stage = stage.clone();
-                requests.spawn(async move { stage.long_list().await });
+                requests.spawn(async move { stage.flood_once(FloodKind::LongLists).await });
                 while requests.try_join_next().is_some() {}
             }
         });
@@ -204,19 +209,18 @@ impl Stage {
 
     /// Floods the node until the result is dropped. Returns when some requests were answered.
     async fn flood(&self, kind: FloodKind) -> JoinSet<()> {
-        let answers = Arc::new(AtomicU64::new(0));
+        let before = self.ended.load(Ordering::Relaxed);
         let mut flood = JoinSet::new();
         for _ in 0..AT_ONCE {
-            let (stage, answers) = (self.clone(), Arc::clone(&answers));
+            let stage = self.clone();
             flood.spawn(async move {
                 loop {
                     stage.flood_once(kind).await;
-                    answers.fetch_add(1, Ordering::Relaxed);
                 }
             });
         }
         wait::until("the flood to be answered", PATIENCE, || async {
-            (answers.load(Ordering::Relaxed) > 2).then_some(())
+            (self.ended.load(Ordering::Relaxed) > before + 2).then_some(())
         })
         .await;
         flood
@@ -328,10 +332,14 @@ async fn beside_a_flood_the_others_are_at_most_three_times_slower() {
             FloodKind::LongLists => stage.ask_for_lists(10.0 * lists),
             FloodKind::Logins | FloodKind::Uploads => stage.flood(kind).await,
         };
+        let take = || [&stage.ended, &stage.served].map(|it| it.swap(0, Ordering::Relaxed));
+        take();
         let (beside, failed) = stage.measure(quarter, time).await;
+        let [ended, served] = take();
         drop(flood);
-        println!("beside {kind:?}:");
+        println!("beside {kind:?}, of which {ended} ended and {served} succeeded:");
         show(&beside, failed);
+        assert!(served >= time.as_secs(), "the flood broke off, or starved");
         let is_answered = failed * 100 <= beside.len() + failed;
         let is_quick = |percent| of(&beside, percent) <= 3 * of(&alone, percent);
         if !is_answered || !is_quick(50) || !is_quick(90) {
