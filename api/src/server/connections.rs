@@ -21,7 +21,7 @@ use crate::request::rate_limit::LimitKey;
 use crate::request::refusals::{CONNECTIONS, Refusals};
 
 /// A search for connections to close takes a while. So it closes several at once: one in this many, if they
-/// have no request.
+/// have no request or their client has many.
 const CLOSED_SHARE: usize = 32;
 /// How often it is logged that connections are closed.
 const WARN_EVERY: Duration = Duration::from_secs(60);
@@ -235,7 +235,8 @@ impl OpenConnections {
 
     /// Closes connections of the clients that have the most, or of any if none has many. Returns how many.
     ///
-    /// Those without a request end first. If there are none, a single other one ends.
+    /// Those without a request end first. Of clients with few, at most a single other one ends. A client with many
+    /// loses several: with a search for each of its new connections, those of all others would wait for seconds.
     fn make_room(&mut self, limit: &ConnectionLimit) -> usize {
         let connections_max = limit.now();
         let count = |connection: &Connection| {
@@ -251,9 +252,11 @@ impl OpenConnections {
             .filter(|connection| has_none_many || count(connection) == most)
             .collect();
         candidates.sort_by_cached_key(|connection| connection.usage.need());
-        let unused = candidates.iter().take_while(|it| !it.usage.is_used());
-        let unused = unused.take(candidates.len().div_ceil(CLOSED_SHARE)).count();
-        let closed = unused.max(1).min(candidates.len());
+        let batch = candidates
+            .iter()
+            .take(candidates.len().div_ceil(CLOSED_SHARE));
+        let closed = batch.take_while(|it| !has_none_many || !it.usage.is_used());
+        let closed = closed.count().max(1).min(candidates.len());
         for connection in &candidates[..closed] {
             connection.cut.cancel();
             let client = connection.client;
@@ -456,12 +459,25 @@ mod tests {
     }
 
     #[test]
-    fn of_connections_in_use_only_one_ends_for_a_new_one() {
+    fn of_clients_with_few_connections_in_use_only_one_ends_for_a_new_one() {
         let slots = slots(128);
-        let busy = taken(&slots, "10.0.0.1", 64);
+        let clients = (1..=128).map(|last| format!("10.0.0.{last}"));
+        let busy: Vec<_> = clients.flat_map(|it| taken(&slots, &it, 1)).collect();
         let in_use: Vec<_> = busy.iter().map(|slot| slot.usage.enter(false)).collect();
-        let _new = taken(&slots, "10.0.0.1", 1);
+        assert!(slots.try_take(Some(address("10.0.1.1"))).is_none());
         assert_eq!(busy.iter().filter(|slot| is_cut(slot)).count(), 1);
+        drop(in_use);
+    }
+
+    #[test]
+    fn one_search_makes_room_for_many_new_connections_of_a_flood() {
+        let slots = slots(1_280);
+        let mut flood = taken(&slots, "10.0.0.1", 640);
+        let in_use: Vec<_> = flood.iter().map(|slot| slot.usage.enter(false)).collect();
+        flood.extend(taken(&slots, "10.0.0.1", 1));
+        assert_eq!(end(&mut flood), 20);
+        flood.extend(taken(&slots, "10.0.0.1", 19));
+        assert_eq!(end(&mut flood), 0);
         drop(in_use);
     }
 

@@ -21,7 +21,7 @@ const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
 const LOGIN: &str = "/douyin/user/login/";
 /// The measured user uploads more often than a person does.
 const MANY_UPLOADS: &str = "[api.limits]\nupload_per_user = { per_second = 0, burst = 0 }\n";
-const SAMPLES: usize = 21;
+const SAMPLES: usize = 41;
 const VIDEO_BYTES: u32 = 20_000_000;
 
 async fn start() -> Option<PinnedNode> {
@@ -190,16 +190,17 @@ async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
     for (kind, text) in hostile_texts(&stranger, &anna, &video) {
         settle(node).await;
         let alone = medians(&client, &anna).await;
-        let mut held = Vec::with_capacity(CONNECTIONS);
+        let (mut held, begun) = (Vec::with_capacity(CONNECTIONS), Instant::now());
         for _ in 0..CONNECTIONS {
             held.push(send_and_stop(node, STRANGER, &text).await);
         }
         settle(node).await;
+        let arrived = begun.elapsed();
         let health = slowest_health_check(node).await;
         let beside = medians(&client, &anna).await;
         let open = open_connections(node);
         println!(
-            "{kind}, {open} still open: feed, like, login, upload {alone:.1?} alone, {beside:.1?} beside; \
+            "{kind}, arrived in {arrived:.1?}, {open} still open: feed, like, login, upload {alone:.1?} alone, {beside:.1?} beside; \
              /healthz within {health:.1?}"
         );
         assert!(open > 1_000, "the crowd was gone before it was measured");
