@@ -93,11 +93,13 @@ fn cover_picture(movie: &Movie, file: &mut File) -> Result<RgbImage, CoverError>
     let all = 0..movie.opening.len();
     let mut end = search.run(file, &mut RustH264::new(avc), all.clone());
     if end.is_ok() {
-        end = search.run_later_keyframes(file);
-    } else if search.best.is_none() {
-        // This decoder has too little memory for more than one large picture.
-        let pictures = if search.is_large { 0..1 } else { all };
+        search.run_later_keyframes(file, RustH264::new);
+    } else if !search.is_found() {
+        // This decoder has too little memory for many large pictures.
+        let few = 0..search.first.saturating_add(1).min(all.end);
+        let pictures = if search.is_large { few } else { all };
         end = search.run(file, &mut Oxideav::new(avc), pictures);
+        search.run_later_keyframes(file, Oxideav::new);
     }
     match search.best {
         // Damage behind it does not matter.
@@ -121,13 +123,7 @@ fn needs_ffmpeg(avc: &Avc) -> bool {
     // record that with 10 bits; files with 8 bits mostly have kept the codes by mistake.
     let sps = avc.sps.as_ref().filter(|sps| sps.bit_depth > 8);
     let codes = sps.and_then(|sps| sps.signal?.codes);
-    pixels(avc) > FRAME_8K || matches!(codes, Some([_, 16 | 18, _]))
-}
-
-/// Returns the number of pixels in a coded picture; 0 if the video does not say it.
-fn pixels(avc: &Avc) -> u64 {
-    let coded = avc.sps.as_ref().map_or((0, 0), |sps| sps.coded);
-    u64::from(coded.0) * u64::from(coded.1)
+    avc.pixels() > FRAME_8K || matches!(codes, Some([_, 16 | 18, _]))
 }
 
 /// Goes through the opening of a movie until it has the picture for its cover.
@@ -179,23 +175,23 @@ impl<'m> CoverSearch<'m> {
             avc,
             first: first.map_or(usize::MAX, |(number, _)| number),
             next: 0,
-            is_large: pixels(avc) > FRAME_4K,
+            is_large: avc.pixels() > FRAME_4K,
             enough: DARK,
             started: Instant::now(),
             best: None,
         }
     }
 
-    /// Decodes the keyframes that [`CoverSearch::run`] had no time for. They need no earlier pictures.
-    fn run_later_keyframes(&mut self, file: &mut File) -> Result<(), CoverError> {
+    /// Decodes the keyframes that [`CoverSearch::run`] did not reach, each with a new decoder.
+    fn run_later_keyframes<D: Decoder>(&mut self, file: &mut File, decoder: fn(&Avc) -> D) {
         let later = self.movie.opening.iter().enumerate().skip(self.next);
         for (number, _) in later.filter(|(_, picture)| picture.is_key) {
             if self.is_found() || self.started.elapsed() > KEYFRAMES_MAX {
                 break;
             }
-            self.run(file, &mut RustH264::new(self.avc), number..number + 1)?;
+            // A damaged one says nothing about the next.
+            let _ = self.run(file, &mut decoder(self.avc), number..number + 1);
         }
-        Ok(())
     }
 
     /// Decodes these `pictures` of the opening, until one is good enough. The first must be a keyframe.

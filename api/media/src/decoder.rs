@@ -7,10 +7,12 @@
 //! Both read hostile bytes. Call them in a sandboxed process only ([`crate::worker`]).
 
 use std::borrow::Cow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use oxideav_core::{CodecId, Decoder as _, Frame as OxideavFrame, Packet, TimeBase, VideoFrame};
 use oxideav_h264::h264_decoder::H264CodecDecoder;
-use rust_h264::nal::parse_annex_b;
+use rust_h264::decoder::Frame as RustH264Frame;
+use rust_h264::nal::{NalUnit, NalUnitType, parse_annex_b};
 
 use crate::CoverError;
 use crate::mp4::{Avc, push, units_between_start_codes};
@@ -19,8 +21,8 @@ use crate::yuv_frame::{Plane, YuvFrame};
 
 /// Decodes the pictures of one video in the order in which they are coded.
 pub(crate) trait Decoder {
-    /// Decodes one sample. Calls `on_picture` if that completes a picture: the two fields of an interlaced
-    /// one may be two samples.
+    /// Decodes one sample. Calls `on_picture` if that completes a picture. The two fields of an interlaced
+    /// one may be two samples: then a decoder may wait for the second, or return each at half the height.
     ///
     /// # Errors
     /// When the sample is no H.264 or the decoder refuses it. Later pictures may then be damaged.
@@ -31,21 +33,53 @@ pub(crate) trait Decoder {
         on_picture: &mut dyn FnMut(&YuvFrame<'_>),
     ) -> Result<(), CoverError>;
 
-    /// Calls `on_picture` for a picture of which only one field came.
+    /// Calls `on_picture` for a picture that the decoder still holds.
     fn finish(&mut self, on_picture: &mut dyn FnMut(&YuvFrame<'_>));
 }
 
 /// The fast decoder.
 pub(crate) struct RustH264(rust_h264::decoder::Decoder);
 
+/// Version 0.6.0 copies the whole picture for each of its slices. With more pixels in all copies, the other
+/// decoder is faster. For example, 8K may have 9 slices, and 1080p may have 143.
+const COPIED_PIXELS_MAX: u64 = 300_000_000;
+
 impl RustH264 {
     pub(crate) fn new(avc: &Avc) -> Self {
-        let mut decoder = rust_h264::decoder::Decoder::new();
+        let mut new = Self(rust_h264::decoder::Decoder::new());
         for unit in parse_annex_b(&avc.parameters) {
-            // Some files have parameter sets that no picture uses. If one is missing, a picture is refused.
-            let _ = decoder.decode_nal(&unit);
+            new.send_parameters(&unit);
         }
-        Self(decoder)
+        new
+    }
+
+    fn send(&mut self, unit: &NalUnit<'_>) -> Result<Option<RustH264Frame>, CoverError> {
+        let sent = catch_unwind(AssertUnwindSafe(|| self.0.decode_nal(unit)));
+        let sent = sent.map_err(|_| CoverError::undecodable("the decoder gave up"))?;
+        sent.map_err(CoverError::undecodable)
+    }
+
+    fn send_parameters(&mut self, unit: &NalUnit<'_>) {
+        // Some files have parameter sets that no picture uses. If one is missing, a picture is refused.
+        let _ = self.send(unit);
+    }
+}
+
+fn is_slice(unit: &NalUnit<'_>) -> bool {
+    let kind = unit.nal_unit_type;
+    kind == NalUnitType::Slice || kind == NalUnitType::SliceIdr
+}
+
+/// Refuses the slices of a sample if `rust_h264` would take too long for them, or return a part of the picture.
+fn check_slices(avc: &Avc, units: &[NalUnit<'_>]) -> Result<(), CoverError> {
+    let slices = || units.iter().filter(|unit| is_slice(unit));
+    if (slices().count() as u64).saturating_mul(avc.pixels()) > COPIED_PIXELS_MAX {
+        return Err(CoverError::undecodable("a picture has too many slices"));
+    }
+    // A slice begins with the number of its first block, and 0 is written as the bit 1.
+    match slices().next().and_then(|first| first.rbsp.first()) {
+        Some(0..0x80) => Err(CoverError::undecodable("its slices are out of order")),
+        _ => Ok(()),
     }
 }
 
@@ -58,10 +92,13 @@ impl Decoder for RustH264 {
     ) -> Result<(), CoverError> {
         let mut stream = Vec::new();
         avc.append(sample, &mut stream)?;
-        for unit in parse_annex_b(&stream) {
-            let earlier = self.0.decode_nal(&unit);
-            if let Some(picture) = earlier.map_err(CoverError::undecodable)? {
-                convert_rust_h264(&picture, on_picture);
+        let units = parse_annex_b(&stream);
+        check_slices(avc, &units)?;
+        for unit in &units {
+            if !is_slice(unit) {
+                self.send_parameters(unit);
+            } else if let Some(earlier) = self.send(unit)? {
+                convert_rust_h264(&earlier, on_picture);
             }
         }
         // Otherwise the picture comes only with the next sample. If a sample has one field, the picture has every
@@ -71,16 +108,13 @@ impl Decoder for RustH264 {
     }
 
     fn finish(&mut self, on_picture: &mut dyn FnMut(&YuvFrame<'_>)) {
-        if let Some(picture) = self.0.flush() {
+        if let Ok(Some(picture)) = catch_unwind(AssertUnwindSafe(|| self.0.flush())) {
             convert_rust_h264(&picture, on_picture);
         }
     }
 }
 
-fn convert_rust_h264(
-    picture: &rust_h264::decoder::Frame,
-    on_picture: &mut dyn FnMut(&YuvFrame<'_>),
-) {
+fn convert_rust_h264(picture: &RustH264Frame, on_picture: &mut dyn FnMut(&YuvFrame<'_>)) {
     let lost = u32::from(picture.bit_depth.saturating_sub(8));
     let planes = [&picture.y, &picture.u, &picture.v];
     let [luma, blue, red] = planes.map(|plane| in_eight_bits(plane, lost));

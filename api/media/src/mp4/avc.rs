@@ -46,6 +46,12 @@ impl Avc {
         }
     }
 
+    /// Returns the number of pixels in a coded picture; 0 if the video does not say it.
+    pub(crate) fn pixels(&self) -> u64 {
+        let coded = self.sps.as_ref().map_or((0, 0), |sps| sps.coded);
+        u64::from(coded.0) * u64::from(coded.1)
+    }
+
     /// Appends the units of a sample to `out`, each behind a start code.
     pub(crate) fn append(&self, sample: &[u8], out: &mut Vec<u8>) -> Result<(), InvalidVideo> {
         self.each_unit(sample, |unit| push(unit, out))
