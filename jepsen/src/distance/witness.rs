@@ -161,13 +161,15 @@ impl Sightings {
         };
         let age = Duration::from_millis(staleness_ms);
         self.ages.push(age);
-        if bound_ms.is_some_and(|bound_ms| staleness_ms > bound_ms) {
+        // The bound counts back from the request, and the header from the answer.
+        let bound = bound_ms.map(Duration::from_millis);
+        if bound.is_some_and(|bound| age > bound + reply.took) {
             let why = format!("one may be {staleness_ms} ms old, against the client's bound");
             self.too_old.push(why);
         }
         let newest = reply.json["comment_list"][0]["content"].as_str();
         let shown: usize = newest.and_then(|text| text.parse().ok()).unwrap_or(0);
-        let known = known_at(acknowledged, reply.sent, age);
+        let known = known_at(acknowledged, reply.sent, bound.unwrap_or(age).min(age));
         if shown < known {
             let why = format!("one showed {shown} and {staleness_ms} ms, but {known} was older");
             self.too_old.push(why);
@@ -263,6 +265,14 @@ mod tests {
         assert_eq!(too_old(0, 240, None), 1);
         assert_eq!(too_old(0, 260, None), 0);
         assert_eq!(too_old(3, 260, Some(100)), 1);
+        // A slow answer may say more than the bound, but it has to show what the bound asks for.
+        for (shown, faults) in [(2, 0), (1, 1)] {
+            let mut slow = reply(after(350), shown, Some(260));
+            slow.took = Duration::from_millis(200);
+            let mut sightings = Sightings::default();
+            sightings.note(&slow, Some(100), &acknowledged);
+            assert_eq!(sightings.too_old.len(), faults);
+        }
         let mut sightings = Sightings::default();
         sightings.note(&reply(start, 0, None), None, &[]);
         assert_eq!(sightings.silent, 1);
