@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use crate::crowd::{CONNECTIONS, allow_open_files};
 
-const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
+const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 10);
 const LOGIN: &str = "/douyin/user/login/";
 /// The measured user uploads more often than a person does.
 const MANY_UPLOADS: &str = "[api.limits]\nupload_per_user = { per_second = 0, burst = 0 }\n";
@@ -34,6 +34,8 @@ async fn start() -> Option<PinnedNode> {
 async fn send_and_stop(node: &Node, from: Ipv4Addr, text: &str) -> TcpStream {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.set_recv_buffer_size(4_096).expect("a small buffer");
+    // Otherwise its port stays taken for a minute, and the next crowd needs half a minute to find free ones.
+    socket.set_zero_linger().expect("a reset at its end");
     socket.bind((from, 0).into()).expect("a loopback address");
     let mut stream = socket.connect(node.http).await.expect("connected");
     // The node closes connections of a client that has too many.
