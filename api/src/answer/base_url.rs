@@ -30,9 +30,9 @@ impl BaseUrl {
         }
     }
 
-    /// Returns the base by which the client reached this node; `None` without a valid host.
+    /// Returns the base URL that the client used to reach this node; `None` without a valid host.
     ///
-    /// The `X-Forwarded-*` headers of a trusted proxy count.
+    /// The `X-Forwarded-*` headers of a trusted proxy take precedence.
     pub(crate) fn of_request(uri: &Uri, headers: &HeaderMap, origin: &Origin) -> Option<Self> {
         let proxied = origin.is_proxied.then_some(headers);
         let is_secure = proxied
@@ -49,8 +49,8 @@ impl BaseUrl {
         if !is_plain(&authority) {
             return None;
         }
-        // Some proxies name the port apart. If another proxy in front of them ends HTTPS, they name their own port,
-        // such as 80, beside the client's scheme.
+        // Some proxies send the port in a separate header. If another proxy in front of them terminates TLS, they
+        // send their own port, such as 80, with the client's scheme. So ports 80 and 443 are ignored.
         let port = proxied
             .and_then(forwarded::port)
             .filter(|port| authority.port().is_none() && ![80, 443].contains(port));

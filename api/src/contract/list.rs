@@ -179,7 +179,7 @@ struct Rest<L> {
 struct BrokenOff(String);
 
 impl<L: Listing> Rest<L> {
-    /// Reads the next page. Returns its text and the rest.
+    /// Reads the next page. Returns its JSON, and the state for the following page (`None` after the last).
     async fn next(mut self) -> Result<(Bytes, Option<Self>), BrokenOff> {
         let page = Page {
             after: self.after,

@@ -189,7 +189,7 @@ impl MonitoredBucket {
         }
     }
 
-    /// Stores the result of a check, and logs a change.
+    /// Sets the bucket's status from the result of a check, and logs the status if it changed.
     fn store_result(&self, checked: Result<(), Problem>) {
         let status = match &checked {
             Ok(()) => BucketStatus::Usable,

@@ -104,7 +104,7 @@ impl<R: Read> RdbReader<R> {
         Ok(bytes)
     }
 
-    /// Reads a length. `Err` inside has the number of a special form of a text.
+    /// Reads a length. For a specially encoded string (integer or compressed), the inner `Err` has the encoding.
     fn length_or_form(&mut self) -> Result<std::result::Result<u64, u8>> {
         let first = self.byte()?;
         let low = first & 0x3f;

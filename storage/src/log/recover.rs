@@ -241,7 +241,7 @@ impl Segment {
             Err(BadHeader::Damaged) => {
                 return damaged(format!("the header of segment {sequence} does not verify"));
             }
-            Err(BadHeader::Unknown) => return Err(of_another_version(&path).into()),
+            Err(BadHeader::Unknown) => return Err(unsupported_version_error(&path).into()),
         };
         check_owner(dir, owner, &header)?;
         if header.sequence != sequence {
@@ -405,7 +405,7 @@ impl Replay {
     fn summary(&mut self, sequence: u64, payload: &[u8]) -> Result<(), LogOpenError> {
         // The frame's checksum was right, so only another version can have written this.
         let summary: LogSummary = postcard::from_bytes(payload)
-            .map_err(|_| of_another_version(Path::new(&format!("segment {sequence}"))))?;
+            .map_err(|_| unsupported_version_error(Path::new(&format!("segment {sequence}"))))?;
         if self.segments == 0 {
             self.index = LogIndex::new(self.index.cache_bytes_max(), summary.next);
             self.index.purged = summary.purged.map(|(at, marker)| (at, marker.into()));
@@ -424,7 +424,7 @@ impl Replay {
 }
 
 /// The error for undamaged data in an unknown format.
-fn of_another_version(path: &Path) -> io::Error {
+fn unsupported_version_error(path: &Path) -> io::Error {
     io::Error::new(
         io::ErrorKind::Unsupported,
         format!(

@@ -176,7 +176,8 @@ impl CacheShard {
         self.slots[place].as_mut()
     }
 
-    /// Inserts the entry or replaces the one with the same key.
+    /// Inserts the entry or replaces the one with the same key, then evicts entries if the shard is too full.
+    /// An entry with a new key is not cached if it is larger than `bytes_max / SHARE_OF_VALUE`.
     fn put(&mut self, entry: CacheEntry) {
         if let Some(old) = self.find(entry.hash, entry.key()) {
             let (before, after) = (old.bytes(), entry.bytes());

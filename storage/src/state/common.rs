@@ -19,7 +19,7 @@ pub(super) fn fault(what: &str, error: &dyn Display) -> Fault {
 }
 
 /// Returns the fault of a snapshot whose build was cancelled.
-pub(super) fn no_longer_wanted() -> Fault {
+pub(super) fn snapshot_cancelled() -> Fault {
     Fault("the snapshot is no longer needed".to_owned())
 }
 

@@ -13,7 +13,7 @@ use model::overlay::Changes;
 use model::view::Pair;
 use sha2::{Digest as _, Sha256};
 
-use super::common::{lock, no_longer_wanted};
+use super::common::{lock, snapshot_cancelled};
 use super::versioned_map::{VersionedMap, VersionedMapView};
 use super::{MarkedView, SnapshotInfo, SnapshotSink, StateStore, key};
 
@@ -145,7 +145,7 @@ impl StateStore for MemoryState {
     fn build_snapshot_while(&self, is_wanted: &dyn Fn() -> bool) -> Result<SnapshotInfo, Fault> {
         let mut inner = self.alive()?;
         if !is_wanted() {
-            return Err(no_longer_wanted());
+            return Err(snapshot_cancelled());
         }
         inner.make_durable();
         let pairs = {

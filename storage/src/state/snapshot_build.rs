@@ -10,7 +10,7 @@ use model::error::Fault;
 use rocksdb::{IteratorMode, SstFileWriter, properties};
 use sha2::{Digest as _, Sha256};
 
-use super::common::{fault, no_longer_wanted};
+use super::common::{fault, snapshot_cancelled};
 use super::durable_file::{CommitRecord, Lineage};
 use super::engine::StateEngine;
 use super::rocks_view::{self, RocksView};
@@ -66,7 +66,7 @@ fn write_files(
     put(&mut writer, key::RECORD, &first.encode())?;
     for (number, pair) in all_pairs(view).enumerate() {
         if number % ASK_EVERY == 0 && !is_wanted() {
-            return Err(no_longer_wanted());
+            return Err(snapshot_cancelled());
         }
         let (key, value) = pair.map_err(|error| view.fault("the state cannot be read", &error))?;
         if writer.file_size() >= bytes_aim {

@@ -18,7 +18,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         let (key, record): (key::UserById, User) = entry?;
         audit.report.users += 1;
         audit.seen.users += 1;
-        name_of(audit, &key, &record.name)?;
+        check_name_index(audit, &key, &record.name)?;
         lists.account(audit, key.user)?;
         lists.counts(audit, key.user)?;
         lists.friends(audit, key.user)?;
@@ -229,7 +229,7 @@ fn compare_counts<V: View>(
 /// their invisible characters.
 ///
 /// [`level::VISIBLE_NAMES`]: crate::level::VISIBLE_NAMES
-fn name_of<V: View>(
+fn check_name_index<V: View>(
     audit: &mut Audit<'_, V>,
     key: &key::UserById,
     name: &str,
