@@ -127,15 +127,19 @@ impl Region {
         answered.collect()
     }
 
-    /// Returns the leader, and all nodes that answer.
+    /// Returns the leader, and all nodes that answer. Just after a handover, it waits until the votes have reached
+    /// the new leader.
     ///
     /// # Errors
-    /// If no node leads.
+    /// If no node leads for a long time.
     pub(crate) async fn leader(&self) -> Result<(Seen, Vec<Seen>)> {
-        let all = self.seen().await;
-        let leaders = all.iter().filter(|seen| seen.status.role == "leader");
-        let leader = leaders.max_by_key(|seen| seen.status.term).cloned();
-        Ok((leader.context("no node leads")?, all))
+        let led = harness::wait::within(PATIENCE, || async {
+            let all = self.seen().await;
+            let leaders = all.iter().filter(|seen| seen.status.role == "leader");
+            let leader = leaders.max_by_key(|seen| seen.status.term).cloned();
+            Some((leader?, all))
+        });
+        led.await.context("no node leads")
     }
 
     /// Makes the voter in `zone` lead, if there is one there. Returns whether there is.

@@ -205,7 +205,8 @@ async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
             "{kind}, arrived in {arrived:.1?}, {open} still open: feed, like, login, upload {alone:.1?} alone, {beside:.1?} beside; \
              /healthz within {health:.1?}"
         );
-        assert!(open > 1_000, "the crowd was gone before it was measured");
+        // The node refuses most logins and uploads of one client, and closes their connections.
+        assert!(open > 100, "the crowd was gone before it was measured");
         let is_slow = alone.iter().zip(beside).any(|(one, two)| two > 2 * *one);
         if is_slow || health > Duration::from_millis(100) {
             harmful.push(kind);
