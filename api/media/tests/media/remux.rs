@@ -175,7 +175,11 @@ proptest! {
             if let Ok(mut clip) = inspect(&path) {
                 clip.is_faststart = true;
                 let (_dir, path) = file_of(&stored(&new, &bytes));
-                prop_assert_eq!(inspect(&path), Ok(clip));
+                let found = inspect(&path).unwrap();
+                // If a track begins between two milliseconds, the lengths may be rounded differently.
+                prop_assert!(found.duration_ms.abs_diff(clip.duration_ms) <= 1, "{found:?}, {clip:?}");
+                clip.duration_ms = found.duration_ms;
+                prop_assert_eq!(found, clip);
                 prop_assert_eq!(remux(&path), Ok(None));
             }
         }
