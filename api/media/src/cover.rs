@@ -120,7 +120,7 @@ const FRAME_8K: u64 = 139_264 * 256;
 /// drawn poster is better, and an operator's ffmpeg may decode them.
 fn needs_ffmpeg(avc: &Avc) -> bool {
     // The light is counted for screens of a high dynamic range (ITU-T H.273). On others it looks grey. Cameras
-    // record that with 10 bits; files with 8 bits mostly have kept the codes by mistake.
+    // record that with 10 bits. Videos with 8 bits get their first picture whatever their codes say.
     let sps = avc.sps.as_ref().filter(|sps| sps.bit_depth > 8);
     let codes = sps.and_then(|sps| sps.signal?.codes);
     avc.pixels() > FRAME_8K || matches!(codes, Some([_, 16 | 18, _]))
@@ -134,7 +134,7 @@ struct CoverSearch<'m> {
     first: usize,
     /// Number of the first picture that was not decoded yet.
     next: usize,
-    /// The pictures are so large that the process can decode only some twenty of them. A dark one is no cover
+    /// The pictures are so large that the process can decode only 10 to 20 of them. A dark one is no cover
     /// then, since the video may fade in later.
     is_large: bool,
     /// A picture that is as light as that ends the search.
@@ -189,7 +189,7 @@ impl<'m> CoverSearch<'m> {
             if self.is_found() || self.started.elapsed() > KEYFRAMES_MAX {
                 break;
             }
-            // A damaged one says nothing about the next.
+            // If this keyframe is damaged, the next one may still be good.
             let _ = self.run(file, &mut decoder(self.avc), number..number + 1);
         }
     }

@@ -40,8 +40,8 @@ pub(crate) trait Decoder {
 /// The fast decoder.
 pub(crate) struct RustH264(rust_h264::decoder::Decoder);
 
-/// Version 0.6.0 copies the whole picture for each of its slices. With more pixels in all copies, the other
-/// decoder is faster. For example, 8K may have 9 slices, and 1080p may have 143.
+/// Version 0.6.0 copies the whole picture for each of its slices. If the copies would have more pixels, the
+/// other decoder gets the picture. The limit is an estimate: 8K may have 9 slices, and 1080p may have 143.
 const COPIED_PIXELS_MAX: u64 = 300_000_000;
 
 impl RustH264 {

@@ -235,8 +235,8 @@ impl OpenConnections {
 
     /// Closes connections of the clients that have the most, or of any if none has many. Returns how many.
     ///
-    /// Those without a request end first. Of clients with few, at most a single other one ends. A client with many
-    /// loses several: with a search for each of its new connections, those of all others would wait for seconds.
+    /// Idle connections are closed first. If no client has many, at most one busy connection is closed. A client
+    /// with many loses several at once, because all new connections wait during each search.
     fn make_room(&mut self, limit: &ConnectionLimit) -> usize {
         let connections_max = limit.now();
         let count = |connection: &Connection| {

@@ -157,7 +157,7 @@ fn ends_clause(sign: char) -> bool {
     is_wide_clause_end(sign) || matches!(sign, ',' | '!' | '?' | ';' | ':' | '\n')
 }
 
-/// The most frequent signs in Chinese texts. They save questions to larger tables, too.
+/// The most frequent punctuation in Chinese texts. Checking it first saves lookups in Unicode's tables.
 fn is_wide_clause_end(sign: char) -> bool {
     matches!(sign, '，' | '。' | '！' | '？' | '；' | '：' | '、')
 }
