@@ -55,18 +55,25 @@ impl CoverError {
 /// only, turned upright, at most 540x960, as a JPEG.
 pub fn cover(path: &Path) -> Result<Picture, CoverError> {
     let mut file = File::open(path).map_err(InvalidVideo::from)?;
-    inspect_with_cover(&mut file, &VideoLimits::default())?.1
+    let (_, found) = inspect_with_cover(&mut file, &VideoLimits::default())?;
+    Ok(found?.picture)
+}
+
+/// The result of the search for a cover.
+pub(crate) struct FoundCover {
+    pub(crate) picture: Picture,
+    /// The picture is dark, and the search ended early. So a faster decoder may find a light one.
+    pub(crate) is_dark_so_far: bool,
 }
 
 /// The facts of an open file and, if it can be decoded, its cover.
 pub(crate) fn inspect_with_cover(
     file: &mut File,
     limits: &VideoLimits,
-) -> Result<(Clip, Result<Picture, CoverError>), InvalidVideo> {
+) -> Result<(Clip, Result<FoundCover, CoverError>), InvalidVideo> {
     let mut movie = read(file, limits)?;
     drop_leading(&mut movie.opening);
-    let cover =
-        cover_picture(&movie, file).and_then(|picture| jpeg(&turned(picture, movie.orientation)));
+    let cover = find_cover(&movie, file);
     Ok((movie.clip, cover))
 }
 
@@ -77,8 +84,8 @@ fn drop_leading(opening: &mut Vec<CodedPicture>) {
     opening.retain(|picture| Some(picture.shown_us) >= first);
 }
 
-/// The picture for the cover, scaled down and not turned yet.
-fn cover_picture(movie: &Movie, file: &mut File) -> Result<RgbImage, CoverError> {
+/// Decodes the opening of `movie`, and makes a JPEG of its best picture.
+fn find_cover(movie: &Movie, file: &mut File) -> Result<FoundCover, CoverError> {
     let Some(avc) = &movie.avc else {
         return Err(CoverError::Codec {
             codec: movie.clip.codec.clone(),
@@ -92,21 +99,26 @@ fn cover_picture(movie: &Movie, file: &mut File) -> Result<RgbImage, CoverError>
     let mut search = CoverSearch::new(movie, avc);
     let all = 0..movie.opening.len();
     let mut end = search.run(file, &mut RustH264::new(avc), all.clone());
+    let mut is_complete = end.is_ok() && search.next == all.end;
     if end.is_ok() {
         search.run_later_keyframes(file, RustH264::new);
     } else if !search.is_found() {
         // This decoder has too little memory for many large pictures.
         let few = 0..search.first.saturating_add(1).min(all.end);
-        let pictures = if search.is_large { few } else { all };
+        let pictures = if search.is_large { few } else { all.clone() };
         end = search.run(file, &mut Oxideav::new(avc), pictures);
+        is_complete = end.is_ok() && search.next == all.end;
         search.run_later_keyframes(file, Oxideav::new);
     }
     match search.best {
         // Damage behind it does not matter.
-        Some(best) => Ok(best.picture),
+        Some(best) => Ok(FoundCover {
+            is_dark_so_far: best.lightness < DARK && !is_complete,
+            picture: jpeg(&turned(best.picture, movie.orientation))?,
+        }),
         None => Err(end
             .err()
-            .unwrap_or_else(|| CoverError::undecodable("there is none, or it is too dark"))),
+            .unwrap_or_else(|| CoverError::undecodable("there is none"))),
     }
 }
 
@@ -126,6 +138,16 @@ fn needs_ffmpeg(avc: &Avc) -> bool {
     avc.pixels() > FRAME_8K || matches!(codes, Some([_, 16 | 18, _]))
 }
 
+/// Returns whether the decoder needs `sample` for later pictures: it has a reference picture or parameter
+/// sets (`nal_ref_idc` is not 0; ITU-T H.264, 7.4.1).
+fn is_needed_later(avc: &Avc, sample: &[u8]) -> Result<bool, InvalidVideo> {
+    let mut is_needed = false;
+    avc.each_unit(sample, |unit| {
+        is_needed |= unit.first().is_some_and(|header| header & 0x60 != 0);
+    })?;
+    Ok(is_needed)
+}
+
 /// Goes through the opening of a movie until it has the picture for its cover.
 struct CoverSearch<'m> {
     movie: &'m Movie,
@@ -134,8 +156,8 @@ struct CoverSearch<'m> {
     first: usize,
     /// Number of the first picture that was not decoded yet.
     next: usize,
-    /// The pictures are so large that the process can decode only 10 to 20 of them. A dark one is no cover
-    /// then, since the video may fade in later.
+    /// The pictures are so large that the process can decode only 10 to 20 of them. So after the first one it
+    /// decodes only those that later ones need, and takes the first that is not dark.
     is_large: bool,
     /// A picture that is as light as that ends the search.
     enough: u8,
@@ -208,6 +230,9 @@ impl<'m> CoverSearch<'m> {
             };
             let is_last = number + 1 == pictures.end || self.started.elapsed() > DECODING_MAX;
             self.next = number + 1;
+            if self.is_large && self.best.is_some() && !is_last && !is_needed_later(avc, &sample)? {
+                continue;
+            }
             // Pictures behind an error are often damaged, and the decoders return them without another one.
             decoder.decode(avc, &sample, &mut |frame| {
                 self.consider(number, frame, is_last);
@@ -242,7 +267,7 @@ impl<'m> CoverSearch<'m> {
         let color = ColorSpace::of(sps.and_then(|sps| sps.signal), self.movie.color, shown.1);
         let lightness = frame.lightness(color);
         let is_better = match &self.best {
-            None => !self.is_large || lightness >= DARK,
+            None => true,
             Some(best) => {
                 let lighter = best.lightness.saturating_add(LIGHTER).max(DARK);
                 lightness >= lighter.min(LIGHT)
@@ -257,7 +282,7 @@ impl<'m> CoverSearch<'m> {
         };
         if let Some(picture) = frame.scaled(fit(shown, limits), color) {
             // It fades in, or else it is a dark video, whose first picture stays.
-            if lightness < DARK {
+            if lightness < DARK && !self.is_large {
                 self.enough = LIGHT;
             }
             self.best = Some(CoverCandidate { picture, lightness });

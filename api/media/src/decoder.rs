@@ -54,15 +54,19 @@ impl RustH264 {
     }
 
     fn send(&mut self, unit: &NalUnit<'_>) -> Result<Option<RustH264Frame>, CoverError> {
-        let sent = catch_unwind(AssertUnwindSafe(|| self.0.decode_nal(unit)));
-        let sent = sent.map_err(|_| CoverError::undecodable("the decoder gave up"))?;
-        sent.map_err(CoverError::undecodable)
+        without_panic(|| self.0.decode_nal(unit))?.map_err(CoverError::undecodable)
     }
 
     fn send_parameters(&mut self, unit: &NalUnit<'_>) {
         // Some files have parameter sets that no picture uses. If one is missing, a picture is refused.
         let _ = self.send(unit);
     }
+}
+
+/// Turns a panic of the decoder into an error, so that the other decoder gets its turn.
+fn without_panic<T>(decode: impl FnOnce() -> T) -> Result<T, CoverError> {
+    let decoded = catch_unwind(AssertUnwindSafe(decode));
+    decoded.map_err(|_| CoverError::undecodable("the decoder gave up"))
 }
 
 fn is_slice(unit: &NalUnit<'_>) -> bool {
@@ -103,15 +107,14 @@ impl Decoder for RustH264 {
         }
         // Otherwise the picture comes only with the next sample. If a sample has one field, the picture has every
         // second row, which is enough for a cover.
-        self.finish(on_picture);
+        if let Some(picture) = without_panic(|| self.0.flush())? {
+            convert_rust_h264(&picture, on_picture);
+        }
         Ok(())
     }
 
-    fn finish(&mut self, on_picture: &mut dyn FnMut(&YuvFrame<'_>)) {
-        if let Ok(Some(picture)) = catch_unwind(AssertUnwindSafe(|| self.0.flush())) {
-            convert_rust_h264(&picture, on_picture);
-        }
-    }
+    /// Does nothing, since [`RustH264::decode`] holds no picture back.
+    fn finish(&mut self, _: &mut dyn FnMut(&YuvFrame<'_>)) {}
 }
 
 fn convert_rust_h264(picture: &RustH264Frame, on_picture: &mut dyn FnMut(&YuvFrame<'_>)) {

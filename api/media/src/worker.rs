@@ -6,7 +6,7 @@
 //! access to everything besides them ([`enter_sandbox`]), decodes, writes the JPEG, and prints a
 //! [`CoverReport`] as JSON.
 //!
-//! An operator's ffmpeg runs in the same way for videos without a picture from our own decoders. The child
+//! An operator's ffmpeg runs in the same way for videos without a light picture from our own decoders. The child
 //! enters its sandbox and then becomes ffmpeg, with the JPEG's file as its standard output. If the first run
 //! shows that the picture could be better, ffmpeg runs a second time.
 
@@ -50,6 +50,9 @@ pub enum CoverReport {
 pub enum CoverOutcome {
     /// The output file contains a JPEG.
     Made,
+    /// The output file contains a JPEG of the first picture, which is dark. The video may fade in, but the
+    /// search for a light picture ended early: the time was up, or a picture could not be decoded.
+    Dark,
     /// The output file contains nothing useful.
     None(CoverError),
 }
@@ -125,7 +128,15 @@ impl CoverWorker {
         let Some(ffmpeg) = &self.ffmpeg else {
             return report;
         };
+        let mut dark = None;
         let clip = match report {
+            Ok(CoverReport::Clip {
+                clip,
+                cover: CoverOutcome::Dark,
+            }) => {
+                dark = tokio::fs::read(output).await.ok();
+                clip
+            }
             Ok(CoverReport::Clip {
                 clip,
                 cover: CoverOutcome::None(_),
@@ -142,13 +153,13 @@ impl CoverWorker {
             },
             made_or_refused_or_failed => return made_or_refused_or_failed,
         };
-        let cover = match self
-            .make_cover_with_ffmpeg(ffmpeg, &clip, input, output)
-            .await
-        {
-            Ok(()) => CoverOutcome::Made,
-            Err(why) => CoverOutcome::None(CoverError::Undecodable { why }),
+        let made = self.make_cover_with_ffmpeg(ffmpeg, &clip, input, output);
+        let cover = match (made.await, dark) {
+            (Ok(()), _) => Ok(CoverOutcome::Made),
+            (Err(_), Some(dark)) => restore(output, dark).await.map(|()| CoverOutcome::Dark),
+            (Err(why), None) => Err(why),
         };
+        let cover = cover.unwrap_or_else(|why| CoverOutcome::None(CoverError::Undecodable { why }));
         Ok(CoverReport::Clip { clip, cover })
     }
 
@@ -182,10 +193,7 @@ impl CoverWorker {
         let second = self.run_ffmpeg(ffmpeg, clip, filters, input, output, timeout);
         match (second.await, good) {
             (Ok(_), _) => Ok(()),
-            (Err(_), Some(good)) => {
-                let kept = tokio::fs::write(output, good).await;
-                kept.map_err(|error| format!("the picture was lost: {error}"))
-            }
+            (Err(_), Some(good)) => restore(output, good).await,
             (Err(why), None) => Err(why),
         }
     }
@@ -213,6 +221,12 @@ impl CoverWorker {
             Err(failure) => Err(format!("ffmpeg: {}", failure.shortened())),
         }
     }
+}
+
+/// Writes an earlier picture to `output` again, after a run of ffmpeg that emptied the file and failed.
+async fn restore(output: &Path, picture: Vec<u8>) -> Result<(), String> {
+    let kept = tokio::fs::write(output, picture).await;
+    kept.map_err(|error| format!("the picture was lost: {error}"))
 }
 
 /// Returns the facts of a video; `None` if it is refused.
@@ -376,12 +390,13 @@ fn print_missing(missing: &[String]) {
 fn decode(input: &Path, output: &Path) -> std::io::Result<()> {
     let (mut input, mut output) = enter_sandbox(input, output)?;
     let report = match inspect_with_cover(&mut input, &VideoLimits::default()) {
-        Ok((clip, Ok(picture))) => {
-            output.write_all(&picture.bytes)?;
-            CoverReport::Clip {
-                clip,
-                cover: CoverOutcome::Made,
-            }
+        Ok((clip, Ok(found))) => {
+            output.write_all(&found.picture.bytes)?;
+            let cover = match found.is_dark_so_far {
+                true => CoverOutcome::Dark,
+                false => CoverOutcome::Made,
+            };
+            CoverReport::Clip { clip, cover }
         }
         Ok((clip, Err(reason))) => CoverReport::Clip {
             clip,

@@ -194,18 +194,21 @@ async fn cover(path: &Path, ffmpeg: &Path, needs_ffmpeg: bool) -> Result<RgbImag
     output.push(".jpg");
     let output = PathBuf::from(output);
     let mut report = cover_worker().make_cover(path, &output).await;
-    let is_made = |report: &Result<CoverReport, CoverWorkerError>| {
-        let cover = CoverOutcome::Made;
-        matches!(report, Ok(CoverReport::Clip { cover: found, .. }) if *found == cover)
+    let outcome = |report: &Result<CoverReport, CoverWorkerError>| match report {
+        Ok(CoverReport::Clip { cover, .. }) => Some(cover.clone()),
+        _ => None,
     };
-    if needs_ffmpeg && !is_made(&report) {
+    if needs_ffmpeg && outcome(&report) != Some(CoverOutcome::Made) {
         let worker = CoverWorker {
             ffmpeg: Some(ffmpeg.to_owned()),
             ..cover_worker()
         };
         report = worker.make_cover(path, &output).await;
     }
-    if !is_made(&report) {
+    if !matches!(
+        outcome(&report),
+        Some(CoverOutcome::Made | CoverOutcome::Dark)
+    ) {
         return Err(format!("no cover: {report:?}"));
     }
     let bytes = std::fs::read(output).unwrap();

@@ -105,6 +105,38 @@ async fn what_is_no_video_is_refused() {
 }
 
 #[tokio::test]
+async fn a_dark_cover_stays_unless_ffmpeg_makes_another() {
+    let (_dir, output) = output();
+    let video = fixture("clip2.mp4");
+    let report = |cover| CoverReport::Clip {
+        clip: media::inspect(&video).unwrap(),
+        cover,
+    };
+    let dark = serde_json::to_string(&report(CoverOutcome::Dark)).unwrap();
+    let jpeg = r"printf '\377\330\377' > $5";
+    for (ffmpeg, outcome, picture) in [
+        (None, CoverOutcome::Dark, b"dark".as_slice()),
+        (Some(": > $5; exit 1"), CoverOutcome::Dark, b"dark"),
+        (Some(jpeg), CoverOutcome::Made, b"\xff\xd8\xff"),
+    ] {
+        // The script plays both children. For ffmpeg, its last argument is the output.
+        let script = format!(
+            "if [ $0 = --ffmpeg ]; then {}; else printf dark > $1; echo '{dark}'; fi",
+            ffmpeg.unwrap_or(jpeg)
+        );
+        let worker = CoverWorker {
+            ffmpeg: ffmpeg.map(|_| "/ffmpeg".into()),
+            ..CoverWorker::new("/bin/sh", ["-c", &script])
+        };
+        assert_eq!(
+            worker.make_cover(&video, &output).await,
+            Ok(report(outcome))
+        );
+        assert_eq!(std::fs::read(&output).unwrap(), picture, "{ffmpeg:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
     let (_dir, output) = output();
     let hevc = fixture("hevc.mp4");
