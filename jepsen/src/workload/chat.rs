@@ -32,8 +32,10 @@ const LONG_POLL_MS: u64 = 1_500;
 /// The same for the last polls. The message must arrive within `LATE` after it was acknowledged.
 const LAST_POLL_MS: u64 = 2_500;
 const LATE: Duration = Duration::from_millis(1_500);
-/// A busy machine may make a message late.
-const LAST_POLLS_MAX: u32 = 3;
+/// A busy machine may make a message late. So many late ones are a violation.
+const LATE_POLLS: u32 = 3;
+/// If sending is slow, a poll may end too soon after it to prove anything. Then another one follows.
+const LAST_POLLS_MAX: u32 = 8;
 /// After this time the node certainly waits. It gives no sign when it begins to.
 const WAITS_AFTER: Duration = Duration::from_millis(500);
 /// In each text, before the id of its sender.
@@ -212,7 +214,8 @@ impl Chat {
     /// the node answered.
     async fn last_poll(&self, client: &mut Client) -> bool {
         let newest = self.conversations.all().pop().expect("never empty");
-        for tries_left in (0..LAST_POLLS_MAX).rev() {
+        let mut late_polls = 0;
+        for _ in 0..LAST_POLLS_MAX {
             if !self.read(client, &newest, 0).await {
                 return false;
             }
@@ -230,8 +233,9 @@ impl Chat {
             let (sent, heard, answer) = self.send_to_waiting(client, &newest, cursor.time).await;
             let late = sent.map_or(Duration::ZERO, |sent| heard.saturating_duration_since(sent));
             let is_late = late > LATE;
+            late_polls += u32::from(is_late);
             match answer {
-                Answer::Done(_) if is_late && tries_left > 0 => {
+                Answer::Done(_) if is_late && late_polls < LATE_POLLS => {
                     client.end(Kind::Fail, action(None), Some("told late".to_owned()));
                 }
                 Answer::Done(body) => {
@@ -242,8 +246,11 @@ impl Chat {
                     } else {
                         texts(&body.json)
                     };
+                    let has_heard = !told.is_empty();
                     client.end(Kind::Ok, action(Some(told)), None);
-                    return sent.is_some();
+                    if has_heard || sent.is_none() {
+                        return sent.is_some();
+                    }
                 }
                 other => {
                     client.end(Kind::Fail, action(None), Some(format!("{other:?}")));
