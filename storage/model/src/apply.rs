@@ -14,7 +14,6 @@ use crate::event::Event;
 use crate::key;
 use crate::overlay::{Changes, Overlay};
 use crate::read::Read;
-use crate::record::Totals;
 use crate::time::Timestamp;
 use crate::transaction::{Answer, Transaction};
 use crate::view::View;
@@ -48,44 +47,11 @@ pub struct Batch {
 /// # Errors
 /// [`Fault`] when this machine cannot read its state; the replica must stop.
 pub fn apply(view: &impl View, command: Command) -> Result<Outcome, Fault> {
-    let Command {
-        request,
-        issued,
-        stamp,
-        actor,
-        operation,
-    } = command;
-    let memory = key::Request { issued, request };
-    // Repeats are rare, so the engine need not cache this answer.
-    if let Some(reply) = view.read_once(&memory)? {
-        return Ok(Outcome {
-            changes: Changes::new(),
-            reply: reply.into_answer(),
-            events: Vec::new(),
-        });
-    }
-    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
-    if is_forgotten(issued, totals.request_time) {
-        // Not remembered: request time does not run back, so every repeat is refused here again.
-        let reply = Reply::Rejected(Rejection::RequestExpired);
-        return Ok(Outcome {
-            changes: Changes::new(),
-            reply,
-            events: Vec::new(),
-        });
-    }
-    let answer = run(view, totals, issued, stamp, actor, operation);
-    let (mut changes, reply, events) = match answer {
-        Ok(done) => done,
-        Err(Error::Rejected(no)) => (Changes::new(), Reply::Rejected(no), Vec::new()),
-        Err(Error::Fault(fault)) => return Err(fault),
-    };
-    let mut remembering = Overlay::new(view);
-    remembering.put(&memory, &reply);
-    changes.extend(remembering.into_changes());
+    let mut events = Vec::new();
+    let (db, reply) = apply_on(Overlay::new(view), command, &mut events)?;
     Ok(Outcome {
-        changes,
-        reply: reply.into_answer(),
+        changes: db.into_changes(),
+        reply,
         events,
     })
 }
@@ -98,16 +64,48 @@ pub fn apply_all(
     view: &impl View,
     commands: impl IntoIterator<Item = Command>,
 ) -> Result<Batch, Fault> {
-    let mut stacked = Overlay::new(view);
+    let mut db = Overlay::new(view);
     let mut batch = Batch::default();
     for command in commands {
-        let outcome = apply(&stacked, command)?;
-        stacked.absorb(outcome.changes);
-        batch.replies.push(outcome.reply);
-        batch.events.extend(outcome.events);
+        let reply;
+        (db, reply) = apply_on(db, command, &mut batch.events)?;
+        batch.replies.push(reply);
     }
-    batch.changes = stacked.into_changes();
+    batch.changes = db.into_changes();
     Ok(batch)
+}
+
+/// Adds the changes of `command` to `db`, and its events to `events`.
+fn apply_on<'a, V: View>(
+    db: Overlay<'a, V>,
+    command: Command,
+    events: &mut Vec<Event>,
+) -> Result<(Overlay<'a, V>, Reply), Fault> {
+    let Command {
+        request,
+        issued,
+        stamp,
+        actor,
+        operation,
+    } = command;
+    let memory = key::Request { issued, request };
+    // Repeats are rare, so the engine need not cache this answer.
+    if let Some(reply) = db.read_once(&memory)? {
+        return Ok((db, reply.into_answer()));
+    }
+    let totals = db.read(&key::Watermarks {})?.unwrap_or_default();
+    if is_forgotten(issued, totals.request_time) {
+        // Not remembered: request time does not run back, so every repeat is refused here again.
+        return Ok((db, Reply::Rejected(Rejection::RequestExpired)));
+    }
+    let mut transaction = Transaction::new(db, totals, stamp, actor);
+    let (mut db, reply) = match run(&mut transaction, issued, operation) {
+        Ok(reply) => (transaction.commit(events), reply),
+        Err(Error::Rejected(no)) => (transaction.roll_back(), Reply::Rejected(no)),
+        Err(Error::Fault(fault)) => return Err(fault),
+    };
+    db.put(&memory, &reply);
+    Ok((db, reply.into_answer()))
 }
 
 /// Returns whether a request issued at `issued` is forgotten at the request time `now`.
@@ -115,30 +113,18 @@ pub(crate) fn is_forgotten(issued: Timestamp, now: Timestamp) -> bool {
     issued.0.saturating_add(REPEAT_HORIZON_MS) < now.0
 }
 
-type Done = (Changes, Reply, Vec<Event>);
-
-fn run(
-    view: &impl View,
-    totals: Totals,
-    issued: Timestamp,
-    stamp: Timestamp,
-    actor: Option<crate::token::TokenHash>,
-    operation: Operation,
-) -> Result<Done, Error> {
+fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operation) -> Answer {
     let needed = operation.level();
-    if totals.level < needed {
+    if at.totals.level < needed {
         return Err(Rejection::LevelTooLow { needed }.into());
     }
-    let mut transaction = Transaction::new(view, totals, stamp, actor);
-    let now = transaction.request_time;
+    let now = at.request_time;
     // A request from far in the future would be remembered for ever, so it is refused too. From
     // level 1 on no entry node makes such requests.
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }
-    let reply = dispatch(&mut transaction, operation)?;
-    let (changes, events) = transaction.finish();
-    Ok((changes, reply, events))
+    dispatch(at, operation)
 }
 
 pub(crate) fn dispatch(at: &mut Transaction<'_, impl View>, operation: Operation) -> Answer {

@@ -6,6 +6,8 @@
 //! scan.
 //!
 //! Tags are permanent: never renumber a tag, never reuse one, never change the parts of its key.
+use smallvec::SmallVec;
+
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::{Reply, RequestId};
@@ -20,6 +22,9 @@ use crate::time::Timestamp;
 use crate::token::TokenHash;
 use crate::traffic::Traffic;
 
+/// The stored form of a key. Up to 48 bytes need no allocation; only keys with a text can be longer.
+pub type KeyBytes = SmallVec<[u8; 48]>;
+
 /// A typed key. Its bytes sort like its parts, and it names the type of its value.
 pub trait Key: Sized {
     /// The first byte of every key of this kind.
@@ -29,16 +34,21 @@ pub trait Key: Sized {
     type Value: Record;
 
     /// Appends the parts, without the tag.
-    fn write_parts(&self, out: &mut Vec<u8>);
+    fn write_parts(&self, out: &mut KeyBytes);
     /// Reads the parts from the front of `rest`.
     fn read_parts(rest: &mut &[u8]) -> Option<Self>;
 
-    /// Returns the stored form.
-    fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(32);
+    /// Returns the stored form, for a key that is only looked up.
+    fn bytes(&self) -> KeyBytes {
+        let mut out = KeyBytes::new();
         out.push(Self::TAG);
         self.write_parts(&mut out);
         out
+    }
+
+    /// Returns the stored form, for a key that is kept.
+    fn encode(&self) -> Vec<u8> {
+        self.bytes().to_vec()
     }
 
     /// Reads what [`Key::encode`] wrote.
@@ -63,16 +73,16 @@ pub trait Key: Sized {
     /// Returns the common first bytes of all keys of this kind that begin with `parts`. Pass `()`
     /// for all keys of the kind, a tuple for several parts.
     fn prefix(parts: impl KeyPart) -> Vec<u8> {
-        let mut out = Vec::with_capacity(32);
+        let mut out = KeyBytes::new();
         out.push(Self::TAG);
         parts.write(&mut out);
-        out
+        out.to_vec()
     }
 }
 
 /// A part of a key. All parts have a fixed width except text, which must be the last part.
 pub trait KeyPart: Sized {
-    fn write(&self, out: &mut Vec<u8>);
+    fn write(&self, out: &mut KeyBytes);
     fn read(rest: &mut &[u8]) -> Option<Self>;
 }
 
@@ -155,7 +165,7 @@ macro_rules! keys {
                 const NAME: &'static str = stringify!($name);
                 type Value = $value;
 
-                fn write_parts(&self, _out: &mut Vec<u8>) {
+                fn write_parts(&self, _out: &mut KeyBytes) {
                     $( self.$part.write(_out); )*
                 }
 
@@ -294,7 +304,7 @@ fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
 }
 
 impl KeyPart for u64 {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut KeyBytes) {
         out.extend_from_slice(&self.to_be_bytes());
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -306,7 +316,7 @@ impl KeyPart for u64 {
 macro_rules! wrapped {
     ($($wrapper:ident)*) => {$(
         impl KeyPart for $wrapper {
-            fn write(&self, out: &mut Vec<u8>) {
+            fn write(&self, out: &mut KeyBytes) {
                 self.0.write(out);
             }
             fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -315,7 +325,7 @@ macro_rules! wrapped {
         }
 
         impl KeyPart for Newest<$wrapper> {
-            fn write(&self, out: &mut Vec<u8>) {
+            fn write(&self, out: &mut KeyBytes) {
                 (!self.0.0).write(out);
             }
             fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -328,7 +338,7 @@ macro_rules! wrapped {
 wrapped! { CommentId MessageId NodeId Timestamp UserId VideoId }
 
 impl KeyPart for Newest<u64> {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut KeyBytes) {
         (!self.0).write(out);
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -337,7 +347,7 @@ impl KeyPart for Newest<u64> {
 }
 
 impl KeyPart for TokenHash {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut KeyBytes) {
         out.extend_from_slice(&self.0);
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -346,7 +356,7 @@ impl KeyPart for TokenHash {
 }
 
 impl KeyPart for RequestId {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut KeyBytes) {
         out.extend_from_slice(&self.0);
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -355,7 +365,7 @@ impl KeyPart for RequestId {
 }
 
 impl KeyPart for IdempotencyKey {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut KeyBytes) {
         out.extend_from_slice(&self.0);
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -364,7 +374,7 @@ impl KeyPart for IdempotencyKey {
 }
 
 impl KeyPart for String {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut KeyBytes) {
         out.extend_from_slice(self.as_bytes());
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -374,14 +384,14 @@ impl KeyPart for String {
 }
 
 impl KeyPart for () {
-    fn write(&self, _out: &mut Vec<u8>) {}
+    fn write(&self, _out: &mut KeyBytes) {}
     fn read(_rest: &mut &[u8]) -> Option<Self> {
         Some(())
     }
 }
 
 impl<A: KeyPart, B: KeyPart> KeyPart for (A, B) {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut KeyBytes) {
         self.0.write(out);
         self.1.write(out);
     }

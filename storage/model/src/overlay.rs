@@ -1,8 +1,9 @@
-//! A view with pending changes on top. It is a view itself, so a batch of commands can stack changes.
+//! A view with pending changes on top. It is a view itself, so each command of a batch sees the changes of
+//! the earlier ones.
 use std::collections::BTreeMap;
 
 use crate::error::Fault;
-use crate::key::Key;
+use crate::key::{Key, KeyBytes};
 use crate::record::Record;
 use crate::view::{Pair, View};
 
@@ -17,6 +18,8 @@ pub type Change = (Vec<u8>, Option<Vec<u8>>);
 pub struct Overlay<'a, V> {
     base: &'a V,
     changes: Changes,
+    /// Each key that was put or deleted since the savepoint, with the pending change that it had before.
+    undo: Vec<(KeyBytes, Option<Option<Vec<u8>>>)>,
 }
 
 impl<'a, V: View> Overlay<'a, V> {
@@ -25,6 +28,7 @@ impl<'a, V: View> Overlay<'a, V> {
         Self {
             base,
             changes: Changes::new(),
+            undo: Vec::new(),
         }
     }
 
@@ -39,11 +43,31 @@ impl<'a, V: View> Overlay<'a, V> {
     }
 
     pub(crate) fn put<K: Key>(&mut self, key: &K, value: &K::Value) {
-        self.changes.insert(key.encode(), Some(value.encode()));
+        self.change(key.bytes(), Some(value.encode()));
     }
 
     pub(crate) fn delete<K: Key>(&mut self, key: &K) {
-        self.changes.insert(key.encode(), None);
+        self.change(key.bytes(), None);
+    }
+
+    /// Marks the state to which [`Overlay::roll_back`] returns.
+    pub(crate) fn set_savepoint(&mut self) {
+        self.undo.clear();
+    }
+
+    /// Takes back all puts and deletes since the savepoint.
+    pub(crate) fn roll_back(&mut self) {
+        while let Some((key, before)) = self.undo.pop() {
+            match before {
+                Some(change) => self.changes.insert(key.to_vec(), change),
+                None => self.changes.remove(key.as_slice()),
+            };
+        }
+    }
+
+    fn change(&mut self, key: KeyBytes, value: Option<Vec<u8>>) {
+        let before = self.changes.insert(key.to_vec(), value);
+        self.undo.push((key, before));
     }
 }
 
@@ -122,4 +146,36 @@ pub fn merge(
             }
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::id::{UserId, VideoId};
+    use crate::key::Favorite;
+    use crate::memory::Memory;
+
+    #[test]
+    fn a_rollback_keeps_only_the_changes_before_the_savepoint() {
+        let like = |video| Favorite {
+            video: VideoId(video),
+            user: UserId(1),
+        };
+        let empty = Memory::default();
+        let mut overlay = Overlay::new(&empty);
+        overlay.put(&like(1), &10);
+        overlay.put(&like(2), &20);
+        overlay.delete(&like(3));
+        let before = overlay.changes.clone();
+
+        overlay.set_savepoint();
+        overlay.put(&like(1), &11);
+        overlay.put(&like(1), &12);
+        overlay.delete(&like(2));
+        overlay.put(&like(3), &30);
+        overlay.put(&like(4), &40);
+        overlay.delete(&like(5));
+        overlay.roll_back();
+        assert_eq!(overlay.into_changes(), before);
+    }
 }

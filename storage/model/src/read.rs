@@ -14,7 +14,7 @@ pub trait Read: View {
     /// # Errors
     /// [`Fault`] when it could not be read or understood.
     fn read<K: Key>(&self, key: &K) -> Result<Option<K::Value>, Fault> {
-        self.get(&key.encode())?
+        self.get(&key.bytes())?
             .map(|bytes| decode::<K>(&bytes))
             .transpose()
     }
@@ -24,7 +24,7 @@ pub trait Read: View {
     /// # Errors
     /// As [`Read::read`].
     fn read_once<K: Key>(&self, key: &K) -> Result<Option<K::Value>, Fault> {
-        self.get_once(&key.encode())?
+        self.get_once(&key.bytes())?
             .map(|bytes| decode::<K>(&bytes))
             .transpose()
     }
@@ -34,7 +34,7 @@ pub trait Read: View {
     /// # Errors
     /// [`Fault`] when it could not be read.
     fn has<K: Key>(&self, key: &K) -> Result<bool, Fault> {
-        Ok(self.get(&key.encode())?.is_some())
+        Ok(self.get(&key.bytes())?.is_some())
     }
 
     /// Returns the records under `keys`, in the same order.

@@ -50,7 +50,10 @@ pub trait Record: Serialize + DeserializeOwned {
 }
 
 fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(record, vec![version])
+    // Most records fit, so they need one allocation.
+    let mut bytes = Vec::with_capacity(64);
+    bytes.push(version);
+    postcard::to_extend(record, bytes)
         .expect("our records are plain data, which postcard always encodes")
 }
 

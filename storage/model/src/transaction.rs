@@ -5,7 +5,7 @@ use crate::event::Event;
 use crate::id::{UserId, VideoId};
 use crate::key;
 use crate::level;
-use crate::overlay::{Changes, Overlay};
+use crate::overlay::Overlay;
 use crate::read::Read;
 use crate::record::{Totals, UserCounts, VideoCounts};
 use crate::slot;
@@ -33,8 +33,9 @@ pub(crate) struct Transaction<'a, V> {
 }
 
 impl<'a, V: View> Transaction<'a, V> {
+    /// Begins a command on `db`, which has the changes of the earlier commands of its batch.
     pub(crate) fn new(
-        view: &'a V,
+        mut db: Overlay<'a, V>,
         totals: Totals,
         stamp: Timestamp,
         actor: Option<TokenHash>,
@@ -45,8 +46,9 @@ impl<'a, V: View> Transaction<'a, V> {
         } else {
             next_request_time(&totals, stamp)
         };
+        db.set_savepoint();
         Self {
-            db: Overlay::new(view),
+            db,
             totals,
             stamp,
             now,
@@ -133,12 +135,20 @@ impl<'a, V: View> Transaction<'a, V> {
         }
     }
 
-    pub(crate) fn finish(mut self) -> (Changes, Vec<Event>) {
+    /// Ends a command that is done: keeps its changes, and appends its events to `events`.
+    pub(crate) fn commit(mut self, events: &mut Vec<Event>) -> Overlay<'a, V> {
         self.totals.clock = self.now;
         self.totals.stamped = self.stamp;
         self.totals.request_time = self.request_time;
         self.db.put(&key::Watermarks {}, &self.totals);
-        (self.db.into_changes(), self.events)
+        events.append(&mut self.events);
+        self.db
+    }
+
+    /// Ends a command that is rejected: drops its changes and events.
+    pub(crate) fn roll_back(mut self) -> Overlay<'a, V> {
+        self.db.roll_back();
+        self.db
     }
 }
 
