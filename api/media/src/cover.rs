@@ -103,11 +103,14 @@ fn find_cover(movie: &Movie, file: &mut File) -> Result<FoundCover, CoverError> 
     if end.is_ok() {
         search.run_later_keyframes(file, RustH264::new);
     } else if !search.is_found() {
-        // This decoder has too little memory for many large pictures.
-        let few = 0..search.first.saturating_add(1).min(all.end);
-        let pictures = if search.is_large { few } else { all.clone() };
-        end = search.run(file, &mut Oxideav::new(avc), pictures);
-        is_complete = end.is_ok() && search.next == all.end;
+        // This decoder has too little memory for many large pictures. So it gets the first shown one at most.
+        let count = match (search.is_large, &search.best) {
+            (false, _) => all.end,
+            (true, None) => search.first.saturating_add(1).min(all.end),
+            (true, Some(_)) => 0,
+        };
+        end = search.run(file, &mut Oxideav::new(avc), 0..count);
+        is_complete = end.is_ok() && count > 0 && search.next == all.end;
         search.run_later_keyframes(file, Oxideav::new);
     }
     match search.best {
@@ -156,8 +159,8 @@ struct CoverSearch<'m> {
     first: usize,
     /// Number of the first picture that was not decoded yet.
     next: usize,
-    /// The pictures are so large that the process can decode only 10 to 20 of them. So after the first one it
-    /// decodes only those that later ones need, and takes the first that is not dark.
+    /// The pictures are so large that the process can decode only 10 to 20 of them. So the search skips pictures
+    /// that no later picture needs, except for the first shown picture.
     is_large: bool,
     /// A picture that is as light as that ends the search.
     enough: u8,
@@ -230,7 +233,9 @@ impl<'m> CoverSearch<'m> {
             };
             let is_last = number + 1 == pictures.end || self.started.elapsed() > DECODING_MAX;
             self.next = number + 1;
-            if self.is_large && self.best.is_some() && !is_last && !is_needed_later(avc, &sample)? {
+            let may_skip =
+                self.is_large && !is_last && (number < self.first || self.best.is_some());
+            if may_skip && !is_needed_later(avc, &sample)? {
                 continue;
             }
             // Pictures behind an error are often damaged, and the decoders return them without another one.
@@ -281,7 +286,8 @@ impl<'m> CoverSearch<'m> {
             true => (COVER_HEIGHT_MAX, COVER_WIDTH_MAX),
         };
         if let Some(picture) = frame.scaled(fit(shown, limits), color) {
-            // It fades in, or else it is a dark video, whose first picture stays.
+            // It fades in, or else it is a dark video, whose first picture stays. Large pictures take too
+            // long to wait for the end of a fade: one that is not dark is enough.
             if lightness < DARK && !self.is_large {
                 self.enough = LIGHT;
             }

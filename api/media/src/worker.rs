@@ -50,7 +50,7 @@ pub enum CoverReport {
 pub enum CoverOutcome {
     /// The output file contains a JPEG.
     Made,
-    /// The output file contains a JPEG of the first picture, which is dark. The video may fade in, but the
+    /// The output file contains a JPEG of a dark picture, usually the first. The video may fade in, but the
     /// search for a light picture ended early: the time was up, or a picture could not be decoded.
     Dark,
     /// The output file contains nothing useful.
@@ -156,7 +156,10 @@ impl CoverWorker {
         let made = self.make_cover_with_ffmpeg(ffmpeg, &clip, input, output);
         let cover = match (made.await, dark) {
             (Ok(()), _) => Ok(CoverOutcome::Made),
-            (Err(_), Some(dark)) => restore(output, dark).await.map(|()| CoverOutcome::Dark),
+            (Err(why), Some(dark)) => {
+                tracing::debug!(%why, "a dark cover stays");
+                restore(output, dark).await.map(|()| CoverOutcome::Dark)
+            }
             (Err(why), None) => Err(why),
         };
         let cover = cover.unwrap_or_else(|why| CoverOutcome::None(CoverError::Undecodable { why }));
