@@ -32,7 +32,7 @@ const LONG_POLL_MS: u64 = 1_500;
 /// The same for the last polls. The message must arrive within `LATE` after it was acknowledged.
 const LAST_POLL_MS: u64 = 2_500;
 const LATE: Duration = Duration::from_millis(1_500);
-/// A busy machine may make a message late. So many late ones are a violation.
+/// A busy machine may delay a message, so only this many late polls count as a violation.
 const LATE_POLLS: u32 = 3;
 /// If sending is slow, a poll may end too soon after it to prove anything. Then another one follows.
 const LAST_POLLS_MAX: u32 = 8;

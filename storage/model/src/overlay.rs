@@ -32,7 +32,7 @@ impl<'a, V: View> Overlay<'a, V> {
         }
     }
 
-    /// Adds `changes`. They replace pending changes of the same keys.
+    /// Adds `changes`. They replace pending changes of the same keys, and no rollback takes them back.
     pub fn absorb(&mut self, changes: Changes) {
         self.changes.extend(changes);
     }
