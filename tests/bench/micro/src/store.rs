@@ -68,7 +68,7 @@ impl Store {
 
     /// Takes over the state of a stopped node, to fill it from outside.
     ///
-    /// The node's position in the log is kept, so that the node continues from there. Log time is
+    /// The node's position in the log is kept, so that the node continues from there. Its times are
     /// set back far enough that all `commands`, with their sweeps, end before `now`. So the node's
     /// clock is ahead of them, and the state remembers as many requests as a cluster with this
     /// pace.
@@ -83,7 +83,8 @@ impl Store {
         let clock = Timestamp(now.0.saturating_sub(length));
         let mut totals = reading.view.read(&Watermarks {})?.unwrap_or_default();
         ensure!(totals.users == 0, "the node has users already");
-        totals.clock = clock;
+        (totals.clock, totals.stamped, totals.request_time) = (clock, clock, clock);
+        totals.requests_swept = totals.requests_swept.min(clock);
         let changes = Changes::from([(Watermarks {}.encode(), Some(totals.encode()))]);
         state.commit(changes, reading.marker.clone())?;
         Ok(Self {
@@ -201,6 +202,23 @@ mod tests {
     use crate::fill::{Filler, by_plan};
     use crate::plan::Plan;
     use crate::roster::Roster;
+
+    #[test]
+    fn a_filling_may_begin_hours_before_the_last_command_of_the_node() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = RocksState::create(dir.path(), &owner(), Options::default()).unwrap();
+        let totals = model::record::Totals {
+            level: model::level::LATEST,
+            clock: BEGIN,
+            stamped: BEGIN,
+            request_time: BEGIN,
+            ..Default::default()
+        };
+        let changes = Changes::from([(Watermarks {}.encode(), Some(totals.encode()))]);
+        state.commit(changes, Bytes::from_static(MARKER)).unwrap();
+        let mut store = Store::adopt(state, BEGIN, 10_000_000).unwrap();
+        store.apply_one(None, crate::world::register(0)).unwrap();
+    }
 
     #[test]
     fn a_node_keeps_its_place_in_the_log_and_its_clock_is_ahead() {
