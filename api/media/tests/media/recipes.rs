@@ -9,8 +9,8 @@ mod picture;
 mod recipe;
 
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, RwLock};
 
 use image::RgbImage;
 use image::imageops::{FilterType, resize};
@@ -99,8 +99,13 @@ fn make_all<'r>(recipes: &'r [Recipe], ffmpeg: &Path, folder: &Path) -> Vec<Made
     let runtime = Runtime::new().unwrap();
     let next = AtomicUsize::new(0);
     let videos = Mutex::new(Vec::new());
+    let processors = RwLock::new(());
     let work = || {
         while let Some(recipe) = recipes.get(next.fetch_add(1, Ordering::Relaxed)) {
+            // The search for an 8K cover needs most of its time limit, and has a lower priority than ffmpeg.
+            let is_alone = recipe.name.starts_with("8k");
+            let _all = is_alone.then(|| processors.write().unwrap());
+            let _one = (!is_alone).then(|| processors.read().unwrap());
             let mut video = MadeVideo {
                 recipe,
                 cover: None,
