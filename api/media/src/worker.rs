@@ -157,7 +157,7 @@ impl CoverWorker {
         let cover = match (made.await, dark) {
             (Ok(()), _) => Ok(CoverOutcome::Made),
             (Err(why), Some(dark)) => {
-                tracing::debug!(%why, "a dark cover stays");
+                tracing::debug!(%why, "ffmpeg made no cover, so the dark picture is used");
                 restore(output, dark).await.map(|()| CoverOutcome::Dark)
             }
             (Err(why), None) => Err(why),

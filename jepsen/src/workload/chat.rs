@@ -34,7 +34,7 @@ const LAST_POLL_MS: u64 = 2_500;
 const LATE: Duration = Duration::from_millis(1_500);
 /// A busy machine may delay a message, so only this many late polls count as a violation.
 const LATE_POLLS: u32 = 3;
-/// If sending is slow, a poll may end too soon after it to prove anything. Then another one follows.
+/// If sending is slow, a poll may end empty less than `LATE` after it. That proves nothing, so the poll is repeated.
 const LAST_POLLS_MAX: u32 = 8;
 /// After this time the node certainly waits. It gives no sign when it begins to.
 const WAITS_AFTER: Duration = Duration::from_millis(500);

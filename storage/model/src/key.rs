@@ -22,7 +22,7 @@ use crate::time::Timestamp;
 use crate::token::TokenHash;
 use crate::traffic::Traffic;
 
-/// The stored form of a key. Up to 48 bytes need no allocation; only keys with a text can be longer.
+/// The stored form of a key. Up to 48 bytes need no allocation, which is enough for all keys of a like.
 pub type KeyBytes = SmallVec<[u8; 48]>;
 
 /// A typed key. Its bytes sort like its parts, and it names the type of its value.
@@ -38,7 +38,7 @@ pub trait Key: Sized {
     /// Reads the parts from the front of `rest`.
     fn read_parts(rest: &mut &[u8]) -> Option<Self>;
 
-    /// Returns the stored form, for a key that is only looked up.
+    /// Returns the stored form. A short key stays on the stack.
     fn bytes(&self) -> KeyBytes {
         let mut out = KeyBytes::new();
         out.push(Self::TAG);
@@ -46,7 +46,7 @@ pub trait Key: Sized {
         out
     }
 
-    /// Returns the stored form, for a key that is kept.
+    /// Returns the stored form in a vector.
     fn encode(&self) -> Vec<u8> {
         self.bytes().to_vec()
     }

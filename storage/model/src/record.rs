@@ -50,7 +50,7 @@ pub trait Record: Serialize + DeserializeOwned {
 }
 
 fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
-    // Most records fit, so they need one allocation.
+    // Small records, such as counters, then need only one allocation.
     let mut bytes = Vec::with_capacity(64);
     bytes.push(version);
     postcard::to_extend(record, bytes)

@@ -102,7 +102,7 @@ fn make_all<'r>(recipes: &'r [Recipe], ffmpeg: &Path, folder: &Path) -> Vec<Made
     let processors = RwLock::new(());
     let work = || {
         while let Some(recipe) = recipes.get(next.fetch_add(1, Ordering::Relaxed)) {
-            // The search for an 8K cover needs most of its time limit, and has a lower priority than ffmpeg.
+            // The search for an 8K cover has a time limit, and a lower priority than ffmpeg.
             let is_alone = recipe.name.starts_with("8k");
             let _all = is_alone.then(|| processors.write().unwrap());
             let _one = (!is_alone).then(|| processors.read().unwrap());

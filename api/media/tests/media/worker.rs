@@ -119,7 +119,7 @@ async fn a_dark_cover_stays_unless_ffmpeg_makes_another() {
         (Some(": > $5; exit 1"), CoverOutcome::Dark, b"dark"),
         (Some(jpeg), CoverOutcome::Made, b"\xff\xd8\xff"),
     ] {
-        // The script plays both children. For ffmpeg, its last argument is the output.
+        // One script replaces the decoder and ffmpeg. Its last argument is the output file.
         let script = format!(
             "if [ $0 = --ffmpeg ]; then {}; else printf dark > $1; echo '{dark}'; fi",
             ffmpeg.unwrap_or(jpeg)
