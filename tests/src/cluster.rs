@@ -1,16 +1,16 @@
 //! A cluster for one test: an S3 server and nodes as separate processes.
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, LazyLock};
 
 use harness::client::{Client, provide_tls};
 use harness::cluster::{Node, S3, command};
 use harness::process::{path, words, yin};
 use harness::wait::{self, PATIENCE};
 use tempfile::TempDir;
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::SemaphorePermit;
 
 use crate::process::{run, run_program};
+use crate::turns;
 
 /// Small enough for the small disks of some tests.
 const CONFIG: &str = "
@@ -30,16 +30,13 @@ fn init(data: &str) -> Vec<String> {
     words(&["init", "--uses", "99", "--ttl-hours", "24", "--data", data])
 }
 
-/// One cluster at a time: on a small machine two clusters would delay each other's elections.
-static TURN: LazyLock<Arc<Mutex<()>>> = LazyLock::new(Arc::default);
-
 /// A cluster in a directory of its own.
 pub struct Cluster {
     pub dir: TempDir,
     pub s3: S3,
     pub nodes: Vec<Node>,
     pub token: String,
-    _turn: OwnedMutexGuard<()>,
+    _turn: SemaphorePermit<'static>,
 }
 
 impl Cluster {
@@ -70,7 +67,7 @@ impl Cluster {
         mut equip: impl FnMut(&Path, &mut Node),
     ) -> Self {
         provide_tls();
-        let turn = TURN.clone().lock_owned().await;
+        let turn = turns::turn().await;
         let dir = tempfile::tempdir().expect("a temporary directory");
         let s3 = S3::new(dir.path().join("s3"), dir.path().join("s3.log"));
         let mut nodes: Vec<Node> = (1..=count).map(|n| node(place(dir.path(), n))).collect();

@@ -14,3 +14,4 @@ pub mod model_runs;
 pub mod process;
 pub mod processors;
 pub mod sim;
+pub mod turns;

@@ -4,6 +4,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use tests::cluster::Cluster;
+use tests::turns;
 use tokio::process::Command;
 
 use crate::browser;
@@ -15,6 +16,7 @@ const PICTURES: [&str; 2] = ["app-wide.jpg", "app-phone.jpg"];
 
 #[tokio::test]
 async fn people_meet_in_the_app_and_a_node_dies() {
+    let _alone = turns::alone().await;
     if is_set("YIN_WITHOUT_CHROMIUM") {
         println!("left out: it needs Chromium and Node.js");
         return;

@@ -7,6 +7,7 @@ use harness::process::{path, words, yin};
 use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::process::run;
+use tests::turns;
 
 /// Compares the built binary with itself.
 #[tokio::test(flavor = "multi_thread")]
@@ -43,6 +44,7 @@ async fn a_build_that_takes_too_long_is_noticed() {
 /// cluster runs at a time.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_measured_and_a_bench_runs_to_its_report() {
+    let _alone = turns::alone().await;
     let cluster = Cluster::start(1).await;
     measure_with_yin_bench(&cluster.nodes[0].url());
     cluster.verify().await;

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
+use tests::turns;
 
 use crate::load::Load;
 
@@ -21,6 +22,7 @@ fn rounds() -> usize {
 
 #[tokio::test]
 async fn kill_the_leader_then_each_in_turn_under_load() {
+    let _alone = turns::alone().await;
     let mut cluster = Cluster::start(3).await;
     let mut gaps = [Vec::new(), Vec::new()];
     for round in 0..rounds() {

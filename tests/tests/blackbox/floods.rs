@@ -10,6 +10,7 @@ use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
 use tests::processors::PinnedNode;
+use tests::turns;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -287,6 +288,7 @@ impl Stage {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flood_of_one_kind_leaves_the_others_answering() {
+    let _alone = turns::alone().await;
     let cluster = Cluster::start_configured(1, "[api]\nlists_max = 4\n").await;
     let node = &cluster.nodes[0];
     let stage = Stage::new(node, 300).await;

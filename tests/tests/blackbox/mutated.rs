@@ -19,6 +19,7 @@ use tests::hostile::record::Record;
 use tests::hostile::strangers::{INTRUSIONS, JOINS, PACKETS};
 use tests::hostile::watch::Watch;
 use tests::hostile::{REQUESTS, Storm, VIDEOS};
+use tests::turns;
 use tokio::task::JoinHandle;
 
 const SECONDS: u64 = 5;
@@ -58,6 +59,7 @@ fn length() -> Duration {
 
 #[tokio::test]
 async fn mutated_input_harms_only_its_sender() {
+    let _alone = turns::alone().await;
     let seed = told("YIN_SEED").unwrap_or_else(|| RandomState::new().hash_one("seed"));
     let length = length();
     println!("YIN_SEED={seed}, {} s", length.as_secs());

@@ -9,6 +9,7 @@ use harness::process::{path, words};
 use harness::wait::PATIENCE;
 use reqwest::Method;
 use tests::cluster::Cluster;
+use tests::turns;
 
 /// Where passwords are hashed, which takes most of the time of a registration.
 const BUSY: &str = "api::request::password";
@@ -65,6 +66,7 @@ fn read_by_go(folder: &Path, profile: &[u8], word: &str) {
 
 #[tokio::test]
 async fn a_profile_names_the_busy_functions_for_clients_with_its_token() {
+    let _alone = turns::alone().await;
     let address = free_address().expect("a free port").to_string();
     let cluster = Cluster::start_with(1, |_, node| {
         node.extra = words(&["--pprof-listen", &address]);

@@ -7,11 +7,13 @@ use futures_util::StreamExt as _;
 use harness::client::{Client, answered, clip};
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
+use tests::turns;
 
 const UPLOADS: usize = 40;
 
 #[tokio::test]
 async fn forty_uploads_at_once_are_each_paged_exactly_once() {
+    let _alone = turns::alone().await;
     let cluster = Cluster::start(3).await;
     let clients = cluster.clients();
     let author = clients[0].register("busy").await;
@@ -104,6 +106,7 @@ pub(crate) fn resident_kib(pid: u32) -> u64 {
 
 #[tokio::test]
 async fn a_large_upload_needs_no_large_memory() {
+    let _alone = turns::alone().await;
     let bytes: u64 = if std::env::var_os("YIN_LONG").is_some() {
         2 << 30
     } else {

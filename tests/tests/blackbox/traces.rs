@@ -13,6 +13,7 @@ use reqwest::Method;
 use reqwest::multipart::Part;
 use serde_json::Value;
 use tests::cluster::Cluster;
+use tests::turns;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -212,6 +213,7 @@ async fn ask_until_traced(client: &Client, collector: &Collector, trace: u128) {
 
 #[tokio::test]
 async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request() {
+    let _alone = turns::alone().await;
     let collector = Collector::start().await;
     let lines = format!(
         "[trace]\nendpoint = \"{}\"\nsample_one_in = 1\n",
