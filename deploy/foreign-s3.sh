@@ -9,18 +9,13 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$YIN_ROOT"
 
-version=1.8.0
-tools=$YIN_CACHE/tools/versitygw-$version
 yin=${1:-$CARGO_TARGET_DIR/debug/yin}
 
 if ! command -v go >/dev/null; then
     echo "foreign-s3: left out: Go is not installed, which compiles the server"
     exit 0
 fi
-if [ ! -x "$tools/versitygw" ]; then
-    echo "foreign-s3: compiling versitygw $version into $tools"
-    GOBIN=$tools go install "github.com/versity/versitygw/cmd/versitygw@v$version"
-fi
+tools=$(tests/stores/install.sh versitygw)
 
 work=$(mktemp -d)
 server=

@@ -16,6 +16,7 @@ collector=0.165.0
 # The parts of the collector whose interface is stable have another number.
 collector_stable=1.71.0
 tools=$YIN_CACHE/tools/monitoring-$victoria-$collector
+go=$YIN_ROOT/deploy/go.sh
 mkdir -p "$tools"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -41,7 +42,7 @@ else
 fi
 if [ ! -x "$tools/victoria-metrics" ] && command -v go >/dev/null; then
     echo "monitoring-tools: compiling VictoriaMetrics $victoria, once" >&2
-    if ! CGO_ENABLED=0 GOBIN=$tools go install \
+    if ! GOBIN=$tools "$go" install \
         "github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v$victoria" >&2; then
         echo "monitoring-tools: VictoriaMetrics can't be compiled here, so only Prometheus is used" >&2
     fi
@@ -57,7 +58,8 @@ providers:
   - gomod: "go.opentelemetry.io/collector/confmap/provider/envprovider v$collector_stable"
   - gomod: "go.opentelemetry.io/collector/confmap/provider/fileprovider v$collector_stable"
 YAML
-    if CGO_ENABLED=0 go run "go.opentelemetry.io/collector/cmd/builder@v$collector" --config builder.yaml >&2; then
+    if "$go" run "go.opentelemetry.io/collector/cmd/builder@v$collector" --config builder.yaml --skip-compilation >&2 &&
+        (cd collector && "$go" build -o otel-collector . >&2); then
         install collector/otel-collector "$tools"
     else
         echo "monitoring-tools: the OpenTelemetry Collector can't be compiled here, so its test is left out" >&2

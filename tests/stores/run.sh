@@ -5,7 +5,7 @@
 #
 #   tests/stores/run.sh [SERVER...]     (default: all in servers.sh)
 #
-# The servers are installed once into $YIN_CACHE/tools/stores. YIN names another binary than the last build.
+# install.sh installs each server once. YIN names another binary than the last build.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -206,13 +206,6 @@ try() {
 head --bytes=20000000 "$large" >"$work/broken.mp4"
 if [ $# -gt 0 ]; then servers=("$@"); fi
 for name in "${servers[@]}"; do
-    tool=$YIN_CACHE/tools/stores/$name-$(declare -f "install_$name" | sha256sum | head -c 8)
-    if [ ! -d "$tool" ]; then
-        echo "stores: installing $name"
-        rm -rf "$tool.new"
-        mkdir -p "$tool.new"
-        "install_$name" "$tool.new"
-        mv "$tool.new" "$tool"
-    fi
+    tool=$("$here/install.sh" "$name")
     try
 done

@@ -1,0 +1,10 @@
+#!/usr/bin/env bash
+# Runs `go build`, `go install` or `go run` for a program that only tests use:
+#
+#   deploy/go.sh install MODULE@VERSION
+#
+# The program is not optimised, and has no data for debuggers, so it compiles faster. All such programs get the same
+# flags, so Go compiles their common packages once.
+set -euo pipefail
+
+CGO_ENABLED=0 GOGC=400 exec go "$1" -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' "${@:2}"
