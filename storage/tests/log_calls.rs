@@ -310,6 +310,22 @@ fn a_closed_log_takes_nothing() {
 }
 
 #[test]
+fn a_dropped_log_has_no_open_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let folder = dir.path().canonicalize().unwrap();
+    let open_files = || {
+        let handles = std::fs::read_dir("/proc/self/fd").unwrap();
+        let files = handles.filter_map(|handle| handle.ok()?.path().read_link().ok());
+        files.filter(|file| file.starts_with(&folder)).count()
+    };
+    let log = create(dir.path(), 16 << 10);
+    fill(&log, 1..=40, 1000);
+    assert!(open_files() > 3);
+    drop(log);
+    assert_eq!(open_files(), 0);
+}
+
+#[test]
 fn the_last_handle_may_go_in_a_callback() {
     let dir = tempfile::tempdir().unwrap();
     let log = create(dir.path(), 16 << 10);

@@ -34,7 +34,7 @@ pub(super) struct LogWriter {
 impl LogWriter {
     /// Writes until the log is closed or a write fails.
     pub(super) fn run(mut self) {
-        let end = FailOnPanic(Arc::clone(&self.shared));
+        let _guard = FailOnPanic(Arc::clone(&self.shared));
         while let Some(records) = self.shared.next_records() {
             match self.write(&records) {
                 Ok(synced) => self.shared.complete(records, synced),
@@ -47,7 +47,6 @@ impl LogWriter {
         if let Err(error) = self.synced_file.sync() {
             tracing::warn!(%error, "the note of what was synced may be lost in a power cut");
         }
-        std::mem::forget(end);
     }
 
     /// Writes and syncs `records`. This may fill several segments.
@@ -201,7 +200,9 @@ struct FailOnPanic(Arc<SharedLog>);
 
 impl Drop for FailOnPanic {
     fn drop(&mut self) {
-        self.0
-            .fail(&io::Error::other("the log's writer died"), Vec::new());
+        if std::thread::panicking() {
+            let error = io::Error::other("the log's writer died");
+            self.0.fail(&error, Vec::new());
+        }
     }
 }
