@@ -326,6 +326,21 @@ fn a_dropped_log_has_no_open_files() {
 }
 
 #[test]
+fn a_panic_of_the_writer_fails_later_calls() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = create(dir.path(), 16 << 10);
+    let (reached, begun) = mpsc::channel();
+    let done: SyncCallback = Box::new(move |_| {
+        reached.send(()).unwrap();
+        panic!("on purpose");
+    });
+    run(log.append(vec![(1, entry(1, 10))], done)).unwrap();
+    begun.recv_timeout(PATIENCE).unwrap();
+    let error = append(&log, vec![(2, entry(2, 10))]).unwrap_err();
+    assert!(error.to_string().contains("writer died"), "{error}");
+}
+
+#[test]
 fn the_last_handle_may_go_in_a_callback() {
     let dir = tempfile::tempdir().unwrap();
     let log = create(dir.path(), 16 << 10);
