@@ -31,6 +31,15 @@ pub(crate) struct Scraper {
 }
 
 impl Scraper {
+    /// Waits until it takes queries. Prometheus listens before that, and refuses them.
+    async fn ready(&self) {
+        wait::until(&format!("{} to be ready", self.name), PATIENCE, || async {
+            let answer = self.http.get(format!("{}/-/ready", self.url)).send().await;
+            answer.ok()?.status().is_success().then_some(())
+        })
+        .await;
+    }
+
     /// Returns the answer of its API, which must not be an error.
     async fn ask(&self, path: &str, query: &[(&str, &str)]) -> Value {
         let asked = self.http.get(format!("{}{path}", self.url)).query(query);
@@ -142,12 +151,14 @@ pub(crate) async fn start_scrapers(
         let process = Process::start(command, &data.with_extension("log"));
         let mut process = process.expect("it can be started");
         process.listening(address).await.expect("it listens");
-        scrapers.push(Scraper {
+        let scraper = Scraper {
             name,
             url: format!("http://{address}"),
             http: reqwest::Client::new(),
             _process: process,
-        });
+        };
+        scraper.ready().await;
+        scrapers.push(scraper);
     }
     scrapers
 }
