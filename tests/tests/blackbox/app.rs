@@ -61,7 +61,7 @@ async fn play(script: &str, program: &str, advice: &str) -> PathBuf {
     std::fs::create_dir_all(&out).expect("a folder");
 
     let cluster = Cluster::start(3).await;
-    // Only one test at a time has a cluster, so only one fetches the tools.
+    // No two tests with a browser have a cluster at the same time, so only one fetches the tools.
     let tools = run(&mut Command::new(root().join("deploy/app-tools.sh"))).await;
     let nodes = cluster.nodes.iter().map(|node| {
         let pid = node.process.as_ref().expect("it runs").pid();

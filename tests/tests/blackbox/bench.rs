@@ -16,7 +16,7 @@ async fn a_build_that_takes_too_long_is_noticed() {
         println!("left out: it needs YIN_LONG=1");
         return;
     }
-    // Only one cluster runs at a time.
+    // While this cluster exists, no other test starts one.
     let cluster = Cluster::start(1).await;
     for (at_most, is_fast) in [("100", true), ("0.01", false)] {
         let output = Command::new(yin().with_file_name("bench"))
@@ -40,8 +40,8 @@ async fn a_build_that_takes_too_long_is_noticed() {
     }
 }
 
-/// The figures mean nothing here; the test checks that there are some. One test, because only one
-/// cluster runs at a time.
+/// The figures mean nothing here; the test checks that there are some. One test, so that no other
+/// cluster runs beside those that the bench starts.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_measured_and_a_bench_runs_to_its_report() {
     let _alone = turns::alone().await;

@@ -8,6 +8,7 @@ use harness::process::{path, words};
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
 use tests::damage::flip_bit;
+use tests::turns;
 
 use crate::flips::files;
 use crate::load::Load;
@@ -105,6 +106,8 @@ impl Drop for Mount {
 
 #[tokio::test]
 async fn power_cut_on_all_three_at_once() {
+    // A node of another test may get a copy of all mounts. That copy would keep these disks mounted.
+    let _alone = turns::alone().await;
     if !may_mount() {
         return;
     }

@@ -10,6 +10,7 @@ use harness::wait::{self, PATIENCE};
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 use tests::process::run;
+use tests::turns;
 
 use crate::failover::{RESUME_MAX, acknowledged};
 use crate::load::Load;
@@ -33,6 +34,7 @@ async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) ->
 /// waits only for `/readyz`.
 #[tokio::test]
 async fn three_machines_are_replaced_one_after_the_other() {
+    let _alone = turns::alone().await;
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "replace").await;
     let mut begun = Vec::new();

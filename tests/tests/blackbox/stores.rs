@@ -13,6 +13,7 @@ use reqwest::multipart::{Form, Part};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
 use tests::cluster::Cluster;
+use tests::turns;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -365,6 +366,7 @@ async fn a_store_that_restarts_and_forgets_half_an_upload_does_not_cost_it() {
 /// The video comes before the token, so the node sends it to the bucket only when it has all of it.
 #[tokio::test]
 async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
+    let _alone = turns::alone().await;
     let mut cluster = Cluster::start(1).await;
     cluster.kill(0);
     // One answer takes longer than the node waits for a store that is down.
