@@ -13,9 +13,6 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    env:
-      # Not worth its room in the cache.
-      CARGO_INCREMENTAL: "0"
     steps:
       - uses: actions/checkout@v4
       - uses: actions/cache@v4
