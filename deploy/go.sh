@@ -3,7 +3,7 @@
 #
 #   deploy/go.sh install MODULE@VERSION
 #
-# The program is not optimised, and has no data for debuggers, so it compiles faster. All such programs get the same
+# Tests need neither optimisation nor data for debuggers, so the compiler leaves out both. All callers get the same
 # flags, so Go compiles their common packages once.
 set -euo pipefail
 

@@ -35,7 +35,7 @@ pub(crate) async fn turn() -> SemaphorePermit<'static> {
     CLUSTERS.acquire().await.expect("it is never closed")
 }
 
-/// Long runs, and runs with a release build, measure much more. So there all clusters run alone.
+/// Whether two clusters may run at once. In long runs and with a release build, many more tests measure time.
 fn may_share() -> bool {
     let is_set = |name: &&str| std::env::var_os(name).is_some();
     !["YIN_LONG", "YIN_RELEASE"].iter().any(is_set)
