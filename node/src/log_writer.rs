@@ -26,8 +26,16 @@ pub(crate) fn silence_openraft() {
     IS_REPLICA_ENDING.store(true, Ordering::Relaxed);
 }
 
+/// This part of openraft logs an error for each membership change that it does not make, for example because
+/// another one is under way, or because the leader changed. It also returns that error. yin then asks again, or
+/// reports the failure itself.
+const MEMBERSHIP_CHANGES: &str = "openraft::raft::api::management";
+
 /// Returns whether an event belongs into the log.
 pub(crate) fn is_wanted(event: &Metadata<'_>) -> bool {
+    if *event.level() == Level::ERROR && event.target() == MEMBERSHIP_CHANGES {
+        return false;
+    }
     !event.target().starts_with("openraft") || !IS_REPLICA_ENDING.load(Ordering::Relaxed)
 }
 
