@@ -32,10 +32,12 @@ else
         exit 1
     fi
     if ! apt-get -q download prometheus >&2; then
-        as_root=()
-        [ "$(id -u)" -eq 0 ] || as_root=(sudo)
-        "${as_root[@]}" apt-get -o DPkg::Lock::Timeout=300 -q update >&2
-        apt-get -q download prometheus >&2
+        # The package lists are old or missing. New ones in this folder need no root, so sudo never asks for a
+        # password while this script runs in the background.
+        mkdir -p lists/partial cache
+        apt=(apt-get -q -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work/cache")
+        "${apt[@]}" update >&2
+        "${apt[@]}" download prometheus >&2
     fi
     dpkg-deb -x prometheus_*.deb .
     install usr/bin/prometheus usr/bin/promtool "$tools"
