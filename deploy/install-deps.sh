@@ -2,8 +2,8 @@
 # Installs missing system packages and prints their names.
 #
 #   deploy/install-deps.sh          to build and run: a C and C++ compiler, libclang (bindgen reads
-#                                   RocksDB's header with it), make, and Maven, which fetches the
-#                                   RocksDB library (deploy/rocksdb.sh)
+#                                   RocksDB's header with it), make, Maven, which fetches the
+#                                   RocksDB library (deploy/rocksdb.sh), and curl for the tour
 #   deploy/install-deps.sh --tests  for the tests too: mount, e2fsprogs and python3 for those that cut
 #                                   power and fill disks, strace for syncs that fail, ffmpeg for
 #                                   videos as many writers make them, Chromium and Node.js for the
@@ -16,17 +16,17 @@
 # get it from https://rustup.rs. rust-toolchain.toml has the version.
 set -euo pipefail
 
-packages=(ca-certificates g++ libclang-dev make)
+packages=(ca-certificates curl g++ libclang-dev make)
 case ${1:-} in
     "") ;;
-    --tests) packages+=(curl e2fsprogs ffmpeg git mount python3 strace) ;;
+    --tests) packages+=(e2fsprogs ffmpeg git mount python3 strace) ;;
     --long)
-        packages+=(curl e2fsprogs ffmpeg git mount mpv openssl python3 python3-venv strace)
+        packages+=(e2fsprogs ffmpeg git mount mpv openssl python3 python3-venv strace)
         packages+=(iproute2 mariadb-server redis-server tini)
         command -v firefox >/dev/null || packages+=(firefox-esr)
         command -v javac >/dev/null || packages+=(default-jdk-headless)
         ;;
-    --ci) packages+=(curl e2fsprogs ffmpeg git mount python3 python3-venv shellcheck strace systemd) ;;
+    --ci) packages+=(e2fsprogs ffmpeg git mount python3 python3-venv shellcheck strace systemd) ;;
     *)
         echo "usage: deploy/install-deps.sh [--tests | --long | --ci]" >&2
         exit 2
