@@ -4,13 +4,14 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use model::level;
 use openraft::raft::{AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest};
 use storage::state::SnapshotInfo;
 use tokio::sync::mpsc;
-use transport::network::{Error, Handler, HandlerError, Handlers, PeerId, Receiver, Service};
+use transport::network::{
+    Error, Handler, HandlerError, HandlerFuture, Handlers, PeerId, Receiver, Service,
+};
 
 use crate::candidates::{self, Voters};
 use crate::codec;
@@ -83,9 +84,14 @@ struct Answering {
     service: Service,
 }
 
-#[async_trait]
 impl Handler for Answering {
-    async fn handle(
+    fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
+        Box::pin(self.answer(from, body, left))
+    }
+}
+
+impl Answering {
+    async fn answer(
         &self,
         from: PeerId,
         body: Bytes,
@@ -156,9 +162,7 @@ impl Handler for Answering {
             other => Err(HandlerError(format!("no such service: {}", other.name))),
         }
     }
-}
 
-impl Answering {
     async fn vote(
         &self,
         core: &Arc<Core>,
@@ -300,9 +304,19 @@ struct Receiving {
     service: Service,
 }
 
-#[async_trait]
 impl Receiver for Receiving {
-    async fn receive(
+    fn receive(
+        &self,
+        from: PeerId,
+        head: Bytes,
+        chunks: mpsc::Receiver<Result<Bytes, Error>>,
+    ) -> HandlerFuture<'_> {
+        Box::pin(self.install(from, head, chunks))
+    }
+}
+
+impl Receiving {
+    async fn install(
         &self,
         from: PeerId,
         head: Bytes,

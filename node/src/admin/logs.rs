@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -13,7 +12,7 @@ use futures_util::future::join_all;
 use gossip::members::MemberView;
 use model::id::NodeId;
 use tokio::sync::Semaphore;
-use transport::network::{Handler, HandlerError, PeerId, Service, TrafficClass};
+use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure};
 use crate::admin::status;
@@ -41,19 +40,15 @@ pub(crate) struct LogHandler {
     pub(crate) folder: PathBuf,
 }
 
-#[async_trait]
 impl Handler for LogHandler {
-    async fn handle(
-        &self,
-        _from: PeerId,
-        body: Bytes,
-        _left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let refuse = |error: serde_json::Error| HandlerError(error.to_string());
-        let query = serde_json::from_slice(&body).map_err(refuse)?;
-        let page = read(self.folder.clone(), query).await;
-        let page = serde_json::to_vec(&page.map_err(HandlerError)?);
-        Ok(page.map_err(refuse)?.into())
+    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let refuse = |error: serde_json::Error| HandlerError(error.to_string());
+            let query = serde_json::from_slice(&body).map_err(refuse)?;
+            let page = read(self.folder.clone(), query).await;
+            let page = serde_json::to_vec(&page.map_err(HandlerError)?);
+            Ok(page.map_err(refuse)?.into())
+        })
     }
 }
 

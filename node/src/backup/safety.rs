@@ -4,14 +4,15 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use bytes::Bytes;
 use raft::quorum_recovery::{self, LogExtent};
 use serde::{Deserialize, Serialize};
 use storage::log::segment::SegmentLog;
 use storage::state::rocks::RocksState;
 use tokio::sync::watch;
-use transport::network::{Handler, HandlerError, Network, PeerId, Service, TrafficClass};
+use transport::network::{
+    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
+};
 
 use crate::data::log_and_state::LogAndState;
 
@@ -63,19 +64,20 @@ impl SafetyHandler {
     }
 }
 
-#[async_trait]
 impl Handler for SafetyHandler {
-    async fn handle(&self, _: PeerId, _: Bytes, _: Duration) -> Result<Bytes, HandlerError> {
-        let (Some(log), Some(state)) = (self.log.upgrade(), self.state.upgrade()) else {
-            return Err(HandlerError("this node is stopping".to_owned()));
-        };
-        let refuse = |error: &dyn std::fmt::Display| HandlerError(error.to_string());
-        let report = SafetyReport {
-            extent: quorum_recovery::extent(&*log, &*state).map_err(|error| refuse(&error))?,
-            backup: self.backup.borrow().clone(),
-        };
-        let answer = postcard::to_stdvec(&report).map_err(|error| refuse(&error))?;
-        Ok(answer.into())
+    fn handle(&self, _: PeerId, _: Bytes, _: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let (Some(log), Some(state)) = (self.log.upgrade(), self.state.upgrade()) else {
+                return Err(HandlerError("this node is stopping".to_owned()));
+            };
+            let refuse = |error: &dyn std::fmt::Display| HandlerError(error.to_string());
+            let report = SafetyReport {
+                extent: quorum_recovery::extent(&*log, &*state).map_err(|error| refuse(&error))?,
+                backup: self.backup.borrow().clone(),
+            };
+            let answer = postcard::to_stdvec(&report).map_err(|error| refuse(&error))?;
+            Ok(answer.into())
+        })
     }
 }
 

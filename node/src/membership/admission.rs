@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
 use bytes::Bytes;
 use model::cluster::{AdmitNode, NodeInfo};
 use model::command::{Command, Operation, Reply, RequestId};
@@ -24,7 +23,9 @@ use serde::{Deserialize, Serialize};
 use transport::endpoint::Endpoint;
 use transport::identity::{Authority, SealKey};
 use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
-use transport::network::{Handler, HandlerError, Network, PeerId, Service, TrafficClass};
+use transport::network::{
+    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
+};
 
 use crate::data::directory::DataDirectory;
 use crate::membership::certificates;
@@ -249,6 +250,31 @@ impl ClusterAdmission {
         }
         Err(last)
     }
+
+    async fn answer(&self, from: PeerId, body: Bytes) -> Result<Bytes, HandlerError> {
+        let request: AdmissionRequest = postcard::from_bytes(&body).map_err(refuse)?;
+        let applicant = match &request {
+            AdmissionRequest::Join(request) => Applicant::from(request),
+            AdmissionRequest::Replace(replace) => Applicant {
+                token: None,
+                replaces: Some(NodeId(from.0)),
+                csr: replace.csr.clone(),
+                node: NodeInfo {
+                    incarnation: replace.incarnation,
+                    zone: replace.zone.clone(),
+                },
+                request: replace.request,
+                level: replace.level,
+            },
+        };
+        // Do not forward again: this could go in circles, and the id of the node to replace would
+        // be lost.
+        let seal = self.directory.seal_key().map_err(refuse)?.ok_or_else(|| {
+            refuse("this node does not vote and cannot admit others: ask a voter")
+        })?;
+        let grant = self.admit_here(applicant, &seal).await?;
+        postcard::to_stdvec(&grant).map(Bytes::from).map_err(refuse)
+    }
 }
 
 /// Returns the time of issue for a join, rounded down to 20 minutes. The log recognises a repeated
@@ -275,45 +301,16 @@ impl From<&JoinRequest> for Applicant {
     }
 }
 
-#[async_trait]
 impl Admission for ClusterAdmission {
-    async fn admit(&self, request: JoinRequest) -> Result<JoinGrant, HandlerError> {
+    fn admit(&self, request: JoinRequest) -> HandlerFuture<'_, JoinGrant> {
         let applicant = Applicant::from(&request);
-        self.decide(AdmissionRequest::Join(request), applicant)
-            .await
+        Box::pin(self.decide(AdmissionRequest::Join(request), applicant))
     }
 }
 
-#[async_trait]
 impl Handler for ClusterAdmission {
-    async fn handle(
-        &self,
-        from: PeerId,
-        body: Bytes,
-        _left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let request: AdmissionRequest = postcard::from_bytes(&body).map_err(refuse)?;
-        let applicant = match &request {
-            AdmissionRequest::Join(request) => Applicant::from(request),
-            AdmissionRequest::Replace(replace) => Applicant {
-                token: None,
-                replaces: Some(NodeId(from.0)),
-                csr: replace.csr.clone(),
-                node: NodeInfo {
-                    incarnation: replace.incarnation,
-                    zone: replace.zone.clone(),
-                },
-                request: replace.request,
-                level: replace.level,
-            },
-        };
-        // Do not forward again: this could go in circles, and the id of the node to replace would
-        // be lost.
-        let seal = self.directory.seal_key().map_err(refuse)?.ok_or_else(|| {
-            refuse("this node does not vote and cannot admit others: ask a voter")
-        })?;
-        let grant = self.admit_here(applicant, &seal).await?;
-        postcard::to_stdvec(&grant).map(Bytes::from).map_err(refuse)
+    fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(self.answer(from, body))
     }
 }
 
@@ -351,11 +348,8 @@ impl HelloHandler {
         }
         Err(HandlerError(words))
     }
-}
 
-#[async_trait]
-impl Handler for HelloHandler {
-    async fn handle(
+    async fn answer(
         &self,
         from: PeerId,
         body: Bytes,
@@ -388,6 +382,12 @@ impl Handler for HelloHandler {
     }
 }
 
+impl Handler for HelloHandler {
+    fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
+        Box::pin(self.answer(from, body, left))
+    }
+}
+
 /// Answers [`SEAL`].
 pub(crate) struct SealHandler {
     pub(crate) cluster_id: String,
@@ -395,9 +395,14 @@ pub(crate) struct SealHandler {
     pub(crate) directory: Arc<DataDirectory>,
 }
 
-#[async_trait]
 impl Handler for SealHandler {
-    async fn handle(
+    fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
+        Box::pin(self.answer(from, body, left))
+    }
+}
+
+impl SealHandler {
+    async fn answer(
         &self,
         from: PeerId,
         body: Bytes,

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
 use bytes::Bytes;
 use model::cluster::{RenewNode, Renewal};
 use model::command::{Operation, Reply, RequestId};
@@ -25,7 +24,7 @@ use tokio::sync::broadcast::error::RecvError;
 use transport::access::Access;
 use transport::endpoint::Endpoint;
 use transport::identity::{self, Authority, CertificateRequest};
-use transport::network::{Handler, HandlerError, PeerId, Service, TrafficClass};
+use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 use transport::proof::{self, Proof};
 
 use crate::data::directory::{Base64, StoredIdentity};
@@ -150,16 +149,12 @@ impl RenewalHandler {
     }
 }
 
-#[async_trait]
 impl Handler for RenewalHandler {
-    async fn handle(
-        &self,
-        from: PeerId,
-        body: Bytes,
-        _left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let request: RenewalRequest = postcard::from_bytes(&body).map_err(refuse)?;
-        self.renew(NodeId(from.0), &request).await.map(Bytes::from)
+    fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let request: RenewalRequest = postcard::from_bytes(&body).map_err(refuse)?;
+            self.renew(NodeId(from.0), &request).await.map(Bytes::from)
+        })
     }
 }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 use api::edge::Edge;
 use api::edge::measurements::Measurement;
 use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use gossip::members::{MemberList, MemberView};
@@ -15,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
-use transport::network::{Handler, HandlerError, Network, PeerId, Service, TrafficClass};
+use transport::network::{
+    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
+};
 
 /// Shares round trips between clients and nodes. An older build refuses it, and only guesses worse.
 pub(crate) const ROUND_TRIPS: Service = Service {
@@ -105,18 +106,14 @@ impl ClusterEdge {
     }
 }
 
-#[async_trait]
 impl Handler for ClusterEdge {
-    async fn handle(
-        &self,
-        _from: PeerId,
-        body: Bytes,
-        _left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let message: RoundTripMessage =
-            postcard::from_bytes(&body).map_err(|error| HandlerError(error.to_string()))?;
-        self.edge.learn(&message.measurements);
-        Ok(Bytes::new())
+    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let message: RoundTripMessage =
+                postcard::from_bytes(&body).map_err(|error| HandlerError(error.to_string()))?;
+            self.edge.learn(&message.measurements);
+            Ok(Bytes::new())
+        })
     }
 }
 

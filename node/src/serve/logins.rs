@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::logins::{LoginAttempt, LoginOutcome, Logins, Tally, Verdict};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use model::id::NodeId;
@@ -16,7 +15,9 @@ use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use transport::network::{Handler, HandlerError, Network, PeerId, Service, TrafficClass};
+use transport::network::{
+    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
+};
 
 /// Asks whether a password may be tried, or reports the result.
 pub(crate) const LOGINS: Service = Service {
@@ -129,23 +130,19 @@ impl Logins for ClusterLogins {
     }
 }
 
-#[async_trait]
 impl Handler for ClusterLogins {
-    async fn handle(
-        &self,
-        _from: PeerId,
-        body: Bytes,
-        _left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let refuse = |error: postcard::Error| HandlerError(error.to_string());
-        let LoginMessage { attempt, outcome } = postcard::from_bytes(&body).map_err(refuse)?;
-        if let Some(outcome) = outcome {
-            self.own.end(attempt, outcome);
-            return Ok(Bytes::new());
-        }
-        let verdict = self.own.begin(attempt).await;
-        let answer = postcard::to_stdvec(&verdict).map_err(refuse)?;
-        Ok(answer.into())
+    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let refuse = |error: postcard::Error| HandlerError(error.to_string());
+            let LoginMessage { attempt, outcome } = postcard::from_bytes(&body).map_err(refuse)?;
+            if let Some(outcome) = outcome {
+                self.own.end(attempt, outcome);
+                return Ok(Bytes::new());
+            }
+            let verdict = self.own.begin(attempt).await;
+            let answer = postcard::to_stdvec(&verdict).map_err(refuse)?;
+            Ok(answer.into())
+        })
     }
 }
 

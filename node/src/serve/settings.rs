@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use model::id::NodeId;
@@ -15,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 use tokio::time::{MissedTickBehavior, timeout};
 use tokio_util::sync::CancellationToken;
-use transport::network::{Handler, HandlerError, Network, PeerId, Service, TrafficClass};
+use transport::network::{
+    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
+};
 
 use crate::config::cluster_options::{ClusterOptions, OwnLimits};
 use crate::data::bucket::MonitoredBucket;
@@ -268,18 +269,14 @@ async fn has_arrived(awaited: Option<String>) -> Result<bool> {
     Ok(tokio::task::spawn_blocking(look).await?)
 }
 
-#[async_trait]
 impl Handler for ClusterSettings {
-    async fn handle(
-        &self,
-        _from: PeerId,
-        body: Bytes,
-        left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let refuse = |error: postcard::Error| HandlerError(error.to_string());
-        let SettingsQuestion { revision } = postcard::from_bytes(&body).map_err(refuse)?;
-        let used = self.reached(revision, left.min(REACH_WITHIN)).await;
-        let answer = postcard::to_stdvec(&used).map_err(refuse)?;
-        Ok(answer.into())
+    fn handle(&self, _from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let refuse = |error: postcard::Error| HandlerError(error.to_string());
+            let SettingsQuestion { revision } = postcard::from_bytes(&body).map_err(refuse)?;
+            let used = self.reached(revision, left.min(REACH_WITHIN)).await;
+            let answer = postcard::to_stdvec(&used).map_err(refuse)?;
+            Ok(answer.into())
+        })
     }
 }

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use api::traces::{FinishedRequest, Traces};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use gossip::members::MemberList;
@@ -18,7 +17,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use transport::network::{Handler, HandlerError, Handlers, Network, PeerId, Service, TrafficClass};
+use transport::network::{
+    Handler, HandlerError, HandlerFuture, Handlers, Network, PeerId, Service, TrafficClass,
+};
 
 use crate::config::operators::TraceConfig;
 use crate::traces::export::Exporter;
@@ -262,21 +263,17 @@ impl ClusterTraces {
     }
 }
 
-#[async_trait]
 impl Handler for ClusterTraces {
-    async fn handle(
-        &self,
-        _from: PeerId,
-        body: Bytes,
-        _left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let refuse = |error: serde_json::Error| HandlerError(error.to_string());
-        let question: Question = serde_json::from_slice(&body).map_err(refuse)?;
-        let answer = match question {
-            Question::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
-            Question::Recent => serde_json::to_vec(&self.own_recent()),
-        };
-        Ok(answer.map_err(refuse)?.into())
+    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let refuse = |error: serde_json::Error| HandlerError(error.to_string());
+            let question: Question = serde_json::from_slice(&body).map_err(refuse)?;
+            let answer = match question {
+                Question::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
+                Question::Recent => serde_json::to_vec(&self.own_recent()),
+            };
+            Ok(answer.map_err(refuse)?.into())
+        })
     }
 }
 

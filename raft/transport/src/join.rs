@@ -7,7 +7,6 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use quinn::Connection;
 use rustls::client::Resumption;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -20,7 +19,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::close_codes;
 use crate::identity::{self, cluster_of, peer_of};
-use crate::network::{HandlerError, PeerId};
+use crate::network::{HandlerFuture, PeerId};
 use crate::tls::{self, ServerVerifier};
 use crate::token::PlainJoinToken;
 
@@ -90,9 +89,8 @@ pub struct JoinGrant {
 }
 
 /// Decides on joins, at whichever node of the cluster the request arrived.
-#[async_trait]
 pub trait Admission: Send + Sync + 'static {
-    async fn admit(&self, request: JoinRequest) -> Result<JoinGrant, HandlerError>;
+    fn admit(&self, request: JoinRequest) -> HandlerFuture<'_, JoinGrant>;
 }
 
 /// Why a node could not join.

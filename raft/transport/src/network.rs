@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -60,8 +61,14 @@ pub enum Error {
 #[error("{0}")]
 pub struct HandlerError(pub String);
 
+/// What a handler returns: `Box::pin(async move { … })`.
+///
+/// Handlers do not use `#[async_trait]`. That macro adds lifetime bounds to each method, and with them rustc
+/// 1.95 proves anew for each handler that all its fields are `Send`. For a handler that holds a replica, this
+/// took two to three seconds of every build.
+pub type HandlerFuture<'a, T = Bytes> = BoxFuture<'a, Result<T, HandlerError>>;
+
 /// Answers the requests of one service.
-#[async_trait]
 pub trait Handler: Send + Sync + 'static {
     /// Answers one request. `left` is how long the caller still waits. After that the future is
     /// dropped; work that must finish anyway needs its own task.
@@ -69,25 +76,19 @@ pub trait Handler: Send + Sync + 'static {
     /// In [`TrafficClass::Log`] a peer's requests start in the order in which they were sent. So all
     /// that handlers do before their first wait happens in order, as do their places in a fair
     /// queue.
-    async fn handle(
-        &self,
-        from: PeerId,
-        body: Bytes,
-        left: Duration,
-    ) -> Result<Bytes, HandlerError>;
+    fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_>;
 }
 
 /// Receives the transfers of one service.
-#[async_trait]
 pub trait Receiver: Send + Sync + 'static {
     /// `chunks` ends with `None` after a complete transfer, and with an error after a broken one.
     /// The return value goes back to the sender.
-    async fn receive(
+    fn receive(
         &self,
         from: PeerId,
         head: Bytes,
         chunks: mpsc::Receiver<Result<Bytes, Error>>,
-    ) -> Result<Bytes, HandlerError>;
+    ) -> HandlerFuture<'_>;
 }
 
 /// All handlers of a node, complete before the network starts.

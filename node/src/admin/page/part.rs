@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::MinuteCount;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use raft::clock::{Clock as _, SystemClock};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use transport::network::{Handler, HandlerError, PeerId, Service, TrafficClass};
+use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 
 use crate::admin::server::{AdminContext, AdminState};
 use crate::admin::status;
@@ -93,18 +92,14 @@ async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Ve
     Ok(timeout(LOG_WITHIN, counting).await???)
 }
 
-#[async_trait]
 impl Handler for PartHandler {
-    async fn handle(
-        &self,
-        _from: PeerId,
-        _body: Bytes,
-        _left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let admin = self.0.running();
-        let admin = admin.ok_or_else(|| HandlerError(self.0.startup_progress()))?;
-        let part = serde_json::to_vec(&own(&self.0, admin).await);
-        let part = part.map_err(|error| HandlerError(error.to_string()))?;
-        Ok(part.into())
+    fn handle(&self, _from: PeerId, _body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let admin = self.0.running();
+            let admin = admin.ok_or_else(|| HandlerError(self.0.startup_progress()))?;
+            let part = serde_json::to_vec(&own(&self.0, admin).await);
+            let part = part.map_err(|error| HandlerError(error.to_string()))?;
+            Ok(part.into())
+        })
     }
 }

@@ -3,13 +3,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use transport::endpoint::Endpoint;
 use transport::identity::{CertificateRequest, NodeIdentity};
 use transport::join::{Admission, JoinError, JoinGrant, JoinRequest, join};
-use transport::network::{HandlerError, Network as _, PeerId};
+use transport::network::{HandlerError, HandlerFuture, Network as _, PeerId};
 use transport::token::{PlainJoinToken, hash_secret};
 
 use crate::support::*;
@@ -24,24 +23,25 @@ struct Doorkeeper {
     pause: Duration,
 }
 
-#[async_trait]
 impl Admission for Doorkeeper {
-    async fn admit(&self, request: JoinRequest) -> Result<JoinGrant, HandlerError> {
-        let busy = self.busy.fetch_add(1, Ordering::SeqCst) + 1;
-        self.busiest.fetch_max(busy, Ordering::SeqCst);
-        sleep(self.pause).await;
-        self.busy.fetch_sub(1, Ordering::SeqCst);
-        if hash_secret(&request.secret) != self.token_hash {
-            return Err(HandlerError("this join token is not valid".into()));
-        }
-        let peer = PeerId(self.next.fetch_add(1, Ordering::SeqCst));
-        let certificate = self.cluster.authority.sign(&request.csr, peer);
-        Ok(JoinGrant {
-            cluster_id: CLUSTER.into(),
-            peer,
-            ca_certificate: self.cluster.authority.certificate(),
-            certificate: certificate.map_err(|error| HandlerError(error.to_string()))?,
-            peers: vec![(PeerId(1), "127.0.0.1:1".into())],
+    fn admit(&self, request: JoinRequest) -> HandlerFuture<'_, JoinGrant> {
+        Box::pin(async move {
+            let busy = self.busy.fetch_add(1, Ordering::SeqCst) + 1;
+            self.busiest.fetch_max(busy, Ordering::SeqCst);
+            sleep(self.pause).await;
+            self.busy.fetch_sub(1, Ordering::SeqCst);
+            if hash_secret(&request.secret) != self.token_hash {
+                return Err(HandlerError("this join token is not valid".into()));
+            }
+            let peer = PeerId(self.next.fetch_add(1, Ordering::SeqCst));
+            let certificate = self.cluster.authority.sign(&request.csr, peer);
+            Ok(JoinGrant {
+                cluster_id: CLUSTER.into(),
+                peer,
+                ca_certificate: self.cluster.authority.certificate(),
+                certificate: certificate.map_err(|error| HandlerError(error.to_string()))?,
+                peers: vec![(PeerId(1), "127.0.0.1:1".into())],
+            })
         })
     }
 }
@@ -270,10 +270,9 @@ async fn junk_and_endless_requests_are_broken_off() {
 /// Answers every request with the same grant.
 struct Liar(JoinGrant);
 
-#[async_trait]
 impl Admission for Liar {
-    async fn admit(&self, _request: JoinRequest) -> Result<JoinGrant, HandlerError> {
-        Ok(self.0.clone())
+    fn admit(&self, _request: JoinRequest) -> HandlerFuture<'_, JoinGrant> {
+        Box::pin(async move { Ok(self.0.clone()) })
     }
 }
 

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use quinn::crypto::rustls::QuicClientConfig;
 use rustls::RootCertStore;
@@ -18,7 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 use transport::endpoint::{BindError, Endpoint, Options};
 use transport::identity::{Authority, CertificateRequest, NodeIdentity, cluster_name};
 use transport::network::{
-    Error, Handler, HandlerError, Handlers, Network, PeerId, Receiver, Service, TrafficClass,
+    Error, Handler, HandlerError, HandlerFuture, Handlers, Network, PeerId, Receiver, Service,
+    TrafficClass,
 };
 
 pub(crate) const CLUSTER: &str = "demo";
@@ -148,27 +148,15 @@ type Chunks = mpsc::Receiver<Result<Bytes, Error>>;
 
 struct Closure<F>(F);
 
-#[async_trait]
 impl<F: Fn(PeerId, Bytes, Duration) -> Answer + Send + Sync + 'static> Handler for Closure<F> {
-    async fn handle(
-        &self,
-        from: PeerId,
-        body: Bytes,
-        left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        (self.0)(from, body, left).await
+    fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move { (self.0)(from, body, left).await })
     }
 }
 
-#[async_trait]
 impl<F: Fn(PeerId, Bytes, Chunks) -> Answer + Send + Sync + 'static> Receiver for Closure<F> {
-    async fn receive(
-        &self,
-        from: PeerId,
-        head: Bytes,
-        chunks: Chunks,
-    ) -> Result<Bytes, HandlerError> {
-        (self.0)(from, head, chunks).await
+    fn receive(&self, from: PeerId, head: Bytes, chunks: Chunks) -> HandlerFuture<'_> {
+        Box::pin(async move { (self.0)(from, head, chunks).await })
     }
 }
 

@@ -3,7 +3,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use divan::Bencher;
 use divan::counter::ItemsCount;
@@ -11,7 +10,9 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use transport::endpoint::{Endpoint, Options};
 use transport::identity::{Authority, CertificateRequest, NodeIdentity};
-use transport::network::{Handler, HandlerError, Handlers, Network, PeerId, Service, TrafficClass};
+use transport::network::{
+    Handler, HandlerFuture, Handlers, Network, PeerId, Service, TrafficClass,
+};
 
 const CLUSTER: &str = "micro";
 const WITHIN: Duration = Duration::from_secs(60);
@@ -25,15 +26,9 @@ const BODY: [u8; 128] = [7; 128];
 
 struct Echo;
 
-#[async_trait]
 impl Handler for Echo {
-    async fn handle(
-        &self,
-        _from: PeerId,
-        body: Bytes,
-        _left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        Ok(body)
+    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move { Ok(body) })
     }
 }
 

@@ -9,7 +9,6 @@ use std::sync::mpsc as blocking;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use tcp::Tcp;
@@ -20,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 use transport::endpoint::{Endpoint, Options};
 use transport::identity::{Authority, CertificateRequest, NodeIdentity};
 use transport::network::{
-    Error, Handler, HandlerError, Handlers, Network, PeerId, Service, TrafficClass,
+    Error, Handler, HandlerError, HandlerFuture, Handlers, Network, PeerId, Service, TrafficClass,
 };
 
 const CLUSTER: &str = "demo";
@@ -117,15 +116,16 @@ async fn pair(handlers: Handlers) -> (Node, Node) {
 
 struct Closure<F>(F);
 
-#[async_trait]
 impl<F, A> Handler for Closure<F>
 where
     F: Fn(PeerId, Bytes) -> A + Send + Sync + 'static,
     A: Future<Output = Result<Bytes, HandlerError>> + Send + 'static,
 {
-    async fn handle(&self, from: PeerId, body: Bytes, _: Duration) -> Result<Bytes, HandlerError> {
-        let answer = (self.0)(from, body);
-        answer.await
+    fn handle(&self, from: PeerId, body: Bytes, _: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let answer = (self.0)(from, body);
+            answer.await
+        })
     }
 }
 
