@@ -12,6 +12,9 @@ RELEASE_ENV := export YIN_ROCKSDB=static; $(ENV)
 RELEASE = cargo build --release --locked --features node/jemalloc
 MEASURED = $(RELEASE),micro/jemalloc
 MEASURED_WITH_TCP = $(MEASURED),node/tcp
+# rustc's allocator is jemalloc. With this setting it asks Linux for huge pages, which saves about 6 % of
+# its time on systems that only give them on request (`madvise`).
+HUGE_PAGES := MALLOC_CONF=thp:always,metadata_thp:always
 DATA := ./data
 DEMO = "$$CARGO_TARGET_DIR/debug/demo"
 DEMO_FLAGS = --yin "$$CARGO_TARGET_DIR/debug/yin" --data $(DATA)
@@ -34,7 +37,7 @@ help: ## prints this list
 DEMO_PARTS = -p node -p demo --bins
 demo: deps rocksdb ## runs an S3 server and three nodes with sample data, until Ctrl-C (DETACH=1: in the background)
 	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin, once: 5 to 10 minutes on two cores"; fi; \
-		cargo build --locked $(DEMO_PARTS)
+		$(HUGE_PAGES) cargo build --locked $(DEMO_PARTS)
 	@$(ENV); exec $(DEMO) up $(DEMO_FLAGS) --clips tests/fixtures $(if $(filter 1,$(DETACH)),--detach)
 
 stop: ## ends the processes of `make demo`, and no others
@@ -92,7 +95,7 @@ release: release-rocksdb ## builds `yin` for servers: optimised, RocksDB inside,
 # `--test house` gives the libraries the features that the tests need. Otherwise cargo would compile tokio and
 # all that depends on it a second time for the tests.
 build: test-deps rocksdb ## builds every program, with the profile of the tests
-	@$(ENV); cargo build --workspace --locked --bins --test house
+	@$(ENV); $(HUGE_PAGES) cargo build --workspace --locked --bins --test house
 
 test: test-deps rocksdb ## runs every test; ends with "N passed, N failed"
 	@deploy/test.sh
