@@ -14,8 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::RaftError;
+use openraft::errors::{Fatal, RaftError};
 use openraft::raft::AppendEntriesResponse;
+use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, timeout};
 
 use crate::core::{Core, Raft};
@@ -74,19 +75,28 @@ pub(crate) async fn answer(
     if !is_saved {
         return asking.await.map(Some);
     }
-    let asked = raft.clone();
     // openraft takes messages in order, so it has taken the heartbeat when it answers this one.
-    let following = async move {
-        let is_same = move |state: &openraft::RaftState<Types>| *state.vote_ref() == vote;
-        asked.with_raft_state(is_same).await
-    };
+    let following = uncancelled(raft, has_vote(raft.clone(), vote));
     tokio::select! {
         biased;
         answer = &mut asking => answer.map(Some),
-        follows = uncancelled(raft, following) => match follows.map_err(RaftError::Fatal)? {
+        follows = following => match follows.map_err(RaftError::Fatal)? {
             true => Ok(None),
-            // It has just voted for another node. openraft's answer says so.
+            // It has just voted for another node, or has ended. openraft's answer says so.
             false => asking.await.map(Some),
         },
     }
+}
+
+/// Asks openraft whether `vote` is its present vote. Returns `false` if openraft ends before it answers.
+///
+/// `Raft::with_raft_state` would log an error whenever its caller stops waiting, which is usual here.
+async fn has_vote(raft: Raft, vote: Vote) -> Result<bool, Fatal<Types>> {
+    let (sender, answer) = oneshot::channel();
+    let compare = move |state: &openraft::RaftState<Types>| {
+        // This fails only if the caller has stopped waiting.
+        let _ = sender.send(*state.vote_ref() == vote);
+    };
+    raft.external_request(compare).await?;
+    Ok(answer.await == Ok(true))
 }
