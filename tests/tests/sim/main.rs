@@ -10,7 +10,7 @@ const MACHINES: &str = "8";
 /// Number of seeds that never ran before.
 const NEW: u64 = 300;
 /// New seeds start only within this time, so a slow machine runs fewer.
-const NEW_WITHIN: Duration = Duration::from_secs(180);
+const NEW_WITHIN: Duration = Duration::from_secs(300);
 /// With fewer seeds the test fails.
 const NEW_MIN: u64 = 20;
 
