@@ -223,6 +223,18 @@ mod tests {
         assert_eq!(lines[0]["level"], "WARN");
     }
 
+    /// The first line is one that openraft 0.10.0-alpha.37 logged while a healthy cluster grew.
+    #[test]
+    fn a_membership_change_that_has_to_wait_is_no_error() {
+        let lines = logged(|| {
+            tracing::error!(target: "openraft::raft::api::management", "the first step error");
+            tracing::info!(target: "openraft::raft::api::management", "a step");
+            tracing::error!(target: "openraft::core::raft_core", "a storage error");
+        });
+        let messages: Vec<&Value> = lines.iter().map(|line| &line["message"]).collect();
+        assert_eq!(messages, ["a step", "a storage error"]);
+    }
+
     #[test]
     fn every_value_becomes_json() {
         let error = std::io::Error::other("no \"luck\"\n");

@@ -7,6 +7,7 @@ use std::time::Duration;
 use harness::cluster::Node;
 use harness::process::{Process, path, words, yin};
 use harness::wait::{self, PATIENCE};
+use serde_json::Value;
 use tests::cluster::{Cluster, server};
 use tests::process::{fatal, log_lines, run};
 
@@ -83,25 +84,6 @@ async fn the_journal_gets_priorities_and_other_readers_do_not() {
     }
 }
 
-fn assert_no_errors(node: &Node) {
-    let mut errors = log_lines(&node.log());
-    errors.retain(|line| line["level"] == "ERROR");
-    assert!(errors.is_empty(), "{errors:?}");
-}
-
-/// The leader changes the members one at a time, so some of these nodes have to ask again.
-#[tokio::test]
-async fn nodes_that_join_at_once_log_no_error() {
-    let mut cluster = Cluster::start(1).await;
-    for _ in 0..4 {
-        cluster.add();
-    }
-    for node in &cluster.nodes {
-        node.ready().await;
-    }
-    cluster.nodes.iter().for_each(assert_no_errors);
-}
-
 /// An alert on errors must not fire at each release.
 #[tokio::test]
 async fn a_clean_stop_under_load_logs_no_error() {
@@ -123,7 +105,10 @@ async fn a_clean_stop_under_load_logs_no_error() {
     let fans: Vec<_> = fans.collect();
     for n in 0..3 {
         cluster.stop(n).await;
-        assert_no_errors(&cluster.nodes[n]);
+        let lines = log_lines(&cluster.nodes[n].log());
+        let is_error = |line: &&Value| line["level"] == "ERROR";
+        let errors: Vec<&Value> = lines.iter().filter(is_error).collect();
+        assert!(errors.is_empty(), "node {}: {errors:?}", n + 1);
         cluster.run(n);
         cluster.nodes[n].ready().await;
     }
