@@ -137,10 +137,14 @@ fn a_state_that_lost_something_durable_is_told_from_one_that_was_killed() {
             let manifest = fs::File::options().write(true).open(manifest).unwrap();
             manifest.set_len(length as u64).unwrap();
         });
-        let Err(StateOpenError::Behind { found, durable, .. }) = opened else {
-            panic!("{length}: {opened:?}");
-        };
-        assert_eq!((found, durable), (100, 150));
+        match opened {
+            Err(StateOpenError::Behind { found, durable, .. }) => {
+                assert_eq!((found, durable), (100, 150));
+            }
+            // A late compaction has deleted a table that the shorter MANIFEST names.
+            Err(error) if error.to_string().contains(".sst") => {}
+            _ => panic!("{length}: {opened:?}"),
+        }
     }
     // RocksDB ignores some unknown records that change nothing.
     let places: Vec<_> = (0..second).step_by(7).collect();
@@ -152,8 +156,19 @@ fn a_state_that_lost_something_durable_is_told_from_one_that_was_killed() {
         }
     }
     assert!(refused > places.len() * 9 / 10, "{refused} of {places:?}");
-    let opened = open_after(&|copy: &Path| fs::remove_file(newest(copy, ".sst")).unwrap());
+    let opened = open_after(&|copy: &Path| fs::remove_file(largest_table(copy)).unwrap());
     assert!(opened.is_err(), "{opened:?}");
+}
+
+/// Returns a table with durable commits. The newest table may have none: RocksDB compacts the small first table
+/// in the background, and the process may end before the MANIFEST names the result.
+fn largest_table(dir: &Path) -> PathBuf {
+    let files = fs::read_dir(dir.join("db")).unwrap();
+    files
+        .map(|file| file.unwrap().path())
+        .filter(|path| path.extension().is_some_and(|extension| extension == "sst"))
+        .max_by_key(|path| path.metadata().unwrap().len())
+        .unwrap()
 }
 
 #[test]
