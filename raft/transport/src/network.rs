@@ -65,7 +65,7 @@ pub struct HandlerError(pub String);
 ///
 /// Handlers do not use `#[async_trait]`. That macro adds lifetime bounds to each method, and with them rustc
 /// 1.95 proves anew for each handler that all its fields are `Send`. For a handler that holds a replica, this
-/// took two to three seconds of every build.
+/// took two to three seconds of a first build (`-Zself-profile`).
 pub type HandlerFuture<'a, T = Bytes> = BoxFuture<'a, Result<T, HandlerError>>;
 
 /// Answers the requests of one service.
