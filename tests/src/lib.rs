@@ -4,8 +4,8 @@
 //! conditions with a deadline, never for a fixed time. [`cluster`] puts them together to a cluster
 //! for a test. [`hostile`] sends bad input to one.
 //!
-//! Three modules need no processes: [`model_runs`] tests the state machine alone, [`disk_runs`] the
-//! storage engines below it, and [`sim`] a whole simulated cluster.
+//! Two modules need no processes: [`model_runs`] tests the state machine alone, and [`disk_runs`] the
+//! storage engines below it. The package `sim` simulates a whole cluster.
 pub mod cluster;
 pub mod damage;
 pub mod disk_runs;
@@ -13,5 +13,4 @@ pub mod hostile;
 pub mod model_runs;
 pub mod process;
 pub mod processors;
-pub mod sim;
 pub mod turns;

@@ -2,7 +2,7 @@
 //! the root.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
-pub(crate) const ARROWS: [(&str, &str, &[&str]); 21] = [
+pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
     ("model", "storage/model", &[]),
     ("media", "api/media", &[]),
     ("s3", "node/dev-s3", &[]),
@@ -32,16 +32,27 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 21] = [
         "tests",
         "tests",
         &[
-            "api",
-            "checkers",
             "gossip",
             "harness",
-            "media",
             "model",
             "mutants",
             "node",
-            "raft",
             "s3",
+            "storage",
+            "transport",
+        ],
+    ),
+    // Apart, because it is optimised and the other tests are not.
+    (
+        "sim",
+        "tests/sim",
+        &[
+            "api",
+            "checkers",
+            "harness",
+            "media",
+            "model",
+            "raft",
             "storage",
             "transport",
         ],
@@ -95,7 +106,7 @@ pub(crate) const HOMES: [(&str, &[&str]); 17] = [
     ("chitchat", &["gossip"]),
     (
         "clap",
-        &["bench", "demo", "jepsen", "micro", "node", "ratchet"],
+        &["bench", "demo", "jepsen", "micro", "node", "ratchet", "sim"],
     ),
     ("governor", &["api"]),
     ("mysql_async", &["bench"]),

@@ -472,6 +472,7 @@ fn every_package_has_a_design() {
         let folder = match folder {
             "deploy/demo" => "deploy",
             "jepsen/checkers" | "jepsen/router" => "jepsen",
+            "tests/sim" => "tests",
             folder => folder,
         };
         let design = format!("{folder}/DESIGN.md");

@@ -17,11 +17,11 @@ use transport::memory::address_of;
 use transport::network::PeerId;
 
 use super::{Go, Host, Stop, World};
-use crate::sim::clock;
-use crate::sim::doors::Doors;
-use crate::sim::faults::Kind;
-use crate::sim::network::Cut;
-use crate::sim::trace::note;
+use crate::clock;
+use crate::doors::Doors;
+use crate::faults::Kind;
+use crate::network::Cut;
+use crate::trace::note;
 
 /// How often the driver looks after the machines.
 pub(super) const LOOK_EVERY_MS: u64 = 100;

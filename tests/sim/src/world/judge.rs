@@ -11,13 +11,13 @@ use raft::interface::Role;
 use storage::state::StateStore;
 
 use super::{Go, Stop, Verdict, World};
-use crate::sim::clients::Client;
-use crate::sim::clients::stage::Stage;
-use crate::sim::clock;
-use crate::sim::faults::Deed;
-use crate::sim::invariants::Coverage;
-use crate::sim::shape::Profile;
-use crate::sim::trace::note;
+use crate::clients::Client;
+use crate::clients::stage::Stage;
+use crate::clock;
+use crate::faults::Deed;
+use crate::invariants::Coverage;
+use crate::shape::Profile;
+use crate::trace::note;
 
 /// Time limit for converging after the last fault.
 const CONVERGE_WITHIN_MS: u64 = 40_000;
@@ -184,7 +184,7 @@ impl World {
             return;
         };
         let keys = self.blobs.keys();
-        let judged = crate::sim::invariants::blobs(id, &reading.view, &keys);
+        let judged = crate::invariants::blobs(id, &reading.view, &keys);
         self.watch.judge("no video without its bytes", judged);
     }
 

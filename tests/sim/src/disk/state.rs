@@ -9,8 +9,8 @@ use storage::state::memory::MemoryState;
 use storage::state::{MarkedView, SnapshotInfo, SnapshotSink, StateStore};
 
 use super::{Platter, hash_all, hash_pair};
-use crate::sim::invariants::Round;
-use crate::sim::wire;
+use crate::invariants::Round;
+use crate::wire;
 
 /// Snapshots are sent in pieces of this size, so small that crashes hit them half way.
 const PIECE_BYTES: usize = 4 << 10;

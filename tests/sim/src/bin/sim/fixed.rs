@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use harness::rng::Rng;
 use libc::{c_int, c_long, c_uint, c_void, clockid_t, size_t, ssize_t, timespec};
-use tests::sim::clock;
+use sim::clock;
 
 static IS_ON: AtomicBool = AtomicBool::new(false);
 /// Number of reads of the clock while it races: see [`begin`].

@@ -11,9 +11,9 @@ use storage::log::memory::MemoryLog;
 use storage::log::{LogStatus, LogStore, SyncCallback};
 
 use super::Platter;
-use crate::sim::ledger::Held;
-use crate::sim::trace::stamp;
-use crate::sim::wire;
+use crate::ledger::Held;
+use crate::trace::stamp;
+use crate::wire;
 
 /// Clones share it.
 #[derive(Clone)]

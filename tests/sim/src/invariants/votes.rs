@@ -2,7 +2,7 @@
 //! candidate hears of it, also across power cuts.
 use std::collections::BTreeMap;
 
-use crate::sim::wire::Vote;
+use crate::wire::Vote;
 
 #[derive(Default)]
 pub(super) struct Votes {

@@ -1,7 +1,7 @@
 //! A term has at most one leader. A vote that is marked as committed names the leader.
 use std::collections::BTreeMap;
 
-use crate::sim::wire::Vote;
+use crate::wire::Vote;
 
 #[derive(Default)]
 pub(super) struct OneLeader {

@@ -5,8 +5,8 @@
 //! that may have been in force has such a majority.
 use std::collections::BTreeMap;
 
-use crate::sim::ledger::{Held, Ledger};
-use crate::sim::wire::Configs;
+use crate::ledger::{Held, Ledger};
+use crate::wire::Configs;
 
 #[derive(Default)]
 pub(super) struct Quorum {

@@ -15,10 +15,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use tests::sim::panics;
-use tests::sim::shape::Profile;
-use tests::sim::trace::Trace;
-use tests::sim::world::{self, Options, Outcome, Verdict};
+use sim::panics;
+use sim::shape::Profile;
+use sim::trace::Trace;
+use sim::world::{self, Options, Outcome, Verdict};
 
 /// Runs a simulated cluster.
 #[derive(Clone, Debug, Parser)]

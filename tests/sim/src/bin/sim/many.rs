@@ -2,7 +2,7 @@
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use tests::sim::shape::Profile;
+use sim::shape::Profile;
 
 use crate::Flags;
 

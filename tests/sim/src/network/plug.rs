@@ -15,7 +15,7 @@ use transport::network::{
 use transport::order::begin;
 
 use super::{Load, Net, Outcome, lost};
-use crate::sim::wire;
+use crate::wire;
 
 /// The connection of one process of a node.
 pub(crate) struct Plug {

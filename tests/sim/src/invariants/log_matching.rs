@@ -2,8 +2,8 @@
 //! entry, every node applies this entry at that index.
 use std::collections::BTreeMap;
 
-use crate::sim::ledger::Held;
-use crate::sim::wire::LogId;
+use crate::ledger::Held;
+use crate::wire::LogId;
 
 #[derive(Default)]
 pub(super) struct LogMatching {

@@ -7,11 +7,11 @@ use model::id::NodeId;
 use raft::interface::Role;
 
 use super::{Go, World};
-use crate::sim::clock;
-use crate::sim::faults::{self, Deed, Kind};
-use crate::sim::network::Link;
-use crate::sim::shape::Profile;
-use crate::sim::trace::note;
+use crate::clock;
+use crate::faults::{self, Deed, Kind};
+use crate::network::Link;
+use crate::shape::Profile;
+use crate::trace::note;
 
 /// The highest node id. A run adds only a few nodes.
 const NODES_MAX: u64 = 12;
