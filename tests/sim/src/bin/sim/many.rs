@@ -1,5 +1,7 @@
 //! Runs many seeds, each in its own process, some at a time.
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode, Output, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use sim::shape::Profile;
@@ -23,51 +25,55 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
     let deadline = flags
         .within
         .map(|seconds| began + Duration::from_secs(seconds));
-    let mut seeds = flags.seed..flags.seed.saturating_add(flags.count);
-    let mut running: Vec<Child> = Vec::new();
+    let next = AtomicU64::new(0);
+    let (sender, ended) = sync_channel(0);
+    // Runs differ in length, so each job takes the next seed as soon as its own run has ended.
+    let job = |sender: SyncSender<_>| {
+        while deadline.is_none_or(|deadline| Instant::now() <= deadline) {
+            let number = next.fetch_add(1, Ordering::Relaxed);
+            let Some(seed) = flags
+                .seed
+                .checked_add(number)
+                .filter(|_| number < flags.count)
+            else {
+                return;
+            };
+            if sender.send((seed, run_one(flags, seed))).is_err() {
+                return;
+            }
+        }
+    };
     let mut tally = Tally {
         has_power_cuts: matches!(flags.profile, Profile::Mixed | Profile::Crashes),
         ..Tally::default()
     };
-    loop {
-        while running.len() < flags.jobs.max(1) {
-            let is_late = deadline.is_some_and(|deadline| Instant::now() > deadline);
-            let Some(seed) = seeds.next().filter(|_| !is_late) else {
-                break;
-            };
-            match start(flags, seed) {
-                Ok(child) => running.push(child),
-                Err(error) => {
-                    eprintln!("seed {seed}: {error}");
-                    tally.failed += 1;
-                }
-            }
+    std::thread::scope(|scope| {
+        for sender in std::iter::repeat_n(sender, flags.jobs.max(1)) {
+            scope.spawn(|| job(sender));
         }
-        // Waits for the oldest run first: all take about the same time.
-        if running.is_empty() {
-            break;
+        for (seed, output) in ended {
+            tally.add(seed, output);
         }
-        tally.end(running.remove(0));
-    }
+    });
     tally.tell(began.elapsed())
 }
 
-fn start(flags: &Flags, seed: u64) -> std::io::Result<Child> {
+fn run_one(flags: &Flags, seed: u64) -> std::io::Result<Output> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["--seed", &seed.to_string()]);
     command.args(["--profile", flags.profile.name()]);
     if let Some(seconds) = flags.seconds {
         command.args(["--seconds", &seconds.to_string()]);
     }
-    command.stdout(Stdio::piped()).spawn()
+    command.stderr(Stdio::inherit()).output()
 }
 
 impl Tally {
-    fn end(&mut self, child: Child) {
-        let output = match child.wait_with_output() {
+    fn add(&mut self, seed: u64, output: std::io::Result<Output>) {
+        let output = match output {
             Ok(output) => output,
             Err(error) => {
-                eprintln!("a run cannot be waited for: {error}");
+                eprintln!("seed {seed}: {error}");
                 self.failed += 1;
                 return;
             }
