@@ -1,4 +1,5 @@
 //! Runs the simulator in CI: fixed seeds, new seeds, and the same seed twice. `make sim` runs more.
+use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,7 +13,7 @@ const NEW: u64 = 300;
 /// New seeds start only within this time, so a slow machine runs fewer.
 const NEW_WITHIN: Duration = Duration::from_secs(300);
 /// With fewer seeds the test fails.
-const NEW_MIN: u64 = 20;
+const NEW_MIN: u64 = 40;
 
 /// Seeds that once showed a bug, with their profile: see `tests/TRACK-RECORD.md`.
 const FOUND: &[(u64, &str)] = &[(1_795_478_002_133, "mixed"), (1_795_493_289_043, "mixed")];
@@ -115,6 +116,8 @@ fn new_seeds_pass() {
         .lines()
         .filter(|line| line.starts_with("seed "))
         .count() as u64;
+    // Not `eprintln!`, because cargo hides that in a test that passes.
+    writeln!(std::io::stderr(), "sim: {runs} of {NEW} new seeds ran").expect("stderr is open");
     assert!(runs >= NEW_MIN, "only {runs} seeds in {NEW_WITHIN:?}");
 }
 
