@@ -125,7 +125,7 @@ pub(crate) struct StorageConfig {
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct MediaConfig {
     /// Absolute path of ffmpeg, which makes covers for videos that are not H.264. Without it, they get a
-    /// generated poster.
+    /// generated poster. It is also tried for H.264 if the built-in decoder finds no picture, or only dark ones.
     pub(crate) ffmpeg: Option<PathBuf>,
 }
 
