@@ -82,7 +82,11 @@ impl Tally {
             Some(0) => &mut self.pass,
             Some(1) => &mut self.violation,
             Some(2) => &mut self.unknown,
-            _ => &mut self.failed,
+            _ => {
+                // A run that was killed has printed nothing, not even its seed.
+                eprintln!("seed {seed}: {}", output.status);
+                &mut self.failed
+            }
         };
         *count += 1;
         let told = String::from_utf8_lossy(&output.stdout);
