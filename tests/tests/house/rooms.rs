@@ -42,7 +42,7 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
             "transport",
         ],
     ),
-    // Apart, because it is optimised and the other tests are not.
+    // The simulator has its own package, so that cargo optimises it but not the other tests.
     (
         "sim",
         "tests/sim",
