@@ -4,20 +4,23 @@
 //! an entry that no leader sent: from there on it is the only voter.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::command::{Command, Operation, RequestId};
 use model::id::NodeId;
+use model::time;
 use serde::{Deserialize, Serialize};
 use storage::log::LogStore;
 use storage::state::StateStore;
 use tokio::sync::oneshot;
 
-use crate::codec;
+use crate::codec::{self, SequenceBuilder};
 use crate::options::Blocking;
 use crate::reconcile;
 use crate::snapshot::{self, Durability};
-use crate::types::{Entry, Member, Membership, Payload, Vote, index_of, log_id};
+use crate::types::{CommandBatch, Entry, Member, Membership, Payload, Vote, index_of, log_id};
 
 /// Bytes that are read at once.
 const READ_BYTES: usize = 1 << 20;
@@ -67,20 +70,46 @@ pub fn extent(log: &dyn LogStore, state: &dyn StateStore) -> io::Result<LogExten
     })
 }
 
-/// Returns the voters, as far as this node's log goes.
+/// The members of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Members {
+    pub voters: BTreeSet<NodeId>,
+    /// Of voters and learners.
+    pub addresses: BTreeMap<NodeId, SocketAddr>,
+}
+
+/// Returns the members, as far as this node's log goes.
 ///
 /// # Errors
 /// When the disk fails.
-pub fn voters(log: &dyn LogStore, state: &Arc<dyn StateStore>) -> io::Result<BTreeSet<NodeId>> {
+pub fn members(log: &dyn LogStore, state: &Arc<dyn StateStore>) -> io::Result<Members> {
     let durability = Durability::new(Arc::clone(state), Blocking::Threads);
     let membership = newest(log, &durability)?;
-    Ok(membership.voter_ids().map(NodeId).collect())
+    let nodes = membership.nodes();
+    Ok(Members {
+        voters: membership.voter_ids().map(NodeId).collect(),
+        addresses: nodes.map(|(id, it)| (NodeId(*id), it.address)).collect(),
+    })
 }
 
 /// Returns the membership in force. Entries that are not applied yet may have changed it.
 fn newest(log: &dyn LogStore, durability: &Durability) -> io::Result<Membership> {
     let stored = durability.membership().map_err(io::Error::other)?;
     let mut membership = stored.membership().clone();
+    for_each_unapplied(log, durability, |entry| {
+        if let Payload::Membership(newer) = entry.payload {
+            membership = newer;
+        }
+        Ok(())
+    })?;
+    Ok(membership)
+}
+
+fn for_each_unapplied(
+    log: &dyn LogStore,
+    durability: &Durability,
+    mut visit: impl FnMut(Entry) -> io::Result<()>,
+) -> io::Result<()> {
     let applied = durability.applied().map_err(io::Error::other)?;
     let status = log.status();
     let mut next = status.first.unwrap_or(0).max(index_of(applied.as_ref()));
@@ -91,29 +120,22 @@ fn newest(log: &dyn LogStore, durability: &Durability) -> io::Result<Membership>
         };
         next = last + 1;
         for (_, bytes) in &entries {
-            if let Payload::Membership(newer) = codec::decode_entry(bytes)?.payload {
-                membership = newer;
-            }
+            visit(codec::decode_entry(bytes)?)?;
         }
     }
-    Ok(membership)
+    Ok(())
 }
 
-/// Makes `node` the only voter in its own log and state. It must not run meanwhile. Learners stay, and follow
-/// it.
+/// Brings the log and the state of a stopped node into agreement, as a start would. Call it before [`adopt`]
+/// and [`become_only_voter`].
 ///
 /// # Errors
-/// When the disk fails, or `node` is no member.
-pub async fn become_only_voter(
-    node: NodeId,
-    log: &dyn LogStore,
-    state: Arc<dyn StateStore>,
-) -> io::Result<QuorumRecovery> {
-    let durability = Arc::new(Durability::new(state, Blocking::Threads));
+/// When the disk fails.
+pub async fn prepare(log: &dyn LogStore, state: &Arc<dyn StateStore>) -> io::Result<()> {
+    let durability = Arc::new(Durability::new(Arc::clone(state), Blocking::Threads));
     reconcile::confirm(log).await?;
     snapshot::finish_interrupted(&durability).await?;
     reconcile::reconcile(&durability, log).await?;
-    let old = newest(log, &durability)?;
     if let Some(applied) = durability.applied().map_err(io::Error::other)?
         && reconcile::last_index(log)? < applied.index()
     {
@@ -121,27 +143,128 @@ pub async fn become_only_voter(
         let marker = codec::encode_log_id(applied);
         log.purge_to(applied.index(), marker).await?;
     }
+    Ok(())
+}
+
+/// Copies consecutive `entries` of a more recent log into the log of the stopped `node`. As in replication, the
+/// first entry that differs replaces the rest of the log. Entries up to `committed` are never replaced.
+///
+/// # Errors
+/// [`io::ErrorKind::InvalidData`] when a committed entry differs or the entries leave a gap. The log is
+/// unchanged then. Also when the disk fails.
+pub async fn adopt(
+    node: NodeId,
+    log: &dyn LogStore,
+    committed: u64,
+    mut entries: Vec<(u64, Bytes)>,
+) -> io::Result<()> {
+    let invalid = |why: String| Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    let last_index = reconcile::last_index(log)?;
+    let mut known = 0;
+    for (index, bytes) in entries.iter().take_while(|(index, _)| *index <= last_index) {
+        // A purged entry cannot be compared.
+        let own = log.read(*index..index + 1, 1)?;
+        if own.first().is_some_and(|(_, own)| own != bytes) {
+            if *index <= committed {
+                return invalid(format!("its entry {index} belongs to another history"));
+            }
+            log.truncate_from(*index).await?;
+            break;
+        }
+        known += 1;
+    }
+    entries.drain(..known);
+    let (Some((first, _)), Some((_, last))) = (entries.first(), entries.last()) else {
+        return Ok(());
+    };
+    if *first > last_index + 1 {
+        return invalid(format!(
+            "it lacks entries {} to {}",
+            last_index + 1,
+            first - 1
+        ));
+    }
+    let term = codec::decode_entry(last)?.log_id.committed_leader_id().term;
+    if term >= next_term(log)? {
+        let vote = codec::encode_vote(Vote::new(term, node.0));
+        log.save_vote(vote).await?;
+    }
+    append(log, entries).await
+}
+
+/// Makes the stopped `node` the only voter in its own log. Learners stay, and follow it. `operations` are
+/// applied before any later write.
+///
+/// # Errors
+/// When the disk fails, or `node` is no member.
+pub async fn become_only_voter(
+    node: NodeId,
+    log: &dyn LogStore,
+    state: Arc<dyn StateStore>,
+    operations: Vec<(RequestId, Operation)>,
+) -> io::Result<QuorumRecovery> {
+    let durability = Durability::new(Arc::clone(&state), Blocking::Threads);
+    let old = newest(log, &durability)?;
+    let payloads = [
+        Payload::Normal(batch(log, &*state, &durability, operations)?),
+        Payload::Membership(sole(node.0, &old)?),
+    ];
     let last_index = reconcile::last_index(log)?;
     let term = next_term(log)?;
     log.save_vote(codec::encode_vote(Vote::new(term, node.0)))
         .await?;
-    let entry = Entry {
-        log_id: log_id(term, last_index + 1),
-        payload: Payload::Membership(sole(node.0, &old)?),
-    };
-    let (done, synced) = oneshot::channel();
-    let done = Box::new(move |result| {
-        // The result is awaited below.
-        let _ = done.send(result);
+    let entries = (last_index + 1..).zip(payloads).map(|(index, payload)| {
+        let log_id = log_id(term, index);
+        (index, codec::encode_entry(&Entry { log_id, payload }))
     });
-    let entry = (last_index + 1, codec::encode_entry(&entry));
-    log.append(vec![entry], done).await?;
-    synced.await.map_err(io::Error::other)??;
+    append(log, entries.collect()).await?;
     let former = old.voter_ids().filter(|it| *it != node.0);
     Ok(QuorumRecovery {
         former: former.map(NodeId).collect(),
         last_index,
     })
+}
+
+/// Encodes `operations` with the times of the latest commands, so that no wall clock is involved.
+fn batch(
+    log: &dyn LogStore,
+    state: &dyn StateStore,
+    durability: &Durability,
+    operations: Vec<(RequestId, Operation)>,
+) -> io::Result<CommandBatch> {
+    let view = state.read().map_err(io::Error::other)?.view;
+    let mut issued = time::request_time(&view).map_err(io::Error::other)?;
+    let mut stamp = time::last_stamp(&view).map_err(io::Error::other)?;
+    for_each_unapplied(log, durability, |entry| {
+        if let Payload::Normal(batch) = &entry.payload {
+            for command in codec::decode_batch(batch)? {
+                (issued, stamp) = (issued.max(command.issued), command.stamp);
+            }
+        }
+        Ok(())
+    })?;
+    let mut commands = SequenceBuilder::new();
+    for (request, operation) in operations {
+        commands.push(&Command {
+            request,
+            issued,
+            stamp,
+            actor: None,
+            operation,
+        });
+    }
+    Ok(CommandBatch(commands.finish()))
+}
+
+/// Appends entries, and waits until they are durable.
+async fn append(log: &dyn LogStore, entries: Vec<(u64, Bytes)>) -> io::Result<()> {
+    let (done, synced) = oneshot::channel();
+    let done = Box::new(move |result| {
+        // The result is awaited below.
+        let _ = done.send(result);
+    });
+    log.append(entries, done).await?;
+    synced.await.map_err(io::Error::other)?
 }
 
 /// Returns a term that had no leader. A vote is never older than the entries beside it.

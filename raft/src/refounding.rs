@@ -132,6 +132,14 @@ pub fn last_index(marker: &[u8]) -> Result<u64, Fault> {
     Ok(codec::marker_index(marker)?)
 }
 
+/// Returns the latest stamp of the commands in an encoded entry; `None` if it has no command.
+///
+/// # Errors
+/// When the entry cannot be decoded.
+pub fn entry_stamp(entry: &Bytes) -> Result<Option<Timestamp>, Fault> {
+    latest_stamp(&codec::decode_entry(entry)?)
+}
+
 /// Makes `node` the only member of a new cluster. Its log begins behind the last entry that `state` has.
 /// `changes` are committed with that: the new identity.
 ///

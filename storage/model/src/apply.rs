@@ -157,5 +157,7 @@ pub(crate) fn dispatch(at: &mut Transaction<'_, impl View>, operation: Operation
         Operation::ReportTraffic(it) => it.apply(at),
         Operation::ChangeSettings(it) => it.apply(at),
         Operation::Import(it) => it.apply(at),
+        Operation::StartTimeline(it) => it.apply(at),
+        Operation::ReportBackup(it) => it.apply(at),
     }
 }

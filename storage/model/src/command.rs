@@ -1,6 +1,7 @@
 //! What goes into the log, and the replies that come back.
 use serde::{Deserialize, Serialize};
 
+use crate::backup::ReportBackup;
 use crate::bucket::{ClaimBucket, MarkBucket};
 use crate::cluster;
 use crate::comment::{AddComment, DeleteComment, PostedComment};
@@ -15,6 +16,7 @@ use crate::relation::{Follow, Unfollow};
 use crate::setting::ChangeSettings;
 use crate::sweep::{RetireBlob, Sweep};
 use crate::time::{AdvanceClock, Timestamp};
+use crate::timeline::StartTimeline;
 use crate::token::TokenHash;
 use crate::traffic::ReportTraffic;
 use crate::user::{Login, Logout, Register};
@@ -70,6 +72,8 @@ pub enum Operation {
     ReportTraffic(ReportTraffic),
     ChangeSettings(ChangeSettings),
     Import(Import),
+    StartTimeline(StartTimeline),
+    ReportBackup(ReportBackup),
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

@@ -8,6 +8,7 @@
 //! Tags are permanent: never renumber a tag, never reuse one, never change the parts of its key.
 use smallvec::SmallVec;
 
+use crate::backup::BackupStatus;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::{Reply, RequestId};
@@ -19,6 +20,7 @@ use crate::record::{
     Token, Totals, User, UserCounts, Video, VideoCounts,
 };
 use crate::time::Timestamp;
+use crate::timeline::Timeline;
 use crate::token::TokenHash;
 use crate::traffic::Traffic;
 
@@ -211,6 +213,12 @@ keys! {
     0x08 Request { issued: Timestamp, request: RequestId } => Reply;
     /// A node's newest certificate; absent: its first.
     0x09 Renewed { node: NodeId } => Renewal;
+    /// The timeline and its ancestors; absent: the first one.
+    0x0a CurrentTimeline {} => Timeline;
+    /// The latest backup, the restorable moment, and failures.
+    0x0b Backups {} => BackupStatus;
+    /// A backup that was started in this history, by its random id.
+    0x0c OwnBackup { id: u64 } => ();
 
     /// A user's public record.
     0x10 UserById { user: UserId } => User;

@@ -18,7 +18,7 @@ use crate::transaction::{Answer, Transaction};
 use crate::view::View;
 
 /// The highest level that this build knows.
-pub const LATEST: u32 = IMPORTS;
+pub const LATEST: u32 = TIMELINES;
 
 /// From this level on no wall clock makes a request expire, and a command of its own moves log
 /// time.
@@ -53,6 +53,12 @@ pub const CLUSTER_SETTINGS: u32 = 5;
 
 /// From this level on, records of other systems can be imported.
 pub const IMPORTS: u32 = 5;
+
+/// From this level on, histories have timelines, and the state records the results of backups.
+pub const TIMELINES: u32 = 6;
+
+/// From this level on, a run of white space in a name counts as one space.
+pub const SINGLE_SPACES: u32 = 6;
 
 /// Raises the level to `to`. The leader proposes it when every member's build knows that level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +139,7 @@ impl Operation {
             Self::ReportTraffic(_) => TRAFFIC,
             Self::ChangeSettings(_) => CLUSTER_SETTINGS,
             Self::Import(_) => IMPORTS,
+            Self::StartTimeline(_) | Self::ReportBackup(_) => TIMELINES,
         }
     }
 }

@@ -8,6 +8,7 @@
 //! [`mod@apply`].
 pub mod adjacency;
 pub mod apply;
+pub mod backup;
 pub mod bucket;
 pub mod cluster;
 pub mod command;
@@ -34,6 +35,7 @@ pub mod slot;
 pub mod sweep;
 pub mod text;
 pub mod time;
+pub mod timeline;
 pub mod token;
 pub mod traffic;
 mod transaction;

@@ -6,6 +6,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::backup::BackupStatus;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::Reply;
@@ -13,6 +14,7 @@ use crate::error::Fault;
 use crate::id::{MessageId, UserId, VideoId};
 use crate::idempotency::KeyedReply;
 use crate::time::Timestamp;
+use crate::timeline::Timeline;
 use crate::traffic::Traffic;
 use crate::video::BlobRef;
 
@@ -83,7 +85,7 @@ macro_rules! records {
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
     Account, Bucket, Comment, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
-    Token, Traffic, User, UserCounts, Video, VideoCounts,
+    BackupStatus, Timeline, Token, Traffic, User, UserCounts, Video, VideoCounts,
 }
 
 /// What nearly every command changes: one record, so one put.

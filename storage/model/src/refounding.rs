@@ -2,6 +2,7 @@
 //!
 //! This is no command of the log: it happens once, before the first node of the new cluster starts. All
 //! other nodes then copy the result.
+use crate::backup::BackupStatus;
 use crate::bucket::Bucket;
 use crate::cluster::{self, Identity, Node, NodeInfo};
 use crate::error::Fault;
@@ -9,11 +10,8 @@ use crate::id::NodeId;
 use crate::key;
 use crate::overlay::{Changes, Overlay};
 use crate::read::Read;
+use crate::timeline::StartTimeline;
 use crate::view::View;
-
-/// So many ids of each noun are left out. The old cluster may have given them to users and videos
-/// after the copy was made, and clients may remember those.
-const IDS_LEFT_OUT: u64 = 1_000_000_000;
 
 /// Returns the id of the node that founds the new cluster: one that the old cluster never used.
 ///
@@ -24,16 +22,25 @@ pub fn founder(view: &impl View) -> Result<NodeId, Fault> {
     Ok(NodeId(totals.nodes + 1))
 }
 
-/// Returns what changes in the copy: its identity, its nodes, and the ids that come next. Users, their
-/// tokens and all that they wrote stay.
+/// Returns what changes in the copy: its identity, its timeline, its nodes, and the ids that come next.
+/// Users, their tokens and all that they wrote stay.
 ///
 /// `identity` is the one of the new cluster; its epoch must be higher than the old one. `info` describes
 /// the [`founder`].
 ///
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
-pub fn refound(view: &impl View, identity: &Identity, info: NodeInfo) -> Result<Changes, Fault> {
+pub fn refound(
+    view: &impl View,
+    identity: &Identity,
+    info: NodeInfo,
+    timeline: StartTimeline,
+) -> Result<Changes, Fault> {
     let mut db = Overlay::new(view);
+    let mut totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    // First, so that the parent timeline names the old cluster.
+    timeline.start(&mut db, &mut totals)?;
+    db.put(&key::Backups {}, &BackupStatus::default());
     db.put(&key::Founded {}, identity);
     // Marks and claims speak of the blobs of the old cluster.
     db.put(&key::BucketKnown {}, &Bucket::default());
@@ -49,19 +56,7 @@ pub fn refound(view: &impl View, identity: &Identity, info: NodeInfo) -> Result<
         db.delete(&key::Expiry { expires, token });
     }
     let node = founder(view)?;
-    let mut totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     totals.nodes = node.0;
-    let nouns = [
-        &mut totals.users,
-        &mut totals.videos,
-        &mut totals.comments,
-        &mut totals.messages,
-        &mut totals.sequence,
-    ];
-    // Without any object, clients have nothing to remember.
-    for count in nouns.into_iter().filter(|count| **count > 0) {
-        *count += IDS_LEFT_OUT;
-    }
     let founder = Node {
         info,
         admitted: totals.clock,

@@ -86,6 +86,14 @@ pub fn fold_visible_name(name: &str) -> String {
     fold_name(&text::visible_part(name))
 }
 
+/// Returns the form under which names are unique from [`level::SINGLE_SPACES`] on: as
+/// [`fold_visible_name`], with one space for each run of white space. It must never change either.
+#[must_use]
+pub fn fold_spaced_name(name: &str) -> String {
+    let folded = fold_visible_name(name);
+    folded.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 /// Returns the profile of `user` as `viewer` sees it.
 ///
 /// # Errors
@@ -153,7 +161,7 @@ pub(crate) fn named_profiles(
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
 pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fault> {
-    let Some(id) = user_named(view, name)? else {
+    let Some(id) = user_named(view, name, level::LATEST)? else {
         return Ok(None);
     };
     let account = view
@@ -176,11 +184,11 @@ pub(crate) fn import(
     password_hash: String,
     registered: Timestamp,
 ) -> Result<UserId, Error> {
-    if user_named(&at.db, &name)?.is_some() {
+    if user_named(&at.db, &name, at.totals.level)?.is_some() {
         return Err(Rejection::NameTaken.into());
     }
 
-    let folded = fold_visible_name(&name);
+    let folded = fold_at(at.totals.level, &name);
     let slot = slot::of_name(&folded);
     let user = UserId(at.next_id(|totals| &mut totals.users, slot)?);
     at.db.put(&key::UserByName { folded }, &user);
@@ -197,20 +205,10 @@ pub(crate) fn import(
 
 impl Register {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
-        let is_old = at.totals.level < level::VISIBLE_NAMES;
-        let folded = if is_old {
-            fold_name(&self.name)
-        } else {
-            fold_visible_name(&self.name)
-        };
+        let folded = fold_at(at.totals.level, &self.name);
         let slot = slot::of_name(&folded);
         let by_name = key::UserByName { folded };
-        let is_taken = if is_old {
-            at.db.has(&by_name)?
-        } else {
-            user_named(&at.db, &self.name)?.is_some()
-        };
-        if is_taken {
+        if user_named(&at.db, &self.name, at.totals.level)?.is_some() {
             return Err(Rejection::NameTaken.into());
         }
         token::check_unused(at, self.token)?;
@@ -287,15 +285,30 @@ impl Logout {
     }
 }
 
-/// Finds a user by a name in any spelling that looks alike.
-fn user_named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
-    let folded = fold_name(name);
-    let visible = fold_visible_name(name);
-    let is_plain = visible == folded;
-    // Before the level, a name was stored with its invisible characters.
-    let exact = view.read(&key::UserByName { folded })?;
-    if exact.is_some() || is_plain {
-        return Ok(exact);
+/// Returns the form under which a new name is stored at a feature level.
+fn fold_at(level: u32, name: &str) -> String {
+    match level {
+        level::SINGLE_SPACES.. => fold_spaced_name(name),
+        level::VISIBLE_NAMES.. => fold_visible_name(name),
+        _ => fold_name(name),
     }
-    view.read(&key::UserByName { folded: visible })
+}
+
+/// Returns the distinct forms under which `name` may have been stored up to a feature level, oldest first.
+pub(crate) fn stored_forms(name: &str, level: u32) -> Vec<String> {
+    let levels = [0, level::VISIBLE_NAMES, level::SINGLE_SPACES].into_iter();
+    let levels = levels.filter(|first| *first <= level);
+    let mut forms: Vec<String> = levels.map(|level| fold_at(level, name)).collect();
+    forms.dedup();
+    forms
+}
+
+/// Finds a user by a name in any spelling that looks alike at a feature level.
+fn user_named(view: &impl View, name: &str, level: u32) -> Result<Option<UserId>, Fault> {
+    for folded in stored_forms(name, level) {
+        if let Some(user) = view.read(&key::UserByName { folded })? {
+            return Ok(Some(user));
+        }
+    }
+    Ok(None)
 }

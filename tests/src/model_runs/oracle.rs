@@ -194,8 +194,11 @@ impl Oracle {
             | Operation::WithdrawJoinToken(_)
             | Operation::ChangeSettings(_) => self.act_on_cluster(&command.operation, now),
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, asked),
-            Operation::ReportTraffic(_) | Operation::Import(_) => {
-                unreachable!("random histories have no traffic and no imports")
+            Operation::ReportTraffic(_)
+            | Operation::Import(_)
+            | Operation::StartTimeline(_)
+            | Operation::ReportBackup(_) => {
+                unreachable!("random histories have no traffic, imports or backups")
             }
         }
     }

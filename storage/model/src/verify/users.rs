@@ -4,9 +4,10 @@ use super::cursor::Cursor;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
+use crate::level::LATEST;
 use crate::read::Read;
 use crate::record::{Account, Token, User, UserCounts};
-use crate::user::{fold_name, fold_visible_name};
+use crate::user::stored_forms;
 use crate::view::View;
 
 /// How many videos of one author are read together.
@@ -18,7 +19,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         let (key, record): (key::UserById, User) = entry?;
         audit.report.users += 1;
         audit.seen.users += 1;
-        check_name_index(audit, &key, &record.name)?;
+        check_name_index(audit, &key, stored_forms(&record.name, LATEST))?;
         lists.account(audit, key.user)?;
         lists.counts(audit, key.user)?;
         lists.friends(audit, key.user)?;
@@ -225,30 +226,24 @@ fn compare_counts<V: View>(
     );
 }
 
-/// Checks that a name leads to its user. Names from before [`level::VISIBLE_NAMES`] are stored with
-/// their invisible characters.
-///
-/// [`level::VISIBLE_NAMES`]: crate::level::VISIBLE_NAMES
+/// Checks that one of `forms` of a name leads to its user. The form depends on the feature level at which
+/// the user registered.
 fn check_name_index<V: View>(
     audit: &mut Audit<'_, V>,
     key: &key::UserById,
-    name: &str,
+    mut forms: Vec<String>,
 ) -> Result<(), Fault> {
-    let exact = key::UserByName {
-        folded: fold_name(name),
-    };
-    let visible = key::UserByName {
-        folded: fold_visible_name(name),
-    };
-    if exact == visible {
-        return audit.expect(key, &exact, key.user);
+    let folded = forms.pop().unwrap_or_default();
+    let by_name = key::UserByName { folded };
+    if forms.is_empty() {
+        return audit.expect(key, &by_name, key.user);
     }
-    let (user, source) = (key.user, key.clone());
-    audit.look(&exact, move |audit, found| {
-        if found == Some(user) {
+    let source = key.clone();
+    audit.look(&by_name, move |audit, found| {
+        if found == Some(source.user) {
             return Ok(());
         }
-        audit.expect(&source, &visible, user)
+        check_name_index(audit, &source, forms)
     })
 }
 
@@ -258,7 +253,7 @@ fn names<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let folded = key.folded.clone();
         let record = key::UserById { user };
         audit.expect_that(&key, &record, "a user of this name", move |record| {
-            fold_name(&record.name) == folded || fold_visible_name(&record.name) == folded
+            stored_forms(&record.name, LATEST).contains(&folded)
         })?;
     }
     Ok(())

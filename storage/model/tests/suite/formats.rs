@@ -10,9 +10,11 @@ use model::key::{TABLE, row};
 use model::record::{self, Record, read_body};
 use model::time::Timestamp;
 use model::user::fold_name;
+use model::{backup, level, timeline};
 use serde::{Deserialize, Serialize};
 
 use crate::samples;
+use crate::world::World;
 
 /// Frozen: the logs of running clusters use it. Append variants, change none.
 #[test]
@@ -95,6 +97,7 @@ fn records_are_encoded_as_ever() {
     line(&mut out, "Node", &node);
     people(&mut out);
     things(&mut out);
+    backups(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -102,6 +105,15 @@ fn records_are_encoded_as_ever() {
         assert!(has_line, "{} has no frozen bytes", row.value);
     }
     expect_file!["../records.hex"].assert_eq(&out);
+}
+
+fn backups(out: &mut String) {
+    let mut world = World::at(1000);
+    world.ask("", level::raise(level::TIMELINES));
+    world.ask("", Operation::StartTimeline(samples::start_timeline(2)));
+    world.ask("", Operation::ReportBackup(samples::report_backup()));
+    line(out, "Timeline", &timeline::current(&world.memory).unwrap());
+    line(out, "BackupStatus", &backup::status(&world.memory).unwrap());
 }
 
 fn people(out: &mut String) {

@@ -43,3 +43,32 @@ fn a_name_that_looks_the_same_is_taken() {
     }
     assert_eq!(world.recount().differences, []);
 }
+
+#[test]
+fn a_run_of_spaces_counts_as_one() {
+    let mut world = World::at(1000);
+    world.ask("", level::raise(level::SINGLE_SPACES - 1));
+    // Before the level, these were two names, and both users must still log in.
+    let (one, two) = (world.register("anna lee"), world.register("anna  lee"));
+    world.ask("", level::raise(level::SINGLE_SPACES));
+    let ben = world.register("ben   ali");
+    for (name, owner) in [
+        ("anna lee", one),
+        ("anna  lee", two),
+        ("Anna \u{a0} Lee", one),
+        ("ben ali", ben),
+        ("ben \u{200b} ali", ben),
+        ("ben\u{3000}\u{1680}ali", ben),
+    ] {
+        let register = Register {
+            name: name.to_owned(),
+            password_hash: "$h".to_owned(),
+            token: token("new"),
+        };
+        let reply = world.ask("", Operation::Register(register));
+        assert_eq!(reply, Reply::Rejected(Rejection::NameTaken), "{name:?}");
+        let account = user::account(&world.memory, name).unwrap();
+        assert_eq!(account.map(|it| it.id), Some(owner), "{name:?}");
+    }
+    assert_eq!(world.recount().differences, []);
+}

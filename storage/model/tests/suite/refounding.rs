@@ -6,7 +6,7 @@ use model::id::NodeId;
 use model::refounding::{founder, refound};
 use model::time::Timestamp;
 
-use crate::samples::{identity, node};
+use crate::samples::{identity, node, start_timeline};
 use crate::world::{World, token};
 
 #[test]
@@ -27,16 +27,19 @@ fn users_stay_and_nodes_go() {
     let anna = world.register("anna");
     let video = world.publish("anna", "one");
 
+    let old_id = identity.cluster_id.clone();
     let new = Identity {
         cluster_id: "f".repeat(32),
         epoch: 2,
         ..identity
     };
     assert_eq!(founder(&world.memory).unwrap(), NodeId(2));
-    let changes = refound(&world.memory, &new, node(2)).unwrap();
+    let changes = refound(&world.memory, &new, node(2), start_timeline(2)).unwrap();
     world.memory.commit(changes);
 
     assert_eq!(cluster::identity(&world.memory).unwrap(), Some(new));
+    let timeline = model::timeline::current(&world.memory).unwrap();
+    assert_eq!(timeline.ancestors[0].cluster_id, old_id);
     let nodes = cluster::nodes(&world.memory).unwrap();
     let retired: Vec<bool> = nodes.values().map(|node| node.is_retired).collect();
     assert_eq!(retired, [true, false]);

@@ -1,4 +1,7 @@
 //! One command of each operation and one reply of each kind, for the tests of formats.
+use model::backup::{
+    BackupEvent, BackupFailure, BackupTask, CompletedBackup, ReportBackup, RestorePoint,
+};
 use model::bucket::{ClaimBucket, Mark, MarkBucket};
 use model::cluster::{
     AdmitNode, Configure, CreateJoinToken, Found, Identity, NodeInfo, RenewNode, Renewal,
@@ -17,6 +20,7 @@ use model::relation::{Follow, Unfollow};
 use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
+use model::timeline::{Cause, StartTimeline, TimelineId};
 use model::token::TokenHash;
 use model::traffic::{Place, ReportTraffic, Traffic};
 use model::user::{Login, Logout, Register};
@@ -53,6 +57,8 @@ pub(crate) fn word(operation: &Operation) -> &'static str {
         Operation::ReportTraffic(_) => "report_traffic",
         Operation::ChangeSettings(_) => "change_settings",
         Operation::Import(_) => "import",
+        Operation::StartTimeline(_) => "start_timeline",
+        Operation::ReportBackup(_) => "report_backup",
     }
 }
 
@@ -268,7 +274,55 @@ fn later_operations() -> Vec<Operation> {
         Operation::Import(Import {
             records: old_records(),
         }),
+        Operation::StartTimeline(start_timeline(2)),
+        Operation::ReportBackup(report_backup()),
     ]
+}
+
+pub(crate) fn start_timeline(number: u32) -> StartTimeline {
+    StartTimeline {
+        id: TimelineId { number, tag: 7 },
+        cause: Cause::Recover,
+        shared_index: 300,
+        supersedes: (1, 301),
+    }
+}
+
+/// One event of each kind.
+pub(crate) fn report_backup() -> ReportBackup {
+    let (location, node, index, written) = ("/b".to_owned(), NodeId(3), 300, Timestamp(9));
+    let backup = CompletedBackup {
+        location: location.clone(),
+        name: "n".to_owned(),
+        index,
+        written,
+        has_blobs: true,
+    };
+    let point = RestorePoint {
+        location: location.clone(),
+        node,
+        index,
+        written,
+    };
+    let reason = "r".to_owned();
+    let events = vec![
+        BackupEvent::Started { id: 8 },
+        BackupEvent::Completed {
+            backup,
+            is_scheduled: true,
+        },
+        BackupEvent::Archived(point),
+        BackupEvent::Drilled,
+        BackupEvent::Outcome {
+            task: BackupTask::Prune,
+            failure: Some(BackupFailure {
+                location,
+                node,
+                reason,
+            }),
+        },
+    ];
+    ReportBackup { events }
 }
 
 /// One of each, in the order of variants.

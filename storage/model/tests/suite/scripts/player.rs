@@ -26,7 +26,7 @@ use model::video::{self, Publish, VideoItem};
 
 use super::line::{Args, Line};
 use super::transcript;
-use crate::samples::{blob, identity, node, renewal};
+use crate::samples::{self, blob, identity, node, renewal};
 use crate::world::{World, idempotency_key, token as token_of};
 
 #[derive(Default)]
@@ -275,6 +275,10 @@ impl Player {
                 token: token_of(args.option("token").unwrap()),
             }),
             "report_traffic" => Operation::ReportTraffic(report_traffic(args)),
+            "start_timeline" => Operation::StartTimeline(samples::start_timeline(
+                args.word(0).parse().expect("a number"),
+            )),
+            "report_backup" => Operation::ReportBackup(samples::report_backup()),
             other => panic!("there is no operation `{other}`"),
         }
     }
