@@ -50,8 +50,8 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// How long the process waits at its end until its last log lines were read.
 const LAST_LINES: Duration = Duration::from_secs(1);
-/// The exit code of `yin status` when something needs an operator. 1 is for all errors, and 2 for a wrong
-/// command line.
+/// The exit code of `yin status` and `yin restore` when something needs an operator. 1 is for all errors, and 2
+/// for a wrong command line.
 const NOT_WELL: u8 = 3;
 
 fn main() -> ExitCode {
@@ -197,7 +197,11 @@ async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Config(command) => cluster_config::run(&command).await?,
         CliCommand::Recover(flags) => recover::run(&flags).await?,
         CliCommand::Backup(flags) => backup::client::run(&flags).await?,
-        CliCommand::Restore(flags) => restore::run(&flags).await?,
+        CliCommand::Restore(flags) => {
+            if !restore::run(&flags).await? {
+                return Ok(Next::Exit(ExitCode::from(NOT_WELL)));
+            }
+        }
         CliCommand::Clock(flags) => clocks::run(&flags).await?,
         CliCommand::Import(ImportCommand::Goyin(flags)) => import::run(&flags).await?,
         CliCommand::Dev(DevCommand::S3(flags)) => dev_s3(&flags).await?,

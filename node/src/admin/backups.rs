@@ -1,18 +1,19 @@
-//! The node's side of `yin backup`, and what `yin status` shows of backups.
+//! The node's side of `yin backup`, and the check of a new backup location.
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use futures_util::future::join_all;
+use model::id::NodeId;
+use model::setting::{self, SettingEdit};
 use serde::{Deserialize, Serialize};
+use transport::network::PeerId;
 
 use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
 use crate::backup::listing::{self, ListedBackup};
+use crate::backup::location::BackupLocation;
 use crate::backup::make::{BackupOrder, BackupProgress};
-use crate::backup::manifest;
-use crate::backup::safety::BackupRecord;
-use crate::backup::store::BackupStore;
-
-/// The latest backup is missed when this many should have followed it.
-const MISSED: u64 = 2;
+use crate::backup::peer;
+use crate::backup::retention::Retention;
 
 /// Asks for a backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,6 +22,8 @@ pub(crate) struct BackupRequest {
     pub(crate) to: Option<String>,
     pub(crate) keep: Option<usize>,
     pub(crate) with_blobs: bool,
+    #[serde(default)]
+    pub(crate) is_claim: bool,
 }
 
 /// Begins a backup, and returns its number.
@@ -31,14 +34,15 @@ pub(crate) async fn make(
     let refuse = |why: String| failure(StatusCode::CONFLICT, why);
     let mut options = admin.settings.used().backup.clone();
     options.to = asked.to.or(options.to);
-    let Some(to) = options.place().map_err(refuse)? else {
-        let why =
-            "name a place with --to, or set one for the cluster: `yin config set backup.to PLACE`";
+    let Some(to) = options.location().map_err(refuse)? else {
+        let why = "name a location with --to, or set one for the cluster: `yin config set backup.to LOCATION`";
         return Err(refuse(why.to_owned()));
     };
     let order = BackupOrder {
         to,
-        keep: asked.keep,
+        is_scheduled: false,
+        is_claim: asked.is_claim,
+        retention: asked.keep.map(Retention::Latest),
         with_blobs: asked.with_blobs || options.with_blobs,
         mib_per_s: options.mib_per_s,
     };
@@ -56,53 +60,93 @@ pub(crate) async fn progress(ReadyNode(admin): ReadyNode) -> Json<BackupProgress
 pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<Vec<ListedBackup>>, Response> {
     let refuse = |why: String| failure(StatusCode::CONFLICT, why);
     let options = admin.settings.used().backup.clone();
-    let Some(place) = options.place().map_err(refuse)? else {
-        let why = "this cluster has no place for backups: name one with --from";
+    let Some(location) = options.location().map_err(refuse)? else {
+        let why = "this cluster has no backup location: name one with --from";
         return Err(refuse(why.to_owned()));
     };
-    let listed = async {
-        let root = BackupStore::open(&place, admin.bucket.s3())?;
-        listing::of_place(&root).await
-    };
+    let listed = async { listing::of_location(&admin.backups.access.open(&location)?).await };
     let listed: anyhow::Result<_> = listed.await;
     listed
         .map(Json)
         .map_err(|error| unavailable(format!("{error:#}")))
 }
 
-/// Returns warnings about backups that failed or did not happen.
-pub(crate) fn warnings(admin: &AdminContext) -> Vec<String> {
-    let options = admin.settings.used().backup.clone();
-    let mut warnings = admin.backups.failures();
-    if let (Some(place), Some(latest)) = (options.to, admin.backups.latest()) {
-        let age_h = age_h(&latest);
-        if age_h > MISSED * options.every_h {
-            warnings.push(format!(
-                "the latest backup is {age_h} hours old: `yin logs --level error --since 2d` shows why none is \
-                 made in {place}"
+/// If `edits` change `backup.to` or `backup.node`, checks that the location works on each node that may write
+/// there: `backup.node`, or else every living voter.
+///
+/// # Errors
+/// Says which node fails, and why.
+pub(crate) async fn check_settings(
+    admin: &AdminContext,
+    edits: &[SettingEdit],
+) -> Result<(), String> {
+    let mut options = admin.settings.used().backup.clone();
+    let mut is_changed = false;
+    for edit in edits {
+        let value = Some(edit.value.clone()).filter(|value| !value.is_empty());
+        match setting::split_node(&edit.name) {
+            (name, Some(_)) if name.starts_with("backup.") && value.is_some() => {
+                return Err(format!(
+                    "{name} cannot be set for one node: all nodes must agree on backups"
+                ));
+            }
+            ("backup.to", None) => options.to = value,
+            ("backup.node", None) => options.node = value.and_then(|node| node.parse().ok()),
+            _ => continue,
+        }
+        is_changed |= !edit.value.is_empty();
+    }
+    let (status, members) = (admin.replica.status(), admin.members.borrow().clone());
+    let named = options
+        .node
+        .map(NodeId)
+        .filter(|node| status.addresses.contains_key(node));
+    if let (None, Some(node)) = (named, options.node)
+        && edits.iter().any(|edit| edit.name == "backup.node")
+    {
+        return Err(format!(
+            "node {node} is not in the cluster: `yin members` lists all nodes"
+        ));
+    }
+    let Some(location) = options.location()?.filter(|_| is_changed) else {
+        return Ok(());
+    };
+    let mut writers = named
+        .filter(|node| admin.is_alive(*node, &members))
+        .map_or(status.voters, |node| vec![node]);
+    writers.retain(|node| admin.is_alive(*node, &members));
+    probe(admin, &location, writers).await
+}
+
+async fn probe(
+    admin: &AdminContext,
+    location: &BackupLocation,
+    writers: Vec<NodeId>,
+) -> Result<(), String> {
+    let probing = writers.into_iter().map(async |node| {
+        if node == admin.me {
+            let own = peer::probe(&admin.backups.access, &admin.cluster_id, location).await;
+            return Some((node, own.map_err(|error| format!("{error:#}"))));
+        }
+        // A node that does not respond reports its failure later, if it becomes the archiver.
+        Some((
+            node,
+            peer::probe_at(&*admin.network, PeerId(node.0), location)
+                .await
+                .ok()?,
+        ))
+    });
+    let mut first = None;
+    for (node, result) in join_all(probing).await.into_iter().flatten() {
+        let result = result
+            .map_err(|why| format!("node {node} cannot store backups in {location}: {why}"))?;
+        let (other, expected) = first.get_or_insert_with(|| (node, result.clone()));
+        if result != *expected {
+            return Err(format!(
+                "nodes {other} and {node} differ in backup.key_file or [backup.s3]: give all nodes the same key \
+                 and server, and restart them"
             ));
         }
     }
-    warnings
-}
-
-/// Describes the latest backup in one line.
-pub(crate) fn describe(latest: Option<&BackupRecord>) -> String {
-    let Some(latest) = latest else {
-        return "none".to_owned();
-    };
-    let drilled = match latest.drilled_ms {
-        Some(ms) => format!("; last restored as a test: {}", manifest::calendar_time(ms)),
-        None => String::new(),
-    };
-    format!(
-        "{} hours old, up to log entry {}, in {}{drilled}",
-        age_h(latest),
-        latest.index,
-        latest.place
-    )
-}
-
-fn age_h(backup: &BackupRecord) -> u64 {
-    manifest::now_ms().saturating_sub(backup.made_ms) / 3_600_000
+    Ok(())
 }

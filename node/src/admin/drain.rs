@@ -17,6 +17,7 @@ use crate::admin::server::{self, ReadyNode, failure};
 use crate::admin::shapes::StatusShape;
 use crate::admin::{client, socket};
 use crate::config::cli::DrainArgs;
+use crate::data::directory::UNARCHIVED;
 
 /// How often the command checks whether the node has ended.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
@@ -102,5 +103,14 @@ pub(crate) async fn run(flags: &DrainArgs) -> Result<()> {
             within.as_secs()
         );
     }
-    Ok(())
+    match std::fs::read_to_string(data.join(UNARCHIVED)) {
+        Ok(why) => bail!(
+            "node {} has stopped, but the latest writes are not in the backup: {why}. Keep its data directory",
+            before.node
+        ),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        Err(error) => {
+            bail!("the node has stopped, but whether it archived its log cannot be read: {error}")
+        }
+    }
 }

@@ -13,6 +13,7 @@ use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
+use crate::admin::backups;
 use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
@@ -225,6 +226,8 @@ pub(crate) async fn change(
     let checked = tokio::task::spawn_blocking(move || edits(&members, &asked, &stored));
     let checked = checked.await.map_err(unavailable)?;
     let edits = checked.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
+    let probed = backups::check_settings(&admin, &edits).await;
+    probed.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
     let names: Vec<String> = edits.iter().map(|edit| edit.name.clone()).collect();
     let changing = Operation::ChangeSettings(ChangeSettings {
         edits,

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::backup::safety::BackupRecord;
+use crate::backup::health::{BackupRecord, Restorable};
 
 /// The state of a node and its cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -50,6 +50,9 @@ pub(crate) struct StatusShape {
     /// The latest complete backup that any node made.
     #[serde(default)]
     pub(crate) backup: Option<BackupRecord>,
+    /// The latest moment that can be restored from `backup.to`.
+    #[serde(default)]
+    pub(crate) restorable: Option<Restorable>,
     /// Where the page for operators is. `None` if the admin port is closed.
     #[serde(default)]
     pub(crate) page: Option<PageShape>,

@@ -11,7 +11,7 @@ use transport::network::PeerId;
 
 use crate::admin::server::{AdminContext, AdminState, ReadyNode};
 use crate::admin::shapes::{MemberShape, StatusShape};
-use crate::admin::{backups, blobs, clocks};
+use crate::admin::{blobs, clocks};
 use crate::data::disk_space;
 use crate::serve::gossip_reporter::role_name;
 
@@ -58,6 +58,8 @@ pub(crate) async fn show(
         i64::try_from(voters_alive).unwrap_or(0) - i64::try_from(majority).unwrap_or(0);
     let disk = disk_space::check(&admin.reserve);
     let survey = admin.replica.survey();
+    let options = admin.settings.used().backup.clone();
+    let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
     let mut shape = StatusShape {
         cluster_id: admin.cluster_id.clone(),
         node: admin.me.0,
@@ -90,10 +92,12 @@ pub(crate) async fn show(
         // The survey is some seconds old, and a new cluster has none yet.
         level: admin.replica.level().unwrap_or(survey.level),
         level_waits_for: survey.waits_for().iter().map(|id| id.0).collect(),
-        backup: admin.backups.latest(),
+        backup: backups.latest,
+        restorable: backups.restorable,
         page: state.page_address(&admin.address),
     };
     shape.warnings = warnings_of_cluster(&shape, &members);
+    shape.warnings.extend(backups.warnings);
     shape.warnings.extend(clocks::warnings(&survey));
     shape.warnings.extend(warnings_of_node(&admin));
     Json(shape)
@@ -180,7 +184,6 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     }));
     warnings.extend(warnings_of_damage(admin));
     warnings.extend(blobs::warnings(admin));
-    warnings.extend(backups::warnings(admin));
     warnings.extend(admin.https.iter().flat_map(api::Https::warnings));
     warnings
 }

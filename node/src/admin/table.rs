@@ -1,8 +1,8 @@
 //! Prints answers as tables: columns two spaces apart, without lines.
 use comfy_table::{Row, Table, presets};
 
-use crate::admin::backups;
 use crate::admin::shapes::{MemberShape, ReadinessShape, StatusShape, VerifyShape};
+use crate::backup::health::{BackupRecord, Restorable};
 
 pub(crate) fn table(rows: impl IntoIterator<Item = impl Into<Row>>) -> String {
     let mut table = Table::new();
@@ -57,7 +57,20 @@ pub(crate) fn status(status: &StatusShape) -> String {
         ("free disk", gib(status.disk_free_bytes)),
         ("circuit breakers", breakers(status)),
         ("feature level", level(status)),
-        ("latest backup", backups::describe(status.backup.as_ref())),
+        (
+            "latest backup",
+            status
+                .backup
+                .as_ref()
+                .map_or("none".to_owned(), BackupRecord::describe),
+        ),
+        (
+            "restorable up to",
+            status
+                .restorable
+                .as_ref()
+                .map_or("no log is archived".to_owned(), Restorable::describe),
+        ),
         ("operators' page", page(status)),
     ];
     let rows = rows.map(|(name, value)| [name.to_owned(), value]);

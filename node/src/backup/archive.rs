@@ -1,187 +1,189 @@
-//! Keeps entries of the log beside the backups. With them a later moment than that of a backup can be
-//! restored.
+//! Archives the log beside the backups, for point-in-time recovery.
 //!
-//! A part of the log is one file with consecutive entries: index (u64), length (u32), both little-endian,
-//! then the bytes of the entry, and so on. Its first entry is the last one of the part before, or of the
-//! backup. If the two differ, they belong to different histories, which `yin recover` can leave behind.
+//! A segment is one file with consecutive entries: index (u64), length (u32), both little-endian, then the
+//! bytes of the entry, and so on. Segments are chained by content: the first entry of each repeats the last
+//! entry of a segment or a backup. A segment ends with a command, whose random request id makes that entry
+//! unique to one history.
 use anyhow::{Context as _, Result, ensure};
 use bytes::{Buf as _, Bytes};
+use model::timeline::TimelineId;
+use raft::refounding::entry_stamp;
+use ring::digest::SHA256;
 use storage::log::LogStore as _;
-use storage::log::segment::SegmentLog;
 
-use crate::backup::make::BackupSource;
-use crate::backup::manifest::{self, BEGUN, BackupName};
+use crate::backup::catalog::LOG;
+use crate::backup::ownership::OwnedLocation;
 use crate::backup::pace::Pace;
+use crate::backup::source::BackupSource;
 use crate::backup::store::BackupStore;
 use crate::backup::stored_file::Checksum;
 
-const LOG: &str = "log";
-/// A part has about this many bytes at most, unless a single entry is longer.
-const PART_BYTES: usize = 8 << 20;
+/// A segment has about this many bytes at most, unless a single entry is longer.
+const SEGMENT_BYTES: usize = 8 << 20;
 const HEAD_BYTES: usize = 12;
 
-/// A file with the entries from `first` to `last`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LogPart {
+/// A file with the entries from `first` to `last`, named `FIRST-LAST-SHA256-TIMELINE-DIGEST-DIGEST-TIME`.
+/// Legacy names end after the checksum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Segment {
+    pub(crate) timeline: TimelineId,
     pub(crate) first: u64,
     pub(crate) last: u64,
+    /// The last entry to use: `last`, unless a later timeline branches off within this segment.
+    pub(crate) end: u64,
+    /// The [`digest`]s of the entries `first` and `last`.
+    pub(crate) digests: (u64, u64),
+    /// The cluster's time at `last`.
+    written_ms: u64,
     sha256: String,
 }
 
-impl LogPart {
-    fn parse(name: &str) -> Option<Self> {
+impl Segment {
+    /// Parses the name of a segment; `None` for another file.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         let mut parts = name.split('-');
-        let part = Self {
-            first: parts.next()?.parse().ok()?,
-            last: parts.next()?.parse().ok()?,
-            sha256: parts.next()?.to_owned(),
+        let (first, last) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let sha256 = parts.next()?.to_owned();
+        let mut next = || parts.next().unwrap_or("0");
+        let hex = |text| u64::from_str_radix(text, 16).ok();
+        let segment = Self {
+            timeline: next().parse().ok()?,
+            digests: (hex(next())?, hex(next())?),
+            written_ms: next().parse().ok()?,
+            first,
+            last,
+            end: last,
+            sha256,
         };
-        parts.next().is_none().then_some(part)
+        (segment.path() == format!("{LOG}/{name}")).then_some(segment)
     }
 
-    fn name(&self) -> String {
-        format!("{LOG}/{}-{}-{}", self.first, self.last, self.sha256)
+    /// Returns its path in the folder of its cluster.
+    pub(crate) fn path(&self) -> String {
+        let path = format!("{LOG}/{}-{}-{}", self.first, self.last, self.sha256);
+        if self.timeline == TimelineId::LEGACY {
+            return path;
+        }
+        let (first, last) = self.digests;
+        format!(
+            "{path}-{}-{first:016x}-{last:016x}-{}",
+            self.timeline, self.written_ms
+        )
     }
 
-    /// Reads its entries.
+    /// Returns the part of it up to the entry `limit`; `None` if that has no new entry.
+    pub(crate) fn up_to(&self, limit: u64) -> Option<Self> {
+        let end = self.last.min(limit);
+        (self.first < end).then(|| Self {
+            end,
+            ..self.clone()
+        })
+    }
+
+    /// Returns the cluster's time at `end`, if the name tells it.
+    pub(crate) fn written_ms(&self) -> Option<u64> {
+        (self.end == self.last && self.written_ms > 0).then_some(self.written_ms)
+    }
+
+    /// Reads its entries from `first` to `end`.
     ///
     /// # Errors
-    /// When it is missing or damaged, or cannot be read.
+    /// When it is missing or corrupt, or cannot be read.
     pub(crate) async fn read(&self, store: &BackupStore) -> Result<Vec<(u64, Bytes)>> {
-        let name = self.name();
-        let bytes = store.read_whole(&name).await?;
-        let bytes = bytes.with_context(|| format!("{name} is missing in the backup"))?;
+        let path = self.path();
+        let bytes = store.read_checked(&path, &self.sha256).await?;
+        let mut entries = decode(bytes).with_context(|| format!("reading {path}"))?;
         ensure!(
-            Checksum::of(&bytes) == self.sha256,
-            "{name} is damaged: its bytes do not fit its name"
+            entries
+                .iter()
+                .map(|(index, _)| *index)
+                .eq(self.first..=self.last),
+            "{path} is corrupt: it does not contain the entries that it is named after"
         );
-        decode(bytes).with_context(|| format!("reading {name}"))
+        entries.retain(|(index, _)| *index <= self.end);
+        Ok(entries)
     }
 }
 
-/// Returns all parts in the folder of a cluster, in order.
+/// Returns the first 64 bits of the SHA-256 of an encoded log entry.
+pub(crate) fn digest(entry: &[u8]) -> u64 {
+    ring::digest::digest(&SHA256, entry).as_ref().get_u64()
+}
+
+/// Archives the entries up to `last` that the location lacks and this node's log has. They must be committed.
 ///
 /// # Errors
-/// When the store does not answer.
-pub(crate) async fn parts(store: &BackupStore) -> Result<Vec<LogPart>> {
-    let names = store.folder(LOG).names().await?;
-    let mut parts: Vec<_> = names
-        .iter()
-        .filter_map(|name| LogPart::parse(name))
-        .collect();
-    parts.sort();
-    Ok(parts)
-}
-
-/// Returns the last entry that can be restored from a backup that ends with entry `index`.
-pub(crate) fn reach(index: u64, parts: &[LogPart]) -> u64 {
-    parts.iter().fold(index, |reach, part| {
-        let follows = part.first <= reach;
-        if follows { reach.max(part.last) } else { reach }
-    })
-}
-
-/// Returns the first entry of `log` that the store lacks; `None` if it has no backup yet.
-///
-/// # Errors
-/// When the log cannot be read, or the store does not answer.
-pub(crate) async fn next_entry(log: &SegmentLog, store: &BackupStore) -> Result<Option<u64>> {
-    let Some(newest) = manifest::complete(store).await?.pop() else {
-        return Ok(None);
-    };
-    next_after(newest.index, log, store).await.map(Some)
-}
-
-/// Returns the first entry of `log` that the store lacks behind the backup that is being made; `None` if there is
-/// none. A long backup is complete only after the log has dropped the entries that follow it.
-///
-/// # Errors
-/// As [`next_entry`].
-pub(crate) async fn next_after_begun(log: &SegmentLog, store: &BackupStore) -> Result<Option<u64>> {
-    let names = store.folder(BEGUN).names().await?;
-    let begun = names.iter().filter_map(|name| BackupName::parse(name));
-    // Node 0 stands for a restore.
-    let Some(newest) = begun.filter(|name| name.node > 0).max() else {
-        return Ok(None);
-    };
-    let next = next_after(newest.index, log, store).await?;
-    // Without the entry before it, this is a backup that broke off long ago.
-    let before = log.read(next - 1..next, 1).context("reading the log")?;
-    Ok((!before.is_empty()).then_some(next))
-}
-
-/// Returns the first entry of `log` that the store lacks, for a backup that ends with entry `index`.
-async fn next_after(index: u64, log: &SegmentLog, store: &BackupStore) -> Result<u64> {
-    let parts = parts(store).await?;
-    let reach = reach(index, &parts);
-    if let Some(part) = parts.iter().find(|part| part.last == reach) {
-        let kept = match part.read(store).await {
-            Ok(kept) => kept,
-            Err(error) => {
-                let error = format!("{error:#}");
-                tracing::warn!(error, "the log since the latest backup is kept again");
-                return Ok(index + 1);
-            }
-        };
-        let own = log.read(reach..reach + 1, 1).context("reading the log")?;
-        if kept.last() != own.last() {
-            // Another history, or this node is behind. Then some entries are kept twice.
-            return Ok(index + 1);
-        }
-    }
-    Ok(reach + 1)
-}
-
-/// Copies the entries from `next` to `last`, which must be committed, and moves `next` behind them. Returns
-/// false if the log of the node does not have them any more.
-///
-/// # Errors
-/// When the log cannot be read, the node's disk has little room, or the store does not answer.
-pub(crate) async fn keep(
+/// When the log cannot be read, the node's disk has little free space, or the store fails.
+pub(crate) async fn extend(
     source: &BackupSource,
-    store: &BackupStore,
-    next: &mut u64,
+    owned: &mut OwnedLocation,
     last: u64,
     pace: &Pace,
-) -> Result<bool> {
-    while *next <= last {
-        let (log, first) = (source.stores.log.clone(), *next);
+) -> Result<()> {
+    let Some(mut first) = first_missing(source, owned)? else {
+        return Ok(());
+    };
+    while first < last {
+        let log = source.stores.log.clone();
         let reading = tokio::task::spawn_blocking(move || {
-            let before = log.read(first - 1..first, 1)?;
-            let entries = log.read(first..last + 1, PART_BYTES)?;
-            std::io::Result::Ok((before, entries))
+            let mut entries = log.read(first..first + 1, 1)?;
+            if !entries.is_empty() {
+                entries.extend(log.read(first + 1..last + 1, SEGMENT_BYTES)?);
+            }
+            std::io::Result::Ok(entries)
         });
-        let (mut entries, new) = reading.await?.context("reading the log")?;
-        if entries.is_empty() || new.is_empty() {
-            return Ok(false);
-        }
-        let end = first + new.len() as u64 - 1;
-        entries.extend(new);
-        let bytes = encode(&entries)?;
-        source.check_room(store, bytes.len() as u64)?;
-        pace.pass(bytes.len()).await;
-        let part = LogPart {
-            first: first - 1,
-            last: end,
-            sha256: Checksum::of(&bytes),
+        let entries = reading.await?.context("reading the log")?;
+        let Some((segment, bytes)) = build(owned.timeline.id, &entries)? else {
+            break;
         };
-        store.write_whole(&part.name(), bytes).await?;
-        *next = end + 1;
-    }
-    Ok(true)
-}
-
-/// Deletes the parts that no kept backup needs: those that end at `index` or before.
-///
-/// # Errors
-/// When the store does not answer.
-pub(crate) async fn forget(store: &BackupStore, index: u64) -> Result<()> {
-    for part in parts(store).await? {
-        if part.last <= index {
-            store.delete(&part.name()).await?;
-        }
+        source.check_room(&owned.store, bytes.len() as u64)?;
+        pace.pass(bytes.len()).await;
+        owned.store.write_whole(&segment.path(), bytes).await?;
+        first = segment.last;
+        owned.catalog.segments.push(segment);
     }
     Ok(())
+}
+
+/// Returns the entry with which the next segment begins. The backup before the latest counts, so that moments
+/// between the two can be restored. So does a running backup, because the log may be purged before its end.
+fn first_missing(source: &BackupSource, owned: &OwnedLocation) -> Result<Option<u64>> {
+    let history = owned.history();
+    let running = owned
+        .catalog
+        .begun
+        .last()
+        .filter(|name| name.timeline == owned.timeline.id);
+    let backups = history.backups.iter().rev().take(2).chain(running);
+    let mut ends: Vec<u64> = backups.map(|name| history.reach(name).index).collect();
+    ends.sort_unstable();
+    for end in ends {
+        if source.entry(end)?.is_some() {
+            return Ok(Some(end));
+        }
+    }
+    Ok(None)
+}
+
+/// Encodes `entries` up to the last one with a command; `None` if only the first has one.
+fn build(timeline: TimelineId, entries: &[(u64, Bytes)]) -> Result<Option<(Segment, Bytes)>> {
+    for (place, (last, entry)) in entries.iter().enumerate().skip(1).rev() {
+        let Some(stamp) = entry_stamp(entry)? else {
+            continue;
+        };
+        let bytes = encode(&entries[..=place])?;
+        let segment = Segment {
+            timeline,
+            first: entries[0].0,
+            last: *last,
+            end: *last,
+            digests: (digest(&entries[0].1), digest(entry)),
+            written_ms: stamp.0,
+            sha256: Checksum::of(&bytes),
+        };
+        return Ok(Some((segment, bytes)));
+    }
+    Ok(None)
 }
 
 fn encode(entries: &[(u64, Bytes)]) -> Result<Bytes> {
@@ -211,21 +213,6 @@ fn decode(mut bytes: Bytes) -> Result<Vec<(u64, Bytes)>> {
 mod tests {
     use super::*;
 
-    fn part(first: u64, last: u64) -> LogPart {
-        LogPart {
-            first,
-            last,
-            sha256: "a".to_owned(),
-        }
-    }
-
-    #[test]
-    fn a_hole_ends_what_can_be_restored() {
-        let parts = [part(3, 5), part(5, 9), part(9, 10), part(11, 20)];
-        let reached = [2, 3, 7, 10, 11, 30].map(|index| reach(index, &parts));
-        assert_eq!(reached, [2, 10, 10, 10, 20, 30]);
-    }
-
     #[test]
     fn entries_are_read_as_they_were_written() {
         let entries = vec![(7, Bytes::from_static(b"one")), (8, Bytes::new())];
@@ -236,10 +223,14 @@ mod tests {
     }
 
     #[test]
-    fn a_name_tells_the_entries() {
-        let name = part(3, 5).name();
-        let name = name.strip_prefix("log/").unwrap();
-        assert_eq!(LogPart::parse(name), Some(part(3, 5)));
-        assert_eq!(LogPart::parse("3-5"), None);
+    fn names_are_parsed_as_they_are_written() {
+        for name in [
+            "3-5-a",
+            "3-5-a-2.0000000b-0000000000000001-0000000000000002-9",
+        ] {
+            assert_eq!(Segment::parse(name).unwrap().path(), format!("log/{name}"));
+        }
+        assert_eq!(Segment::parse("3-5"), None);
+        assert_eq!(Segment::parse("3-5-a-2"), None);
     }
 }

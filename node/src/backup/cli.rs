@@ -3,13 +3,15 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
+use model::timeline::TimelineId;
 
+use crate::backup::store::BackupAccess;
 use crate::config::cli::Output;
-use crate::config::settings::{Config, S3Config};
+use crate::config::settings::Config;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
-    /// `list` shows the backups that there are. Without it, one is made.
+    /// Without an action, a backup is made.
     #[arg(value_enum)]
     pub(crate) action: Option<BackupAction>,
     /// Data directory of the running node that makes the backup.
@@ -17,22 +19,27 @@ pub(crate) struct BackupArgs {
     pub(crate) data: Option<PathBuf>,
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub(crate) output: Output,
-    /// Where the backups are: a directory, or s3://BUCKET/FOLDER. Default: the cluster's setting `backup.to`.
-    #[arg(long, visible_alias = "from", value_name = "PLACE")]
+    /// The backup location: a directory, or s3://BUCKET/FOLDER. Default: the cluster's setting `backup.to`.
+    #[arg(long, visible_alias = "from", value_name = "LOCATION")]
     pub(crate) to: Option<String>,
-    /// Deletes older backups than the latest KEEP afterwards.
+    /// Afterwards, deletes all but the latest KEEP backups, including scheduled ones.
     #[arg(long)]
     pub(crate) keep: Option<usize>,
-    /// Copies the videos and covers, too. Without this, a restored cluster needs the same bucket.
+    /// Also copies the videos and covers. Without this, a restored cluster needs the same bucket.
     #[arg(long)]
     pub(crate) with_blobs: bool,
     #[command(flatten)]
-    pub(crate) server: ServerArgs,
+    pub(crate) access: AccessArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum BackupAction {
+    /// Shows the backups and timelines in the location.
     List,
+    /// Takes the location over from a copy of this cluster: starts a new timeline, and makes a backup.
+    Claim,
+    /// Writes a new encryption key to --key-file.
+    Keygen,
 }
 
 #[derive(Debug, Args)]
@@ -40,51 +47,58 @@ pub(crate) struct RestoreArgs {
     /// The data directory of the new cluster's first node: empty or missing.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: PathBuf,
-    /// Where the backups are: a directory, or s3://BUCKET/FOLDER. Or the data directory of one stopped node.
-    /// Default, for --dry-run and --drill beside a running node: where its cluster keeps them.
-    #[arg(long, value_name = "PLACE")]
+    /// The backup location (a directory, or s3://BUCKET/FOLDER), or the data directory of one stopped node. It is
+    /// only read. Default, for --dry-run and --drill beside a running node: its cluster's `backup.to`.
+    #[arg(long, value_name = "LOCATION")]
     pub(crate) from: Option<String>,
-    /// The cluster that was backed up, if there are several in that place.
+    /// The id of the cluster to restore, if the location has several.
     #[arg(long)]
     pub(crate) cluster: Option<String>,
-    /// The name of a backup, as `yin backup list` shows it. Default: the latest one that fits.
+    /// The timeline to restore, as `yin backup list` shows it. Default: the latest.
+    #[arg(long)]
+    pub(crate) timeline: Option<TimelineId>,
+    /// Restores this backup; with --index, --time or --latest, also the log after it.
     #[arg(long)]
     pub(crate) backup: Option<String>,
-    /// Restores all up to this log entry, and nothing after it.
+    /// Restores everything up to and including this log entry.
     #[arg(long, conflicts_with_all = ["time", "latest"])]
     pub(crate) index: Option<u64>,
-    /// Restores all that was written until this time, with its zone: 2026-12-22T07:15:00Z, or …+08:00.
+    /// Restores everything that was written until this time, with its zone: 2026-12-22T07:15:00Z, or …+08:00.
     #[arg(long, conflicts_with = "latest")]
     pub(crate) time: Option<jiff::Timestamp>,
-    /// Restores all up to the end of the log that was kept.
+    /// Restores up to the end of the archived log. This is the default, except with --backup.
     #[arg(long)]
     pub(crate) latest: bool,
-    /// Restores everything into a temporary folder, says what would be there, and deletes it again.
+    /// Restores into a temporary folder, reports the result, and deletes it again.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// As --dry-run. Also starts the restored cluster on this machine only, without a bucket, and asks it.
+    /// As --dry-run. Also verifies the copied videos, and starts and queries the restored cluster, on loopback and
+    /// without a bucket.
     #[arg(long)]
     pub(crate) drill: bool,
-    /// Puts the copied videos and covers into the bucket, as far as they are missing there.
+    /// Copies the videos and covers that the bucket lacks from the backup.
     #[arg(long)]
     pub(crate) with_blobs: bool,
-    /// Goes on if videos or later log entries are damaged in the backup, and leaves those out. Without this, any
-    /// damage ends the command before it writes anything.
-    #[arg(long)]
-    pub(crate) despite_damage: bool,
-    /// Where the new node is, e.g. a data centre.
+    /// Restores as much as possible if parts of the backup are missing or corrupt, and exits with 0 despite
+    /// warnings. Without this, such a restore fails, and one with warnings exits with 3.
+    #[arg(long, alias = "despite-damage")]
+    pub(crate) allow_incomplete: bool,
+    /// The zone of the new node, for example a data centre.
     #[arg(long, default_value = "")]
     pub(crate) zone: String,
     #[command(flatten)]
-    pub(crate) server: ServerArgs,
+    pub(crate) access: AccessArgs,
 }
 
-/// How to reach the S3 server. `yin serve` has the same flags.
-#[derive(Debug, Args)]
-pub(crate) struct ServerArgs {
-    /// Configuration file of a node, for its part [s3].
+/// How a command without a running node reaches backups and videos.
+#[derive(Debug, Default, Args)]
+pub(crate) struct AccessArgs {
+    /// Configuration file of a node, for its sections `s3` and `backup`.
     #[arg(long, env = "YIN_CONFIG")]
     pub(crate) config: Option<PathBuf>,
+    /// File with the encryption key of the backups. Default: `backup.key_file` in the configuration file.
+    #[arg(long)]
+    pub(crate) key_file: Option<PathBuf>,
     /// Address of the S3 server.
     #[arg(long, env = "YIN_S3_ENDPOINT")]
     pub(crate) s3_endpoint: Option<String>,
@@ -98,16 +112,21 @@ pub(crate) struct ServerArgs {
     pub(crate) s3_path_style: Option<bool>,
 }
 
-impl ServerArgs {
-    /// Returns the settings of the S3 server.
+impl AccessArgs {
+    /// Returns whether the operator said where the videos are.
+    pub(crate) fn names_video_bucket(&self) -> bool {
+        self.config.is_some() || self.s3_endpoint.is_some() || self.s3_bucket.is_some()
+    }
+
+    /// Returns the settings in the configuration file, overridden by the flags.
     ///
     /// # Errors
     /// When the configuration file cannot be read.
-    pub(crate) fn settings(&self) -> Result<S3Config> {
-        let mut s3 = match &self.config {
-            Some(path) => Config::read(path)?.s3,
-            None => S3Config::default(),
-        };
+    pub(crate) fn read(&self) -> Result<BackupAccess> {
+        let config = self.config.as_deref().map(Config::read).transpose()?;
+        let mut access = BackupAccess::of(&config.unwrap_or_default());
+        access.backup.key_file = self.key_file.clone().or(access.backup.key_file);
+        let s3 = &mut access.videos;
         if self.s3_endpoint.is_some() {
             s3.endpoint.clone_from(&self.s3_endpoint);
         }
@@ -118,6 +137,6 @@ impl ServerArgs {
             s3.region.clone_from(region);
         }
         s3.path_style = self.s3_path_style.unwrap_or(s3.path_style);
-        Ok(s3)
+        Ok(access)
     }
 }

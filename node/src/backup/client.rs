@@ -3,7 +3,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::admin::backups::BackupRequest;
 use crate::admin::client;
@@ -11,11 +11,11 @@ use crate::admin::settings::SettingsShape;
 use crate::admin::shapes::StatusShape;
 use crate::admin::table::table;
 use crate::backup::cli::{BackupAction, BackupArgs};
+use crate::backup::encryption::BackupKey;
 use crate::backup::listing::{self, ListedBackup};
+use crate::backup::location::BackupLocation;
 use crate::backup::make::BackupProgress;
 use crate::backup::manifest::calendar_time;
-use crate::backup::restore;
-use crate::backup::store::BackupStore;
 use crate::config::cli::AdminArgs;
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -26,24 +26,35 @@ const LINE: usize = 60;
 /// Runs the command.
 ///
 /// # Errors
-/// When the backup is incomplete, or the place does not answer.
+/// When the backup is incomplete, or the location does not answer.
 pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
-    if flags.action == Some(BackupAction::List) {
-        return list(flags).await;
+    match flags.action {
+        Some(BackupAction::List) => return list(flags).await,
+        Some(BackupAction::Keygen) => return keygen(flags),
+        Some(BackupAction::Claim) | None => {}
     }
+    ensure!(
+        flags.access.key_file.is_none(),
+        "the node makes the backup with its own key: set key_file in the section [backup] of its configuration file"
+    );
     let data = flags.data.as_deref();
     let data = data.context("name the data directory of the running node with --data")?;
-    let to = flags.to.as_deref().map(restore::place).transpose()?;
+    let to = flags
+        .to
+        .as_deref()
+        .map(BackupLocation::from_argument)
+        .transpose()?;
     let asked = BackupRequest {
-        to: to.map(|place| place.to_string()),
+        to: to.map(|location| location.to_string()),
         keep: flags.keep,
         with_blobs: flags.with_blobs,
+        is_claim: flags.action == Some(BackupAction::Claim),
     };
     let number: u64 = client::request(data, "/backup", Some(&asked)).await?;
     let progress = finish(data, number).await?;
     let Some(name) = &progress.name else {
         let why = progress.error.unwrap_or_default();
-        bail!("the backup is incomplete: {why}");
+        bail!(why);
     };
     let mut text = format!(
         "backup {name}: {} MiB, of which {} MiB were new",
@@ -58,7 +69,27 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
         );
         text.push_str(&warning);
     }
+    for warning in &progress.warnings {
+        text.push_str("\nwarning: ");
+        text.push_str(warning);
+    }
     crate::print(&admin(flags, data), &progress, |_| text.clone())
+}
+
+fn keygen(flags: &BackupArgs) -> Result<()> {
+    let path = flags.access.key_file.as_deref();
+    let path = std::path::absolute(path.context("name the new file with --key-file")?)?;
+    BackupKey::generate(&path)?;
+    println!(
+        "Wrote a new key to {0}.\n\
+         1. Keep a copy outside the cluster, for example in a password manager. Without it, no encrypted backup \
+         can be restored.\n\
+         2. Copy the file to every node, add this to the configuration file, and restart the node:\n\n\
+         [backup]\nkey_file = \"{0}\"\n\n\
+         3. Set backup.to to a location that has no unencrypted backups of this cluster.",
+        path.display()
+    );
+    Ok(())
 }
 
 /// Waits for the end of a backup, and shows a bar meanwhile.
@@ -105,13 +136,12 @@ fn bar(progress: &BackupProgress) -> String {
 async fn list(flags: &BackupArgs) -> Result<()> {
     let data = flags.data.as_deref();
     let backups = match (&flags.to, data) {
-        (Some(place), _) => {
-            let place = restore::place(place)?;
-            let root = BackupStore::open(&place, &flags.server.settings()?)?;
-            listing::of_place(&root).await?
+        (Some(location), _) => {
+            let location = BackupLocation::from_argument(location)?;
+            listing::of_location(&flags.access.read()?.open(&location)?).await?
         }
         (None, Some(data)) => client::request(data, "/backups", None::<&()>).await?,
-        (None, None) => bail!("name the place with --from, or a running node with --data"),
+        (None, None) => bail!("name the location with --from, or a running node with --data"),
     };
     let admin = admin(flags, data.unwrap_or(Path::new("")));
     crate::print(&admin, &backups, |backups| rows(backups))
@@ -120,8 +150,8 @@ async fn list(flags: &BackupArgs) -> Result<()> {
 /// Returns the id of the cluster of the running node in `data`, and where it keeps its backups.
 ///
 /// # Errors
-/// When no node is running there, or its cluster has no place for backups.
-pub(crate) async fn scheduled_place(data: &Path) -> Result<(String, String)> {
+/// When no node is running there, or its cluster has no backup location.
+pub(crate) async fn scheduled_location(data: &Path) -> Result<(String, String)> {
     let status: StatusShape = client::request(data, "/status", None::<&()>).await?;
     let all: SettingsShape = client::request(data, "/config", None::<&()>).await?;
     let mut settings = all.settings.into_iter();
@@ -130,7 +160,7 @@ pub(crate) async fn scheduled_place(data: &Path) -> Result<(String, String)> {
     let place = place.filter(|place| !place.is_empty());
     Ok((
         status.cluster_id,
-        place.context("this cluster has no place for backups")?,
+        place.context("this cluster has no backup location")?,
     ))
 }
 
@@ -138,24 +168,39 @@ fn rows(backups: &[ListedBackup]) -> String {
     if backups.is_empty() {
         return "no backups".to_owned();
     }
-    let header = ["cluster", "backup", "made", "state", "up to entry"].map(str::to_owned);
+    let header = [
+        "cluster",
+        "backup",
+        "timeline",
+        "log entry",
+        "restorable up to",
+    ]
+    .map(str::to_owned);
     let rows = backups.iter().map(|backup| {
-        let made = backup.made_ms.map(|ms| calendar_time(ms).to_string());
-        let (state, reach) = if backup.is_complete {
-            let reach = format!("{}, by the log {}", backup.index, backup.restorable_index);
-            ("complete", reach)
+        let reach = if backup.is_complete {
+            format!(
+                "{} (entry {})",
+                calendar_time(backup.restorable_ms),
+                backup.restorable_index
+            )
         } else {
-            ("INCOMPLETE", "-".to_owned())
+            "INCOMPLETE".to_owned()
         };
+        // The lines below the table have the whole id.
+        let cluster = backup.cluster.chars().take(8).collect();
         [
-            backup.cluster.clone(),
+            cluster,
             backup.name.clone(),
-            made.unwrap_or_default(),
-            state.to_owned(),
+            backup.timeline.clone(),
+            backup.index.to_string(),
             reach,
         ]
     });
-    table(std::iter::once(header).chain(rows))
+    format!(
+        "{}\n\n{}",
+        table(std::iter::once(header).chain(rows)),
+        listing::timelines(backups)
+    )
 }
 
 fn admin(flags: &BackupArgs, data: &Path) -> AdminArgs {

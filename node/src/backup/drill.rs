@@ -11,9 +11,10 @@ use tokio::time::{Instant, sleep};
 use crate::admin::client;
 use crate::admin::shapes::VerifyShape;
 use crate::backup::founder::Restored;
-use crate::backup::place::BackupPlace;
-use crate::backup::restore::{self, RestoreOrder, RestoreSource};
-use crate::config::settings::S3Config;
+use crate::backup::location::BackupLocation;
+use crate::backup::plan::Selection;
+use crate::backup::restore::{self, RestoreOrder, RestoreSource, Videos};
+use crate::backup::source::BackupSource;
 use crate::data::directory::is_there;
 
 /// Tells a node that it is part of a drill, and makes no backups.
@@ -87,37 +88,40 @@ fn remove(path: &Path) -> Result<()> {
     }
 }
 
-/// Restores the latest backup of the cluster in `place` beside the node in `data`, and asks it. `spare_bytes` have
-/// to stay free on the disk.
+/// Restores the latest moment in `location` beside the running node, and queries the result.
 ///
 /// # Errors
-/// When it cannot be restored, or its counters are wrong.
+/// When anything in it is missing or corrupt, or its counters are wrong.
 pub(crate) async fn run(
-    data: &Path,
-    place: &BackupPlace,
-    cluster_id: &str,
-    s3: &S3Config,
+    source: &BackupSource,
+    location: &BackupLocation,
     mib_per_s: u64,
-    spare_bytes: u64,
 ) -> Result<()> {
     let order = RestoreOrder {
-        from: RestoreSource::Backups(place.clone()),
-        cluster: Some(cluster_id.to_owned()),
-        backup: None,
-        target: None,
-        with_blobs: false,
-        despite_damage: false,
+        from: RestoreSource::Backups(location.clone()),
+        selection: Selection {
+            cluster: Some(source.cluster_id.clone()),
+            ..Selection::default()
+        },
+        access: source.access.clone(),
+        videos: Videos::Verify,
+        allow_incomplete: false,
         mib_per_s: Some(mib_per_s),
-        spare_bytes,
+        spare_bytes: source.reserve.bytes(),
         zone: String::new(),
         tell: |text| tracing::info!("{text}"),
     };
     let began = Instant::now();
-    let restored = rehearse(data, SCHEDULED, &order, s3, true).await?;
+    let restored = rehearse(source.directory.path(), SCHEDULED, &order, true).await?;
+    ensure!(
+        restored.warnings.is_empty(),
+        "{}",
+        restored.warnings.join("; ")
+    );
     tracing::info!(
-        index = restored.index,
+        index = restored.moment.index,
         seconds = began.elapsed().as_secs(),
-        "the latest backup was restored beside this node, and is sound"
+        "the test restore succeeded"
     );
     Ok(())
 }
@@ -130,7 +134,6 @@ pub(crate) async fn rehearse(
     data: &Path,
     name: &str,
     order: &RestoreOrder,
-    s3: &S3Config,
     is_drill: bool,
 ) -> Result<Restored> {
     let path = data.join(name);
@@ -138,11 +141,7 @@ pub(crate) async fn rehearse(
     let around = (!is_there(data)?).then(|| data.to_owned());
     std::fs::create_dir_all(&path).with_context(|| format!("making {}", path.display()))?;
     let folder = DrillFolder { path, around };
-    let order = RestoreOrder {
-        with_blobs: false,
-        ..order.clone()
-    };
-    let rehearsed = rehearse_in(&folder.path, data, &order, s3, is_drill).await;
+    let rehearsed = rehearse_in(&folder.path, data, order, is_drill).await;
     // Many files are deleted, and the node goes on meanwhile.
     let deleted = tokio::task::spawn_blocking(move || drop(folder)).await;
     deleted.context("deleting what was restored")?;
@@ -154,10 +153,9 @@ async fn rehearse_in(
     path: &Path,
     data: &Path,
     order: &RestoreOrder,
-    s3: &S3Config,
     is_drill: bool,
 ) -> Result<Restored> {
-    let restored = restore::restore(path, order, s3).await?;
+    let restored = restore::restore(path, order).await?;
     let count = restored.report.difference_count;
     ensure!(count == 0, "the restored data has {count} wrong counters");
     if is_drill {

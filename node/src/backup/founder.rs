@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use model::cluster::{self, Identity, NodeInfo};
 use model::error::Fault;
 use model::id::NodeId;
+use model::timeline::{self, Cause, StartTimeline};
 use model::verify::{self, Report};
 use model::{level, refounding, time};
 use raft::refounding::{LeftOut, Replay, ReplayTarget, found};
@@ -21,15 +22,18 @@ use tokio::task::block_in_place;
 use transport::identity::{Authority, CertificateRequest, SealKey};
 use transport::network::PeerId;
 
-use crate::backup::archive::LogPart;
-use crate::backup::manifest;
+use crate::backup::archive::Segment;
+use crate::backup::catalog::Moment;
 use crate::backup::store::BackupStore;
+use crate::backup::{manifest, ownership};
 use crate::data::directory::{Base64, DataDirectory, StoredIdentity};
 use crate::membership::init;
 use crate::random;
 
 /// There while a directory is incomplete. A restore that broke off can begin again in it.
 const UNFINISHED: &str = "restoring";
+/// The working copy of a stopped node that is restored.
+pub(crate) const SOURCE: &str = "source";
 /// So many bytes of a log are read at once.
 const READ_BYTES: usize = 8 << 20;
 /// The new log is empty, so its first file need not be large.
@@ -54,8 +58,8 @@ pub(crate) struct NewDirectory(pub(crate) DataDirectory);
 
 /// The entries after those in the copied state.
 pub(crate) enum LaterEntries {
-    /// Kept beside the backup.
-    Kept(BackupStore, Vec<LogPart>),
+    /// A verified chain of segments.
+    Archived(BackupStore, Vec<Segment>),
     /// In the log of the node that was copied.
     OfNode(Arc<SegmentLog>),
 }
@@ -65,9 +69,8 @@ pub(crate) struct Replayed {
     state: Arc<dyn StateStore>,
     /// The node that was copied.
     owner: DirectoryOwner,
-    /// The last entry that was taken, and when the last write in it happened.
-    pub(crate) index: u64,
-    pub(crate) written_ms: u64,
+    /// The last entry that was applied.
+    pub(crate) moment: Moment,
     pub(crate) left_out: Option<LeftOut>,
 }
 
@@ -84,11 +87,12 @@ impl Replayed {
 /// What the new cluster begins with.
 pub(crate) struct Restored {
     pub(crate) cluster_id: String,
-    /// The last entry that was taken, and when the last write in it happened.
-    pub(crate) index: u64,
-    pub(crate) written_ms: u64,
+    /// The last entry that was applied.
+    pub(crate) moment: Moment,
     pub(crate) left_out: Option<LeftOut>,
     pub(crate) report: Report,
+    /// Where the result differs from the request, or may do so.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl NewDirectory {
@@ -123,7 +127,7 @@ impl NewDirectory {
     pub(crate) fn begin(path: &Path) -> Result<Self> {
         let directory = DataDirectory::lock(path)?;
         Self::check(path)?;
-        for folder in [directory.log(), directory.state()] {
+        for folder in [directory.log(), directory.state(), path.join(SOURCE)] {
             match std::fs::remove_dir_all(&folder) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
                     return Err(error).context("removing what an earlier restore left behind");
@@ -144,23 +148,20 @@ impl NewDirectory {
         &self,
         owner: DirectoryOwner,
         later: &LaterEntries,
-        target: Option<ReplayTarget>,
+        target: ReplayTarget,
     ) -> Result<Replayed> {
         // A node that runs a drill goes on meanwhile.
         let state = block_in_place(|| RocksState::open(&self.0.state(), &owner, state_options()))?;
         let state: Arc<dyn StateStore> = Arc::new(state);
-        let left_out = match target {
-            Some(target) => replay(state.clone(), later, target).await?,
-            None => None,
-        };
+        let left_out = replay(state.clone(), later, target).await?;
         let copied = state.read()?;
         let index = raft::refounding::last_index(&copied.marker)?;
         let written = time::last_stamp(&copied.view)?;
         drop(copied);
         let is_too_new = match target {
-            Some(ReplayTarget::Index(last)) => index > last,
-            Some(ReplayTarget::Time(last)) => written > last,
-            Some(ReplayTarget::End) | None => false,
+            ReplayTarget::Index(last) => index > last,
+            ReplayTarget::Time(last) => written > last,
+            ReplayTarget::End => false,
         };
         ensure!(
             !is_too_new,
@@ -170,27 +171,41 @@ impl NewDirectory {
         Ok(Replayed {
             state,
             owner,
-            index,
-            written_ms: written.0,
+            moment: Moment {
+                index,
+                written_ms: written.0,
+            },
             left_out,
         })
     }
 
-    /// Makes the identity of a new cluster, whose first node owns this directory.
+    /// Makes the identity of a new cluster, whose first node owns this directory. Its timeline follows
+    /// `latest_number`, the highest one in the backup location.
     ///
     /// # Errors
     /// When the copy is damaged, or the disk fails.
-    pub(crate) async fn found(&self, replayed: Replayed, zone: &str) -> Result<Restored> {
+    pub(crate) async fn found(
+        &self,
+        replayed: Replayed,
+        zone: &str,
+        latest_number: u32,
+    ) -> Result<Restored> {
         let directory = &self.0;
         let view = replayed.view()?;
         let new = NewIdentity::make(&view, zone)?;
-        let changes = refounding::refound(&view, &new.cluster, new.info)?;
+        let latest_number = latest_number.max(timeline::current(&view)?.id.number);
+        let timeline = StartTimeline {
+            id: ownership::timeline_after(latest_number),
+            cause: Cause::Restore,
+            shared_index: replayed.moment.index,
+            supersedes: (0, u64::MAX),
+        };
+        let changes = refounding::refound(&view, &new.cluster, new.info, timeline)?;
         drop(view);
         let Replayed {
             state,
             owner,
-            index,
-            written_ms,
+            moment,
             left_out,
         } = replayed;
 
@@ -216,10 +231,10 @@ impl NewDirectory {
         directory.remove(UNFINISHED)?;
         Ok(Restored {
             cluster_id: new.stored.cluster_id,
-            index,
-            written_ms,
+            moment,
             left_out,
             report,
+            warnings: Vec::new(),
         })
     }
 }
@@ -295,18 +310,18 @@ async fn replay(
 ) -> Result<Option<LeftOut>> {
     let mut replay = Replay::new(state, target)?;
     match later {
-        LaterEntries::Kept(store, parts) => {
-            for part in parts {
-                if part.last <= replay.index() {
-                    continue;
-                }
-                if part.first > replay.index() || replay.left_out().is_some() {
+        LaterEntries::Archived(store, segments) => {
+            for segment in segments {
+                if replay.left_out().is_some() {
                     break;
                 }
-                let entries = part.read(store).await?;
-                if replay.fits(&entries)? {
-                    apply(&mut replay, entries)?;
-                }
+                let (entries, end) = (segment.read(store).await?, replay.index());
+                // Manifests from before feature level 6 have no digest, so this is their only link to the log.
+                ensure!(
+                    replay.fits(&entries)?,
+                    "the archived log after entry {end} belongs to another history than this backup: use --index {end}"
+                );
+                apply(&mut replay, entries)?;
             }
         }
         LaterEntries::OfNode(log) => {
@@ -323,7 +338,7 @@ async fn replay(
     if let ReplayTarget::Index(index) = target {
         ensure!(
             end >= index,
-            "the log that was kept ends with entry {end}, so entry {index} cannot be restored: name that one, \
+            "the log ends with entry {end}, so entry {index} cannot be restored: name that one, \
              or use --latest"
         );
     }

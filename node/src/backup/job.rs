@@ -1,50 +1,55 @@
-//! Makes backups inside a running node: on demand, and by the cluster's settings `backup.…`.
+//! Runs the backup tasks inside a node: on demand, and by the cluster's settings `backup.…`.
 //!
-//! One node makes the scheduled ones: `backup.node`, or the first living member that does not lead. In
-//! between it keeps the log, every `backup.log_every_s`. If its log lacks an entry that was not kept yet, no
-//! moment after the last backup can be restored, so it makes a new backup at once.
-use std::sync::atomic::{AtomicBool, Ordering};
+//! One node, the *archiver*, archives the log every `backup.log_every_s` and makes a backup whenever one is due:
+//! by the schedule, on a new timeline, or because the archived log has a gap. If it dies, another takes over.
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use futures_util::future::join_all;
+use gossip::members::MemberList;
+use model::backup::{self, BackupEvent, BackupTask};
 use model::id::NodeId;
+use raft::interface::Consistency;
+use raft::replica::Replica;
+use storage::state::SharedView;
 use tokio::sync::{Notify, watch};
-use tokio::time::{MissedTickBehavior, interval};
-use transport::network::{Handler, PeerId, Service};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio_util::sync::CancellationToken;
+use transport::network::PeerId;
 
-use crate::backup::make::{self, BackupOrder, BackupProgress, BackupSource};
-use crate::backup::manifest::{self, BackupManifest, BackupName};
+use crate::backup::health::BackupHealth;
+use crate::backup::location::BackupLocation;
+use crate::backup::make::{self, BackupOrder, BackupProgress};
 use crate::backup::options::BackupOptions;
-use crate::backup::pace::Pace;
-use crate::backup::safety::{self, BackupRecord, SafetyHandler};
-use crate::backup::store::BackupStore;
-use crate::backup::{archive, drill};
-use crate::config::settings::S3Config;
-use crate::data::bucket::MonitoredBucket;
-use crate::data::log_and_state::LogAndState;
-use crate::serve::background::BackgroundTasks;
+use crate::backup::source::BackupSource;
+use crate::backup::store::BackupAccess;
+use crate::backup::tasks::{self, Survey};
+use crate::backup::{drill, retention};
 use crate::serve::settings::ClusterSettings;
 
-/// How often a node looks at the settings.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How often it looks into the place of the backups, whether one is due.
-const CHECK_EVERY: Duration = Duration::from_secs(60);
-/// How long it waits after a failure.
-const PAUSE: Duration = Duration::from_secs(300);
-/// How often it asks the other nodes for their latest backup.
-const ASK_EVERY: Duration = Duration::from_secs(10);
+/// How often a node checks whether a task is due.
+const TICK: Duration = Duration::from_secs(1);
+/// The pause after an automatic backup or a test restore, and after a failure of either.
+const PAUSE: Duration = Duration::from_secs(5);
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(300);
+/// The longest interval of archiving while the location is not in order, in seconds.
+const RETRY_S: u64 = 10;
+/// With this many new log entries, archiving does not wait for its interval. A node keeps only 20,000 that are
+/// older than its latest snapshot (`raft.keep_entries`).
+const BACKLOG_MAX: u64 = 5_000;
+/// With copies of videos the listing of all files is long, so it is made only this often.
+const LIST_FILES_EVERY: Duration = Duration::from_secs(3_600);
+/// After its start, a node takes members that gossip has not reported yet to be alive for this long.
+const GOSSIP_WITHIN: Duration = Duration::from_secs(10);
+/// How long a stopping node tries to archive the rest of the log, and to record that.
+const FINAL_ARCHIVE_WITHIN: Duration = Duration::from_secs(15);
+const FINAL_REPORT_WITHIN: Duration = Duration::from_secs(1);
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
-/// How often a node looks for a backup behind which it can keep the log, in seconds.
-const FIND_EVERY_S: u64 = 10;
-/// So many log entries are kept at once, even if it is not time for that. A node has only the last 20,000 that
-/// are older than its latest snapshot (`raft.keep_entries`).
-const ENTRIES_WAITING_MAX: u64 = 5_000;
 
 /// The backups of this node. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Backups {
+    pub(crate) access: BackupAccess,
     shared: Arc<SharedBackups>,
 }
 
@@ -55,104 +60,93 @@ struct SharedBackups {
     ordered: Notify,
     /// The latest one that an operator asked for.
     progress: watch::Sender<BackupProgress>,
-    /// Why the latest backup or test restore failed, if it did.
-    failure: watch::Sender<Option<String>>,
-    /// Why the log is not kept, while that lasts.
-    log_failure: watch::Sender<Option<String>>,
-    /// The latest one that this node made.
-    own: watch::Sender<Option<BackupRecord>>,
-    /// The latest one that any node made.
-    latest: watch::Sender<Option<BackupRecord>>,
-    /// The log has a hole behind the latest backup.
-    has_hole: AtomicBool,
+    /// Held during a round of archiving.
+    archiving: tokio::sync::Mutex<()>,
+    /// The result of the latest round; `None` if it failed, or this node is not the archiver.
+    survey: watch::Sender<Option<Survey>>,
+    /// Why the latest round failed, if the cluster's state could not record that.
+    unreported: watch::Sender<Option<String>>,
 }
 
 /// What the job needs of the running node.
 pub(crate) struct BackupJob {
-    pub(crate) background: BackgroundTasks,
-    source: BackupSource,
-    settings: ClusterSettings,
-    s3: S3Config,
+    pub(crate) source: BackupSource,
+    pub(crate) settings: ClusterSettings,
+    pub(crate) members: watch::Receiver<Arc<MemberList>>,
+    pub(crate) started: Instant,
 }
 
 impl BackupJob {
-    pub(crate) fn new(
-        background: &BackgroundTasks,
-        stores: &LogAndState,
-        bucket: &MonitoredBucket,
-        settings: &ClusterSettings,
-    ) -> Self {
-        Self {
-            background: background.clone(),
-            source: BackupSource {
-                stores: stores.clone(),
-                directory: background.directory.clone(),
-                replica: background.replica.clone(),
-                blobs: bucket.blobs.clone(),
-                reserve: background.reserve.clone(),
-            },
-            settings: settings.clone(),
-            s3: bucket.s3().clone(),
-        }
-    }
-
     fn options(&self) -> BackupOptions {
         self.settings.used().backup.clone()
     }
 
-    /// Returns the folder of this cluster in the place of the scheduled backups, if this node makes them.
-    fn scheduled(&self, options: &BackupOptions) -> Result<Option<BackupStore>> {
-        let place = options.place().map_err(anyhow::Error::msg)?;
-        let Some(place) = place.filter(|_| self.is_chosen(options)) else {
-            return Ok(None);
-        };
-        let store = BackupStore::open(&place, &self.s3)?;
-        Ok(Some(store.folder(&self.cluster_id()?)))
+    /// Returns `backup.to`, if this node is the archiver.
+    async fn duty(&self, options: &BackupOptions) -> Option<BackupLocation> {
+        let location = options.location().ok()??;
+        // A node that cannot read its state leaves the work to others.
+        let previous = backup::status(&local_view(&self.source.replica).await.ok()?)
+            .ok()?
+            .restorable;
+        let archiver = self.archiver(options, previous.map(|point| point.node));
+        (archiver == Some(self.source.me)).then_some(location)
     }
 
-    fn cluster_id(&self) -> Result<String> {
-        let identity = self.source.directory.identity()?;
-        Ok(identity.context("this node has no identity")?.cluster_id)
-    }
-
-    fn is_chosen(&self, options: &BackupOptions) -> bool {
-        let me = self.background.me;
-        let status = self.background.replica.status();
-        // A restored cluster has the setting of the old one, but not its nodes.
-        let named = options.node.map(NodeId);
-        if let Some(node) = named.filter(|node| status.addresses.contains_key(node)) {
-            return me == node;
-        }
-        let members = self.background.members.borrow();
-        let is_alive = |node: &NodeId| {
-            *node == me || members.get(&PeerId(node.0)).is_some_and(|it| it.is_alive)
+    /// Returns the first living node of: `backup.node`, the previous archiver if it votes, the voters that do
+    /// not lead, and the leader. A directory may exist on one node only, so the choice should seldom change.
+    fn archiver(&self, options: &BackupOptions, previous: Option<NodeId>) -> Option<NodeId> {
+        let (status, members) = (self.source.replica.status(), self.members.borrow());
+        let is_alive = |node: &NodeId| match members.get(&PeerId(node.0)) {
+            _ if *node == self.source.me => true,
+            Some(member) if member.is_alive => true,
+            _ => self.started.elapsed() < GOSSIP_WITHIN,
         };
-        let mut others = status.addresses.keys().copied();
-        let first = others.find(|node| is_alive(node) && status.leader != Some(*node));
-        status.leader.is_some() && first.or(status.leader) == Some(me)
+        let named = options
+            .node
+            .map(NodeId)
+            .filter(|node| status.addresses.contains_key(node));
+        let previous = previous.filter(|node| status.voters.contains(node));
+        let followers = status
+            .voters
+            .iter()
+            .copied()
+            .filter(|node| status.leader.is_some_and(|it| it != *node));
+        named
+            .into_iter()
+            .chain(previous)
+            .chain(followers)
+            .chain(status.leader)
+            .find(is_alive)
     }
 }
 
 impl Backups {
-    /// Returns the service that tells other nodes about this one.
-    pub(crate) fn service(&self, stores: &LogAndState) -> (Service, Arc<dyn Handler>) {
-        SafetyHandler::service(stores, self.shared.own.subscribe())
+    pub(crate) fn new(access: BackupAccess) -> Self {
+        Self {
+            access,
+            ..Self::default()
+        }
     }
 
-    /// Returns how far the latest backup is that an operator asked for.
+    /// Returns the progress of the latest backup that an operator asked for.
     pub(crate) fn progress(&self) -> BackupProgress {
         self.shared.progress.borrow().clone()
     }
 
-    /// Returns why the latest backup or test restore of this node failed, and why it cannot keep the log.
-    pub(crate) fn failures(&self) -> Vec<String> {
-        let failures = [&self.shared.failure, &self.shared.log_failure].into_iter();
-        failures.filter_map(|why| why.borrow().clone()).collect()
-    }
-
-    /// Returns the latest complete backup of the cluster, as far as this node knows.
-    pub(crate) fn latest(&self) -> Option<BackupRecord> {
-        self.shared.latest.borrow().clone()
+    /// Returns the health of the cluster's backups.
+    ///
+    /// # Errors
+    /// When this node cannot read its state.
+    pub(crate) async fn health(
+        &self,
+        replica: &Replica,
+        options: &BackupOptions,
+    ) -> Result<BackupHealth> {
+        let mut health = BackupHealth::of(&local_view(replica).await?, options)?;
+        health
+            .warnings
+            .extend(self.shared.unreported.borrow().clone());
+        Ok(health)
     }
 
     /// Asks for a backup. Returns its number, see [`BackupProgress`]. A scheduled one that is under way ends
@@ -192,33 +186,31 @@ impl Backups {
         order.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Works until the node stops.
-    pub(crate) async fn run(self, job: BackupJob) {
+    /// Works until `stop`.
+    pub(crate) async fn run(self, job: BackupJob, stop: CancellationToken) {
         // A restored cluster has the settings of the old one, so it would make backups, too.
         match drill::is_drilled() {
             Ok(false) => {}
             Ok(true) => return,
             Err(error) => {
-                tracing::error!(%error, "this node of a drill may stay when its starter is gone");
+                tracing::error!(%error, "the node of this test restore may outlive its parent process");
                 return;
             }
         }
-        let directory = &job.source.directory;
-        let data = directory.path();
-        let begun = make::remove_leftovers(data).and_then(|()| drill::remove_leftovers(data));
-        match begun.and_then(|()| directory.last_backup()) {
-            Ok(last) => drop(self.shared.own.send_replace(last)),
-            Err(error) => tracing::warn!(
+        let data = job.source.directory.path();
+        if let Err(error) =
+            make::remove_leftovers(data).and_then(|()| drill::remove_leftovers(data))
+        {
+            tracing::warn!(
                 error = format!("{error:#}"),
-                "this node has forgotten its latest backup"
-            ),
+                "files of an interrupted backup remain"
+            );
         }
-        let stop = job.background.stop.clone();
         let work = async {
             tokio::join!(
                 self.make_backups(&job),
-                self.keep_log(&job),
-                self.ask_others(&job)
+                self.archive_log(&job),
+                self.publish_health(&job)
             )
         };
         tokio::select! {
@@ -227,11 +219,53 @@ impl Backups {
         }
     }
 
+    /// Archives the rest of the log. Call it after the last request of a client. Every node does so, because all
+    /// may be stopping at the same time. A failure of the archiver is stored for `yin drain`.
+    pub(crate) async fn finish(&self, job: &BackupJob) {
+        let (source, options) = (&job.source, job.options());
+        let is_archiver = job.duty(&options).await.is_some();
+        let archiving = async {
+            let Ok(Some(location)) = options.location() else {
+                return Ok(());
+            };
+            let _round = self.shared.archiving.lock().await;
+            let survey = tasks::archive_rest(source, &location, &options).await?;
+            if let Some(survey) = survey.filter(|_| is_archiver) {
+                // The next archiver reports it if this node cannot.
+                let _ = timeout(
+                    FINAL_REPORT_WITHIN,
+                    tasks::report_archiving(source, &location, &Ok(survey)),
+                )
+                .await;
+            }
+            anyhow::Ok(())
+        };
+        let archived = timeout(FINAL_ARCHIVE_WITHIN, archiving).await;
+        let archived = archived.context("the backup location does not respond");
+        let failure = archived.flatten().err().map(|error| format!("{error:#}"));
+        match &failure {
+            Some(error) if is_archiver => {
+                tracing::error!(error, "the latest writes are not in the backup")
+            }
+            Some(error) => tracing::warn!(error, "the rest of the log is left to the archiver"),
+            None => {}
+        }
+        if let Err(error) = source
+            .directory
+            .save_unarchived(failure.filter(|_| is_archiver))
+        {
+            tracing::warn!(
+                error = format!("{error:#}"),
+                "the result of archiving was not stored"
+            );
+        }
+    }
+
     async fn make_backups(&self, job: &BackupJob) {
-        let mut ticks = interval(LOOK_EVERY);
+        let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // The settings at the last look into the place, and when the next one is due.
-        let mut checked: Option<(BackupOptions, Instant)> = None;
+        // No automatic work before this time, unless the settings change.
+        let mut pause: Option<(BackupOptions, Instant)> = None;
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
@@ -242,55 +276,55 @@ impl Backups {
                 continue;
             }
             let options = job.options();
-            let is_early = checked
+            if pause
                 .as_ref()
-                .is_some_and(|(then, next)| *then == options && Instant::now() < *next);
-            if is_early {
+                .is_some_and(|(then, end)| *then == options && Instant::now() < *end)
+            {
                 continue;
             }
-            let is_well = match self.due(job, &options).await {
-                Ok(Some(order)) => {
-                    let progress = watch::Sender::default();
-                    self.make_one(job, &order, &progress).await
-                }
-                Ok(None) => {
-                    if options.to.is_none() || !job.is_chosen(&options) {
-                        // Another node makes the backups now, or none does.
-                        self.shared.failure.send_replace(None);
-                    }
-                    self.drill_if_due(job, &options).await
-                }
-                Err(error) => {
-                    self.fail("no backup was made", &error);
-                    false
-                }
-            };
-            let pause = if is_well { CHECK_EVERY } else { PAUSE };
-            checked = Some((options, Instant::now() + pause));
+            match self.do_what_is_due(job, &options).await {
+                Ok(Some(length)) => pause = Some((options, Instant::now() + length)),
+                Ok(None) => {}
+                Err(error) => tracing::debug!(%error, "checking whether a backup is due"),
+            }
         }
     }
 
-    /// Returns the scheduled backup, if it is time for it and this node makes it.
-    async fn due(&self, job: &BackupJob, options: &BackupOptions) -> Result<Option<BackupOrder>> {
-        let (Some(store), Ok(Some(to))) = (job.scheduled(options)?, options.place()) else {
+    /// Makes a backup or a test restore, if one is due. Returns the pause after it.
+    async fn do_what_is_due(
+        &self,
+        job: &BackupJob,
+        options: &BackupOptions,
+    ) -> Result<Option<Duration>> {
+        let survey = self.shared.survey.borrow().clone();
+        let location = options.location().ok().flatten();
+        let Some(survey) = survey.filter(|it| Some(&it.location) == location.as_ref()) else {
             return Ok(None);
         };
-        let complete = manifest::complete(&store).await;
-        let complete = complete.context("looking for the latest backup")?;
-        let (now_ms, every_ms) = (
-            manifest::now_ms(),
-            u64::try_from(options.every().as_millis())?,
-        );
-        // A node whose clock was far ahead must not end all further backups.
-        let made = complete.iter().filter_map(BackupName::made_ms);
-        let made = made.filter(|made_ms| *made_ms < now_ms.saturating_add(every_ms));
-        let is_due = now_ms >= made.max().unwrap_or(0).saturating_add(every_ms);
-        let must_renew = self.shared.has_hole.load(Ordering::Relaxed);
-        Ok((is_due || must_renew).then_some(BackupOrder {
-            to,
-            keep: Some(options.keep),
-            with_blobs: options.with_blobs,
-            mib_per_s: options.mib_per_s,
+        let (due, drilled_ms_ago) = {
+            let view = local_view(&job.source.replica).await?;
+            let drilled = backup::status(&view)?
+                .drilled
+                .map(|time| time.elapsed_ms(&view));
+            (
+                survey.due(&view, options)?,
+                drilled.transpose()?.unwrap_or(u64::MAX),
+            )
+        };
+        let is_success = if let Some(order) = due {
+            self.make_one(job, &order, &watch::Sender::default()).await
+        } else if options
+            .drill_every_d
+            .is_some_and(|days| drilled_ms_ago >= days * DAY_MS)
+        {
+            drill(&job.source, &survey.location, options).await
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(if is_success {
+            PAUSE
+        } else {
+            PAUSE_AFTER_FAILURE
         }))
     }
 
@@ -301,188 +335,149 @@ impl Backups {
         order: &BackupOrder,
         progress: &watch::Sender<BackupProgress>,
     ) -> bool {
-        let making = async {
-            let store = BackupStore::open(&order.to, &job.s3)?;
-            make::make(&job.source, &store, order, progress).await
-        };
-        let made = making
-            .await
-            .map(|manifest| self.succeed(job, order, &manifest));
-        let made = made.map_err(|error| self.fail("no backup was made", &error));
+        let (source, options) = (&job.source, job.options());
+        let made = make::make(source, order, progress).await;
+        let made = made.map_err(|error| failed("no backup was made", &error));
+        if let Ok(name) = &made {
+            tracing::info!(%name, location = %order.to, "a backup is complete");
+        }
+        // A failure in another location concerns only the operator who named it.
+        if options
+            .location()
+            .is_ok_and(|it| it.as_ref() == Some(&order.to))
+        {
+            let outcome = |task, reason| tasks::outcome(source, &order.to, task, reason);
+            let mut events = vec![outcome(BackupTask::Backup, made.as_ref().err().cloned())];
+            if made.is_ok() && order.retention.is_some() {
+                let warnings = progress.borrow().warnings.clone();
+                events.push(outcome(
+                    BackupTask::Prune,
+                    warnings
+                        .into_iter()
+                        .find(|it| it.starts_with(retention::FAILED)),
+                ));
+            }
+            record(source, events).await;
+            if made.is_ok() && job.duty(&options).await.is_some() {
+                self.archive_once(job, &order.to, &options, false).await;
+            }
+        }
         let is_complete = made.is_ok();
         progress.send_modify(|progress| {
             progress.is_running = false;
             match made {
-                Ok(name) => progress.name = Some(name),
+                Ok(name) => progress.name = Some(name.to_string()),
                 Err(why) => progress.error = Some(why),
             }
         });
         is_complete
     }
 
-    /// Remembers a complete backup. Returns its name.
-    fn succeed(&self, job: &BackupJob, order: &BackupOrder, manifest: &BackupManifest) -> String {
-        let name = manifest.name().to_string();
-        tracing::info!(name, index = manifest.index, place = %order.to, "a backup is complete");
-        self.shared.has_hole.store(false, Ordering::Relaxed);
-        self.shared.failure.send_replace(None);
-        let record = BackupRecord {
-            made_ms: manifest.made_ms,
-            index: manifest.index,
-            name: name.clone(),
-            place: order.to.to_string(),
-            drilled_ms: self.latest().and_then(|latest| latest.drilled_ms),
-        };
-        self.remember(job, record);
-        name
-    }
-
-    /// Reports a failure. Returns it as `yin status` shows it.
-    fn fail(&self, what: &str, error: &anyhow::Error) -> String {
-        let error = format!("{error:#}");
-        tracing::error!(error, "{what}");
-        metrics::counter!("yin_backup_failures_total").increment(1);
-        let why = format!("{what}: {error}");
-        self.shared.failure.send_replace(Some(why.clone()));
-        why
-    }
-
-    fn remember(&self, job: &BackupJob, record: BackupRecord) {
-        if let Err(error) = job.source.directory.save_last_backup(&record) {
-            let error = format!("{error:#}");
-            tracing::warn!(error, "the latest backup is forgotten at the next start");
-        }
-        self.shared.own.send_replace(Some(record.clone()));
-        self.shared.latest.send_replace(Some(record));
-    }
-
-    /// Restores the latest backup beside this node, if it is time for that. Returns false after a failure.
-    async fn drill_if_due(&self, job: &BackupJob, options: &BackupOptions) -> bool {
-        let (Some(every_d), Some(latest)) = (options.drill_every_d, self.latest()) else {
-            return true;
-        };
-        let last_ms = latest.drilled_ms.unwrap_or(0);
-        let is_due = manifest::now_ms() >= last_ms.saturating_add(every_d * DAY_MS);
-        if !is_due || !job.is_chosen(options) {
-            return true;
-        }
-        let Ok(Some(place)) = options.place() else {
-            return true;
-        };
-        let drilled = async {
-            let data = job.source.directory.path();
-            let cluster_id = job.cluster_id()?;
-            let (pace, spare) = (options.mib_per_s, job.source.reserve.bytes());
-            drill::run(data, &place, &cluster_id, &job.s3, pace, spare).await
-        };
-        if let Err(error) = drilled.await {
-            self.fail("the latest backup cannot be restored", &error);
-            return false;
-        }
-        self.shared.failure.send_replace(None);
-        let drilled_ms = Some(manifest::now_ms());
-        self.remember(
-            job,
-            BackupRecord {
-                drilled_ms,
-                ..latest
-            },
-        );
-        true
-    }
-
-    async fn keep_log(&self, job: &BackupJob) {
-        let mut ticks = interval(LOOK_EVERY);
+    async fn archive_log(&self, job: &BackupJob) {
+        let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut next, mut last) = (None, Instant::now());
+        // The settings at the latest round, and its time; the time of the latest complete listing.
+        let mut latest: Option<(BackupOptions, Instant)> = None;
+        let mut listed: Option<Instant> = None;
         loop {
             ticks.tick().await;
             let options = job.options();
-            let applied = job.source.replica.status().applied_index;
-            let waiting = next.map_or(0, |next| applied.saturating_sub(next));
-            let every_s = match next {
-                Some(_) => options.log_every_s,
-                None => options.log_every_s.min(FIND_EVERY_S),
+            let Some(location) = job.duty(&options).await else {
+                self.shared.survey.send_replace(None);
+                self.shared.unreported.send_replace(None);
+                latest = None;
+                continue;
             };
-            let is_early = last.elapsed() < Duration::from_secs(every_s);
-            if is_early && waiting < ENTRIES_WAITING_MAX {
+            let survey = self.shared.survey.borrow().clone();
+            let applied = job.source.replica.status().applied_index;
+            let backlog = survey
+                .as_ref()
+                .map_or(0, |it| applied.saturating_sub(it.applied));
+            let is_in_order = survey.is_some_and(|it| it.defect.is_none());
+            let every_s = options
+                .log_every_s
+                .min(if is_in_order { u64::MAX } else { RETRY_S });
+            let is_early = latest
+                .as_ref()
+                .is_some_and(|(then, time)| *then == options && time.elapsed().as_secs() < every_s);
+            if is_early && backlog < BACKLOG_MAX {
                 continue;
             }
-            last = Instant::now();
-            let kept = self.keep_log_once(job, &options, &mut next).await;
-            let why = kept.err().map(|error| {
-                format!("writes since the latest backup cannot be restored, since the log is not kept: {error:#}")
-            });
-            let before = self.shared.log_failure.send_replace(why.clone());
-            if let Some(why) = why {
-                next = None;
-                metrics::counter!("yin_backup_failures_total").increment(1);
-                if before.is_none() {
-                    tracing::error!(why, "the log is not kept beside the backups; trying again");
-                }
+            let is_thorough = !is_in_order
+                || !options.with_blobs
+                || listed.is_none_or(|time| time.elapsed() >= LIST_FILES_EVERY);
+            if is_thorough {
+                listed = Some(Instant::now());
             }
+            latest = Some((options.clone(), Instant::now()));
+            self.archive_once(job, &location, &options, is_thorough)
+                .await;
         }
     }
 
-    /// Keeps the entries from `next` on; `None`: from the first one that the place lacks.
-    async fn keep_log_once(
+    async fn archive_once(
         &self,
         job: &BackupJob,
+        location: &BackupLocation,
         options: &BackupOptions,
-        next: &mut Option<u64>,
-    ) -> Result<()> {
-        let Some(store) = job.scheduled(options)? else {
-            *next = None;
-            return Ok(());
-        };
-        let log = &job.source.stores.log;
-        // Behind a hole, the log can only be kept for the next backup.
-        if next.is_none() && !self.shared.has_hole.load(Ordering::Relaxed) {
-            *next = archive::next_entry(log, &store).await?;
+        is_thorough: bool,
+    ) {
+        let _round = self.shared.archiving.lock().await;
+        let result = tasks::archive_log(&job.source, location, options, is_thorough).await;
+        let reported = tasks::report_archiving(&job.source, location, &result).await;
+        let failure = result.as_ref().err().map(tasks::archiving_failure);
+        if let Some(error) = &failure {
+            metrics::counter!("yin_backup_failures_total").increment(1);
+            tracing::error!(error, "archiving failed; retrying");
         }
-        if next.is_none() {
-            *next = archive::next_after_begun(log, &store).await?;
-        }
-        let Some(first) = next else {
-            return Ok(());
-        };
-        let last = job.source.replica.status().applied_index;
-        let pace = Pace::new(options.mib_per_s);
-        if !archive::keep(&job.source, &store, first, last, &pace).await? {
-            let first = *first;
-            tracing::error!(
-                first,
-                "the log lacks entries that were not kept yet: this node makes a new backup at once"
-            );
-            self.shared.has_hole.store(true, Ordering::Relaxed);
-            *next = None;
-        }
-        Ok(())
+        self.shared
+            .unreported
+            .send_replace(failure.filter(|_| reported.is_err()));
+        self.shared.survey.send_replace(result.ok());
     }
 
-    /// Finds out which backup is the latest, for `yin status` and the metrics.
-    async fn ask_others(&self, job: &BackupJob) {
-        let mut ticks = interval(ASK_EVERY);
+    async fn publish_health(&self, job: &BackupJob) {
+        let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let background = &job.background;
-            let members = background.replica.status().addresses;
-            let others = members.into_keys().filter(|node| *node != background.me);
-            let asked = others.map(|node| safety::ask(&*background.network, PeerId(node.0)));
-            // Nodes that are down or run an older build know nothing that matters here.
-            let reports = join_all(asked).await.into_iter().flatten();
-            let own = self.shared.own.borrow().clone();
-            let backups: Vec<_> = reports.filter_map(|it| it.backup).chain(own).collect();
-            let drilled_ms = backups.iter().filter_map(|backup| backup.drilled_ms).max();
-            let latest = backups.into_iter().max_by_key(|backup| backup.made_ms);
-            let made_s = latest.as_ref().map_or(0, |backup| backup.made_ms / 1_000);
-            metrics::gauge!("yin_backup_time_seconds").set(made_s as f64);
-            let latest = latest.map(|backup| BackupRecord {
-                drilled_ms,
-                ..backup
-            });
-            self.shared.latest.send_replace(latest);
+            match self.health(&job.source.replica, &job.options()).await {
+                Ok(health) => health.publish(),
+                Err(error) => tracing::debug!(%error, "reading the health of backups"),
+            }
         }
     }
+}
+
+/// Restores the latest moment beside this node. Returns whether that succeeded and was recorded.
+async fn drill(source: &BackupSource, location: &BackupLocation, options: &BackupOptions) -> bool {
+    let drilled = drill::run(source, location, options.mib_per_s).await;
+    let failure = drilled
+        .err()
+        .map(|error| failed("the test restore failed", &error));
+    let is_success = failure.is_none();
+    let mut events = vec![tasks::outcome(source, location, BackupTask::Drill, failure)];
+    events.extend(is_success.then_some(BackupEvent::Drilled));
+    let is_recorded = source.report(events).await.inspect_err(|error| {
+        tracing::warn!(%error, "the result of the test restore was not recorded");
+    });
+    is_success && is_recorded.is_ok()
+}
+
+async fn record(source: &BackupSource, events: Vec<BackupEvent>) {
+    if let Err(error) = tasks::report(source, events).await {
+        tracing::warn!(%error, "the result of the backup was not recorded");
+    }
+}
+
+/// Logs and counts a failure. Returns it as `yin status` shows it.
+fn failed(what: &str, error: &anyhow::Error) -> String {
+    let error = format!("{error:#}");
+    tracing::error!(error, "{what}");
+    metrics::counter!("yin_backup_failures_total").increment(1);
+    format!("{what}: {error}")
+}
+
+async fn local_view(replica: &Replica) -> Result<SharedView> {
+    Ok(replica.read(Consistency::Local, TICK).await?.view)
 }

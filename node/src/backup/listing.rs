@@ -1,55 +1,126 @@
-//! Lists the backups in a place, with those that are incomplete.
+//! Lists the backups in a location, with their timelines and origins.
 use anyhow::Result;
+use model::timeline::{Cause, Timeline, TimelineId};
 use serde::{Deserialize, Serialize};
 
-use crate::backup::manifest::{self, BEGUN, BackupName};
+use crate::backup::catalog::{Catalog, Moment};
 use crate::backup::store::BackupStore;
-use crate::backup::{archive, restore};
 
 /// One backup in the list.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct ListedBackup {
     pub(crate) cluster: String,
+    pub(crate) timeline: String,
+    /// How the timeline began, for operators.
+    pub(crate) origin: String,
+    /// Whether a copy of the cluster also tried to write to this timeline.
+    pub(crate) is_contested: bool,
     pub(crate) name: String,
-    pub(crate) made_ms: Option<u64>,
-    /// An incomplete one is under way or broke off. It is never restored.
+    /// The cluster's time at the backup, in milliseconds since the Unix epoch.
+    pub(crate) made_ms: u64,
+    /// An incomplete backup is running or was interrupted. It is never restored.
     pub(crate) is_complete: bool,
     /// The last log entry in it.
     pub(crate) index: u64,
-    /// With the log that was kept, all moments up to this entry can be restored.
+    /// With the archived log of its timeline, all moments up to this entry and time can be restored.
     pub(crate) restorable_index: u64,
+    pub(crate) restorable_ms: u64,
 }
 
-/// Returns the backups of all clusters in a place, the oldest first.
+/// Returns the backups of all clusters in a location, the oldest of each first.
 ///
 /// # Errors
-/// When the place does not answer.
-pub(crate) async fn of_place(root: &BackupStore) -> Result<Vec<ListedBackup>> {
-    let mut backups = Vec::new();
-    for cluster in restore::clusters(root).await? {
-        backups.extend(of_cluster(&root.folder(&cluster), &cluster).await?);
-    }
-    Ok(backups)
+/// When the location does not respond.
+pub(crate) async fn of_location(root: &BackupStore) -> Result<Vec<ListedBackup>> {
+    Ok(of_catalogs(root, &Catalog::load_all(root).await?).await)
 }
 
-async fn of_cluster(store: &BackupStore, cluster: &str) -> Result<Vec<ListedBackup>> {
-    let parts = archive::parts(store).await?;
-    let complete = manifest::complete(store).await?;
-    let begun = store.folder(BEGUN).names().await?;
-    let begun = begun.iter().filter_map(|name| BackupName::parse(name));
-    // Node 0 stands for a restore.
-    let begun = begun.filter(|name| name.node > 0 && !complete.contains(name));
-    let incomplete = begun.map(|name| (name, false)).collect::<Vec<_>>();
-    let complete = complete.into_iter().map(|name| (name, true));
-    let mut all: Vec<_> = complete.chain(incomplete).collect();
-    all.sort();
-    let listed = all.into_iter().map(|(name, is_complete)| ListedBackup {
-        cluster: cluster.to_owned(),
-        name: name.to_string(),
-        made_ms: name.made_ms(),
-        is_complete,
-        index: name.index,
-        restorable_index: archive::reach(name.index, &parts),
+/// Returns the backups in these catalogs of the location `root`.
+pub(crate) async fn of_catalogs(
+    root: &BackupStore,
+    all: &[(String, Catalog)],
+) -> Vec<ListedBackup> {
+    let mut listed = Vec::new();
+    for (cluster, catalog) in all {
+        // Node 0 stands for a restore by an older build.
+        let begun = catalog.begun.iter().filter(|name| name.node > 0);
+        let mut names: Vec<_> = catalog.backups.iter().chain(begun).collect();
+        names.sort_by_key(|name| name.order());
+        for names in names.chunk_by(|one, other| one.timeline == other.timeline) {
+            let id = names[0].timeline;
+            let origin = match catalog.timeline(&root.folder(cluster), id).await {
+                Ok(timeline) => origin(&timeline),
+                Err(error) => format!("unknown origin ({error:#})"),
+            };
+            let history = catalog.history(
+                cluster,
+                &Timeline {
+                    id,
+                    ..Timeline::default()
+                },
+            );
+            listed.extend(names.iter().map(|name| {
+                let reach = history.reach(name);
+                ListedBackup {
+                    cluster: cluster.clone(),
+                    timeline: id.to_string(),
+                    origin: origin.clone(),
+                    is_contested: catalog.conflicts.contains(&id),
+                    name: name.to_string(),
+                    made_ms: name.written_s * 1_000,
+                    is_complete: catalog.backups.contains(name),
+                    index: name.index,
+                    restorable_index: reach.index,
+                    restorable_ms: reach.written_ms,
+                }
+            }));
+        }
+    }
+    listed
+}
+
+/// Describes each timeline in one line: its cluster, its origin and its last write.
+pub(crate) fn timelines(backups: &[ListedBackup]) -> String {
+    let same = |one: &ListedBackup, other: &ListedBackup| {
+        (&one.cluster, &one.timeline) == (&other.cluster, &other.timeline)
+    };
+    let lines = backups.chunk_by(same).filter_map(|backups| {
+        let last = backups.iter().rfind(|backup| backup.is_complete)?;
+        let reach = Moment {
+            index: last.restorable_index,
+            written_ms: last.restorable_ms,
+        };
+        let contested = if last.is_contested {
+            "; a copy of this cluster also tried to write here"
+        } else {
+            ""
+        };
+        Some(format!(
+            "cluster {}, timeline {}: {}; last write: {reach}{contested}",
+            last.cluster, last.timeline, last.origin
+        ))
     });
-    Ok(listed.collect())
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn origin(timeline: &Timeline) -> String {
+    let Some(parent) = timeline.ancestors.first() else {
+        let is_legacy = timeline.id == TimelineId::LEGACY;
+        return if is_legacy {
+            "from before feature level 6"
+        } else {
+            "original"
+        }
+        .to_owned();
+    };
+    let (id, index) = (parent.id, parent.shared_index);
+    match timeline.cause {
+        Cause::Restore => format!(
+            "restored from cluster {}, timeline {id}, at log entry {index}",
+            parent.cluster_id
+        ),
+        Cause::Recover => format!("recovered from timeline {id} after log entry {index}"),
+        Cause::Claim | Cause::Init => format!("claimed from timeline {id} after log entry {index}"),
+    }
 }

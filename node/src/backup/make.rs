@@ -1,48 +1,54 @@
 //! Makes one backup of a running node.
 //!
 //! RocksDB's checkpoint gives a consistent copy of the state without stopping writes: links to files that never
-//! change. Those that an earlier backup has are not copied again.
+//! change. Those that an earlier backup has are not copied again. Every file is read back before the manifest is
+//! written.
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use model::{level, time};
-use raft::replica::Replica;
+use model::backup::{BackupEvent, CompletedBackup};
+use model::level;
+use model::time::{self, Timestamp};
+use model::timeline::TimelineId;
 use serde::{Deserialize, Serialize};
-use storage::blob::{self, Blobs, ByteRange};
-use storage::free_space::Reserve;
+use storage::blob::{self, ByteRange};
 use tokio::sync::watch;
 
-use crate::backup::manifest::{self, BEGUN, BackupManifest, BackupName};
+use crate::backup::catalog::{BACKUPS, BEGUN, BackupName};
+use crate::backup::location::BackupLocation;
+use crate::backup::manifest::{self, BackupManifest};
+use crate::backup::ownership::{self, OwnedLocation};
 use crate::backup::pace::Pace;
-use crate::backup::place::BackupPlace;
+use crate::backup::retention::{self, Retention};
+use crate::backup::source::BackupSource;
 use crate::backup::store::{self, BackupStore};
 use crate::backup::stored_file::{Checksum, FILES, FileStream, StoredFile};
-use crate::backup::{archive, retention, videos};
-use crate::data::directory::DataDirectory;
-use crate::data::disk_space;
-use crate::data::log_and_state::LogAndState;
+use crate::backup::{archive, videos};
+use crate::random;
 
 /// Where the links are while a backup is made, below the data directory.
 const WORK: &str = "backup";
-/// So many blobs are in one list of a backup: about 20 MB.
+/// The number of blobs in one list of a backup: about 20 MB.
 const BLOBS_LISTED: usize = 100_000;
 
 /// What an operator or the schedule asks for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BackupOrder {
-    pub(crate) to: BackupPlace,
-    /// How many backups stay; `None`: all.
-    pub(crate) keep: Option<usize>,
+    pub(crate) to: BackupLocation,
+    pub(crate) is_scheduled: bool,
+    /// Takes the location over first: see [`ownership::claim`].
+    pub(crate) is_claim: bool,
+    /// `None`: nothing is deleted.
+    pub(crate) retention: Option<Retention>,
     /// Copies videos and covers, too.
     pub(crate) with_blobs: bool,
     pub(crate) mib_per_s: u64,
 }
 
-/// How far the latest backup of this node is.
+/// The progress of the latest backup of this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackupProgress {
     /// Counts the backups that this node has begun since its start.
@@ -58,35 +64,9 @@ pub(crate) struct BackupProgress {
     pub(crate) name: Option<String>,
     /// Why it is incomplete.
     pub(crate) error: Option<String>,
-}
-
-/// What a backup copies.
-#[derive(Clone)]
-pub(crate) struct BackupSource {
-    pub(crate) stores: LogAndState,
-    pub(crate) directory: Arc<DataDirectory>,
-    pub(crate) replica: Replica,
-    /// The bucket with the videos.
-    pub(crate) blobs: Arc<dyn Blobs>,
-    /// What must stay free on the disk with the node's data.
-    pub(crate) reserve: Arc<Reserve>,
-}
-
-impl BackupSource {
-    /// Checks that the node keeps its reserve when `store` takes so many `bytes` more. Without that, its own log
-    /// could not be written any more, and the node would end.
-    ///
-    /// # Errors
-    /// When the store is on the node's own disk, and that has too little room.
-    pub(crate) fn check_room(&self, store: &BackupStore, bytes: u64) -> Result<()> {
-        let data = self.directory.path();
-        match store {
-            BackupStore::Directory(place) if disk_space::is_same_disk(data, place)? => {
-                disk_space::check_room(data, bytes, self.reserve.bytes())
-            }
-            BackupStore::Directory(_) | BackupStore::Bucket { .. } => Ok(()),
-        }
-    }
+    /// What failed after the backup was complete.
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
 }
 
 /// One backup that is being made.
@@ -122,7 +102,7 @@ impl Drop for WorkDirectory {
 /// Removes what a backup left behind that was killed.
 ///
 /// # Errors
-/// When the disk refuses.
+/// When the disk fails.
 pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
     let path = data.join(WORK);
     match std::fs::remove_dir_all(&path) {
@@ -133,28 +113,38 @@ pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
     }
 }
 
-/// Makes a backup in `store`, the place that `order` names. Returns its manifest once it can be restored.
+/// Makes a backup, records it in the cluster's state, and applies the retention. Returns its name. What fails
+/// after it is complete is added to the warnings in `progress`.
 ///
 /// # Errors
-/// When the disk, the place or the bucket with the videos fails. The backup is incomplete then.
+/// When another cluster owns the location, or the disk, the location or the bucket with the videos fails. The
+/// backup is incomplete then.
 pub(crate) async fn make(
     source: &BackupSource,
-    store: &BackupStore,
     order: &BackupOrder,
     progress: &watch::Sender<BackupProgress>,
-) -> Result<BackupManifest> {
-    let identity = source.directory.identity()?;
-    let identity = identity.context("this node has no identity")?;
-    let store = store.folder(&identity.cluster_id);
-    let mut manifest =
-        BackupManifest::new(&identity.cluster_id, identity.node, identity.incarnation);
+) -> Result<BackupName> {
+    if order.is_claim {
+        ownership::claim(source, &order.to).await?;
+    }
+    let owned = ownership::acquire(source, &order.to).await?;
+    let id = announce(source, &owned, order).await?;
     let work = WorkDirectory::create(source.directory.path())?;
     let copy = work.0.join("state");
-    let blobs = checkpoint(source, &copy, order.with_blobs, &mut manifest).await?;
-    let name = manifest.name().to_string();
-    let begun = format!("{BEGUN}/{name}");
+    let (mut manifest, blobs) = checkpoint(source, &owned, &copy, order.with_blobs).await?;
+    let name = BackupName {
+        timeline: owned.timeline.id,
+        index: manifest.index,
+        written_s: manifest.written_ms / 1_000,
+        node: manifest.node,
+        id,
+        is_scheduled: order.is_scheduled,
+    };
     let note = Bytes::from_static(b"this backup is incomplete\n");
-    store.write_whole(&begun, note).await?;
+    owned
+        .store
+        .write_whole(&format!("{BEGUN}/{name}"), note)
+        .await?;
 
     let files = list(&copy, &copy)?;
     let state_bytes: u64 = files.iter().map(|(_, bytes)| bytes).sum();
@@ -162,37 +152,66 @@ pub(crate) async fn make(
     progress.send_modify(|it| it.all_bytes = state_bytes + blob_bytes);
     let mut making = Making {
         source,
-        known: store.folder(FILES).names().await?,
-        store,
+        known: owned.store.folder(FILES).names().await?,
+        store: owned.store,
         pace: Pace::new(order.mib_per_s),
         progress,
     };
-    making.keep_log(manifest.index).await?;
     if let Some(blobs) = blobs {
         manifest.blob_lists = Some(making.copy_blobs(&blobs).await?);
     }
     manifest.files = making.copy_state(&copy, files).await?;
-    making.finish(&manifest).await?;
-    if let Some(keep) = order.keep
-        && let Err(error) = retention::tidy(&making.store, keep).await
-    {
-        let error = format!("{error:#}");
-        tracing::error!(
-            error,
-            "the backup is complete, but old ones were not deleted"
-        );
-    }
-    Ok(manifest)
+    making.finish(order, &name, &manifest).await?;
+    Ok(name)
 }
 
-/// Copies the state to `copy`, and notes in `manifest` how far it goes. Returns the videos and covers in it, if
-/// they are wanted.
+/// Checks that the store has every file of a backup, without reading them.
+///
+/// # Errors
+/// Names the first file that is missing.
+pub(crate) async fn check_is_complete(
+    store: &BackupStore,
+    manifest: &BackupManifest,
+) -> Result<()> {
+    let there = store.folder(FILES).names().await?;
+    for file in manifest.all_files(store).await? {
+        ensure!(
+            there.contains(&file.sha256),
+            "{} was deleted from the backup location",
+            file.name()
+        );
+    }
+    Ok(())
+}
+
+/// Commits a random id for the backup. An operator may also make a backup without a quorum. The schedule must
+/// not: it could not record the result, and its repeated backups would displace the older ones.
+async fn announce(
+    source: &BackupSource,
+    owned: &OwnedLocation,
+    order: &BackupOrder,
+) -> Result<u64> {
+    if owned.timeline.id == TimelineId::LEGACY {
+        return Ok(0);
+    }
+    let id = u64::from_ne_bytes(random::bytes());
+    match source.report(vec![BackupEvent::Started { id }]).await {
+        Err(error) if order.is_scheduled => return Err(error),
+        Err(error) => tracing::warn!(%error, "making a backup without a quorum"),
+        Ok(()) => {}
+    }
+    Ok(id)
+}
+
+/// Copies the state to `copy`. Returns a manifest without files, and the videos and covers if they are wanted.
 async fn checkpoint(
     source: &BackupSource,
+    owned: &OwnedLocation,
     copy: &Path,
     with_blobs: bool,
-    manifest: &mut BackupManifest,
-) -> Result<Option<Vec<StoredFile>>> {
+) -> Result<(BackupManifest, Option<Vec<StoredFile>>)> {
+    let identity = source.directory.identity()?;
+    let identity = identity.context("this node has no identity")?;
     let (state, path) = (source.stores.state.clone(), copy.to_owned());
     let copying = tokio::task::spawn_blocking(move || -> Result<_> {
         let copied = state.checkpoint(&path)?;
@@ -202,59 +221,88 @@ async fn checkpoint(
         Ok((copied, blobs))
     });
     let (copied, blobs) = copying.await??;
-    manifest.index = raft::refounding::last_index(&copied.marker)?;
-    manifest.written_ms = time::last_stamp(&copied.view)?.0;
-    manifest.level = level::of(&copied.view)?;
+    let index = raft::refounding::last_index(&copied.marker)?;
+    let manifest = BackupManifest {
+        format: manifest::FORMAT,
+        cluster_id: identity.cluster_id,
+        node: identity.node,
+        incarnation: identity.incarnation,
+        made_ms: manifest::now_ms(),
+        index,
+        written_ms: time::last_stamp(&copied.view)?.0,
+        level: level::of(&copied.view)?,
+        files: Vec::new(),
+        blob_lists: None,
+        timeline: Some(owned.timeline.clone()),
+        entry_digest: source.entry(index)?.map(|entry| archive::digest(&entry)),
+    };
     // The view ends here, so that compactions may drop old values again.
-    Ok(blobs)
+    Ok((manifest, blobs))
 }
 
 impl Making<'_> {
-    /// Keeps the log since the backup before this one, so that each moment in between can be restored.
-    async fn keep_log(&self, index: u64) -> Result<()> {
-        let log = &self.source.stores.log;
-        let Some(mut next) = archive::next_entry(log, &self.store).await? else {
-            return Ok(());
-        };
-        let last = index.max(self.source.replica.status().applied_index);
-        let kept = archive::keep(self.source, &self.store, &mut next, last, &self.pace);
-        let is_whole = kept.await?;
-        if !is_whole {
-            tracing::warn!(
-                first = next,
-                last = index,
-                "this node's log does not have these entries any more: no moment among them can be restored"
-            );
+    /// Writes the manifest, if this cluster still owns the location and all files are still there.
+    async fn finish(
+        &self,
+        order: &BackupOrder,
+        name: &BackupName,
+        manifest: &BackupManifest,
+    ) -> Result<()> {
+        let (source, store) = (self.source, &self.store);
+        let mut owned = ownership::acquire(source, &order.to).await?;
+        ensure!(
+            owned.timeline.id == name.timeline,
+            "a new timeline began during the backup: make it again"
+        );
+        check_is_complete(store, manifest).await?;
+        manifest::write_json(store, &format!("{BACKUPS}/{name}"), manifest).await?;
+        owned.catalog.backups.push(name.clone());
+        owned.catalog.backups.sort_by_key(BackupName::order);
+        // Also the notes of this node's interrupted backups.
+        for begun in owned
+            .catalog
+            .begun
+            .extract_if(.., |it| it.node == name.node)
+            .collect::<Vec<_>>()
+        {
+            store.discard(&format!("{BEGUN}/{begun}")).await;
+        }
+
+        let archived = archive::extend(source, &mut owned, name.index, &self.pace).await;
+        self.warn(
+            "moments since the previous backup cannot be restored",
+            archived.err(),
+        );
+        if name.timeline != TimelineId::LEGACY {
+            let backup = CompletedBackup {
+                location: order.to.to_string(),
+                name: name.to_string(),
+                index: name.index,
+                written: Timestamp(manifest.written_ms),
+                has_blobs: order.with_blobs,
+            };
+            let is_scheduled = order.is_scheduled;
+            let reported = source
+                .report(vec![BackupEvent::Completed {
+                    backup,
+                    is_scheduled,
+                }])
+                .await;
+            self.warn("`yin status` does not show this backup", reported.err());
+        }
+        if let Some(retention) = order.retention {
+            let pruned = retention::prune(&owned, retention).await;
+            self.warn(retention::FAILED, pruned.err());
         }
         Ok(())
     }
 
-    /// Writes the manifest, if the store still has all files. After a day, another node takes this backup for one
-    /// that broke off, and may delete them.
-    async fn finish(&self, manifest: &BackupManifest) -> Result<()> {
-        let there = self.store.folder(FILES).names().await?;
-        let blobs = manifest::blobs(&self.store, manifest).await?;
-        let lists = manifest.blob_lists.iter().flatten();
-        for file in manifest.files.iter().chain(lists).chain(&blobs) {
-            ensure!(
-                there.contains(&file.sha256),
-                "{} was deleted meanwhile: make the backup again",
-                file.name()
-            );
+    fn warn(&self, consequence: &str, error: Option<anyhow::Error>) {
+        if let Some(error) = error {
+            let warning = format!("{consequence}: {error:#}");
+            tracing::warn!(warning, "the backup is complete, with a warning");
+            self.progress.send_modify(|it| it.warnings.push(warning));
         }
-        let path = format!("{}/{}", manifest::BACKUPS, manifest.name());
-        self.store.write_whole(&path, manifest.encode()?).await?;
-        self.forget_begun(manifest.node).await
-    }
-
-    /// Removes the notes of this backup, and of earlier ones of this node that broke off.
-    async fn forget_begun(&self, node: u64) -> Result<()> {
-        for name in self.store.folder(BEGUN).names().await? {
-            if BackupName::parse(&name).is_none_or(|name| name.node == node) {
-                self.store.delete(&format!("{BEGUN}/{name}")).await?;
-            }
-        }
-        Ok(())
     }
 
     /// Copies the `files` below `copy`, except those that an earlier backup has.
@@ -267,11 +315,11 @@ impl Making<'_> {
         for (path, bytes) in files {
             let local = copy.join(&path);
             let file = StoredFile::measure(&path, open(&local).await?, &self.pace).await?;
-            if !self.has(&file).await? {
+            if !self.has(&file).await {
                 let copied = self.copy(&file, open(&local).await?).await?;
                 ensure!(
                     copied == file,
-                    "{path} changed while it was copied: is the disk damaged?"
+                    "{path} changed while it was copied: check the disk for errors"
                 );
             }
             self.progress.send_modify(|it| it.done_bytes += bytes);
@@ -280,24 +328,29 @@ impl Making<'_> {
         Ok(stored)
     }
 
-    /// Returns whether an earlier backup has the same file, undamaged.
-    async fn has(&self, file: &StoredFile) -> Result<bool> {
-        Ok(self.known.contains(&file.sha256) && self.store.holds(file, &self.pace).await?)
+    /// Returns whether an earlier backup has the same file intact. A corrupt one would spoil all later backups,
+    /// so it is copied again.
+    async fn has(&self, file: &StoredFile) -> bool {
+        self.known.contains(&file.sha256) && self.store.check(file, &self.pace).await.is_ok()
     }
 
-    /// Copies `chunks` under the name of `file`. Returns what was copied: if it is something else, it is deleted
-    /// again.
+    /// Copies `chunks` under the name of `file`, and reads them back. Returns what was copied: if it is
+    /// something else, it is deleted again.
     async fn copy(&mut self, file: &StoredFile, chunks: FileStream) -> Result<StoredFile> {
         self.source.check_room(&self.store, file.bytes)?;
         let mut sum = Checksum::default();
         let chunks = self.pace.slow(chunks);
         let chunks = chunks.inspect_ok(|chunk| sum.update(chunk));
         let name = file.name();
-        self.store.write(&name, chunks).await?;
+        self.store.write(&name, chunks.boxed()).await?;
         let copied = sum.finish(&file.path);
         if copied != *file {
-            self.store.delete(&name).await?;
+            self.store.discard(&name).await;
             return Ok(copied);
+        }
+        if let Err(error) = self.store.check(file, &self.pace).await {
+            self.store.discard(&name).await;
+            return Err(error.context("reading a file back"));
         }
         self.known.insert(file.sha256.clone());
         self.progress
@@ -368,7 +421,7 @@ async fn open(path: &Path) -> Result<FileStream> {
 }
 
 /// Returns all files below `directory` with their sizes. Their paths begin below `root`.
-fn list(root: &Path, directory: &Path) -> Result<Vec<(String, u64)>> {
+pub(crate) fn list(root: &Path, directory: &Path) -> Result<Vec<(String, u64)>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory)? {
         let (path, metadata) = {

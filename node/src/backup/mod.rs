@@ -1,22 +1,35 @@
-//! Backups of a running cluster, and the new clusters that begin with them.
+//! Backups, log archiving and point-in-time recovery.
 //!
-//! `job` runs inside each node: it makes backups when an operator or the schedule asks, and keeps the log in
-//! between. `restore` is a command of its own, which needs no running node. The format is in `manifest`.
+//! - Storage: `location` names a place, `store` reads and writes files there, `encryption` encrypts them, and
+//!   `catalog` describes the layout.
+//! - Writing: `ownership` decides whether this cluster may write; then `make` takes a backup, `archive` copies
+//!   the log, and `retention` deletes. `job` runs them inside a node, and `health` reports the results.
+//! - Reading: `plan` chooses a backup and log segments, `founder` builds a new cluster from them, and `restore`
+//!   is the command. `drill` is a test restore.
 pub(crate) mod archive;
+pub(crate) mod catalog;
 pub(crate) mod cli;
 pub(crate) mod client;
 pub(crate) mod drill;
-pub(crate) mod founder;
+mod encryption;
+mod founder;
+pub(crate) mod health;
+#[cfg(test)]
+mod history_test;
 pub(crate) mod job;
 pub(crate) mod listing;
+pub(crate) mod location;
 pub(crate) mod make;
 pub(crate) mod manifest;
 pub(crate) mod options;
-pub(crate) mod pace;
-pub(crate) mod place;
+pub(crate) mod ownership;
+mod pace;
+pub(crate) mod peer;
+pub(crate) mod plan;
 pub(crate) mod restore;
 pub(crate) mod retention;
-pub(crate) mod safety;
+pub(crate) mod source;
 pub(crate) mod store;
-pub(crate) mod stored_file;
+mod stored_file;
+mod tasks;
 mod videos;

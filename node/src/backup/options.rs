@@ -1,9 +1,7 @@
 //! When backups are made and where they are kept: the settings `backup.…` of the cluster.
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
 
-use crate::backup::place::BackupPlace;
+use crate::backup::location::BackupLocation;
 
 /// Each field is the setting of the same name: see `yin config list`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,20 +37,21 @@ impl BackupOptions {
     /// Checks what the ranges of the settings do not cover.
     ///
     /// # Errors
-    /// Says what a place looks like.
+    /// Says what a location looks like.
     pub(crate) fn check(&self) -> Result<(), String> {
-        self.place().map(drop)
+        self.location().map(drop)
     }
 
     /// Returns where scheduled backups are kept; `None` if there are none.
     ///
     /// # Errors
-    /// As [`BackupPlace::parse`].
-    pub(crate) fn place(&self) -> Result<Option<BackupPlace>, String> {
-        self.to.as_deref().map(BackupPlace::parse).transpose()
+    /// As [`BackupLocation::parse`].
+    pub(crate) fn location(&self) -> Result<Option<BackupLocation>, String> {
+        self.to.as_deref().map(BackupLocation::parse).transpose()
     }
 
-    pub(crate) fn every(&self) -> Duration {
-        Duration::from_secs(self.every_h * 3_600)
+    /// Returns the interval of scheduled backups in milliseconds.
+    pub(crate) fn every_ms(&self) -> u64 {
+        self.every_h * 3_600_000
     }
 }

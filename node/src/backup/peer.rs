@@ -1,92 +1,197 @@
-//! Tells other nodes how far this node's log goes, and which backup it made last. So each node knows the age of
-//! the latest backup, and `yin recover` finds the survivor that has most.
+//! What nodes ask each other about backups and recovery: how far a log goes, its entries, and whether a backup
+//! location works.
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use raft::quorum_recovery::{self, LogExtent};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use storage::log::LogStore as _;
 use storage::log::segment::SegmentLog;
 use storage::state::rocks::RocksState;
-use tokio::sync::watch;
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
 
+use crate::backup::catalog::Catalog;
+use crate::backup::location::BackupLocation;
+use crate::backup::store::BackupAccess;
 use crate::data::log_and_state::LogAndState;
+use crate::random;
 
-/// Asks a node for its [`SafetyReport`]. An older build refuses it.
+/// Takes an empty request, and responds with the [`LogExtent`].
 const SAFETY: Service = Service {
     number: 91,
     class: TrafficClass::Forward,
     name: "safety",
 };
-const WITHIN: Duration = Duration::from_secs(5);
+/// Takes a [`PeerRequest`]. Builds before feature level 6 reject it.
+const BACKUP: Service = Service {
+    number: 92,
+    class: TrafficClass::Forward,
+    name: "backup",
+};
+const WITHIN: Duration = Duration::from_secs(8);
+/// Shorter, so that a slow location is reported as such.
+const PROBE_WITHIN: Duration = Duration::from_secs(6);
+/// The size of one response with entries.
+const ENTRY_BYTES: usize = 1 << 20;
 
-/// What a node tells. A new field must be the last one, because older builds ignore the rest.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SafetyReport {
-    pub(crate) extent: LogExtent,
-    pub(crate) backup: Option<BackupRecord>,
+/// The order of variants is a wire format: append only.
+#[derive(Serialize, Deserialize)]
+enum PeerRequest {
+    Entries { first: u64 },
+    Probe(BackupLocation),
 }
 
-/// The latest complete backup, as the node remembers it that made it.
+/// How a node writes to a location. All nodes must agree.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct BackupRecord {
-    pub(crate) made_ms: u64,
-    /// The last log entry in it.
-    pub(crate) index: u64,
-    pub(crate) name: String,
-    pub(crate) place: String,
-    /// When a drill last restored a backup.
-    pub(crate) drilled_ms: Option<u64>,
+pub(crate) struct ProbeResult {
+    key_fingerprint: Option<String>,
+    has_own_server: bool,
 }
 
-/// Answers other nodes. It does not keep the log and the state open.
-pub(crate) struct SafetyHandler {
+/// Responds to other nodes. It does not keep the log and the state open.
+struct PeerHandler {
     log: Weak<SegmentLog>,
     state: Weak<RocksState>,
-    backup: watch::Receiver<Option<BackupRecord>>,
+    cluster_id: String,
+    access: BackupAccess,
 }
 
-impl SafetyHandler {
-    pub(crate) fn service(
-        stores: &LogAndState,
-        backup: watch::Receiver<Option<BackupRecord>>,
-    ) -> (Service, Arc<dyn Handler>) {
-        let handler = Self {
-            log: Arc::downgrade(&stores.log),
-            state: Arc::downgrade(&stores.state),
-            backup,
-        };
-        (SAFETY, Arc::new(handler))
-    }
+/// Returns the services of this module.
+pub(crate) fn services(
+    stores: &LogAndState,
+    cluster_id: &str,
+    access: &BackupAccess,
+) -> [(Service, Arc<dyn Handler>); 2] {
+    let handler = Arc::new(PeerHandler {
+        log: Arc::downgrade(&stores.log),
+        state: Arc::downgrade(&stores.state),
+        cluster_id: cluster_id.to_owned(),
+        access: access.clone(),
+    });
+    [(SAFETY, handler.clone()), (BACKUP, handler)]
 }
 
-impl Handler for SafetyHandler {
-    fn handle(&self, _: PeerId, _: Bytes, _: Duration) -> HandlerFuture<'_> {
-        Box::pin(async move {
-            let (Some(log), Some(state)) = (self.log.upgrade(), self.state.upgrade()) else {
-                return Err(HandlerError("this node is stopping".to_owned()));
-            };
-            let refuse = |error: &dyn std::fmt::Display| HandlerError(error.to_string());
-            let report = SafetyReport {
-                extent: quorum_recovery::extent(&*log, &*state).map_err(|error| refuse(&error))?,
-                backup: self.backup.borrow().clone(),
-            };
-            let answer = postcard::to_stdvec(&report).map_err(|error| refuse(&error))?;
-            Ok(answer.into())
+impl PeerHandler {
+    async fn respond(&self, request: &[u8]) -> Result<Vec<u8>> {
+        let stores = self.log.upgrade().zip(self.state.upgrade());
+        let (log, state) = stores.context("this node is stopping")?;
+        if request.is_empty() {
+            // Older builds expect an optional second field.
+            let extent = quorum_recovery::extent(&*log, &*state)?;
+            return Ok(postcard::to_stdvec(&(extent, None::<()>))?);
+        }
+        Ok(match postcard::from_bytes(request)? {
+            PeerRequest::Entries { first } => {
+                let entries = log.read(first..u64::MAX, ENTRY_BYTES)?;
+                let entries = entries.iter().map(|(index, entry)| (index, &entry[..]));
+                postcard::to_stdvec(&entries.collect::<Vec<_>>())?
+            }
+            PeerRequest::Probe(location) => {
+                let probed = probe(&self.access, &self.cluster_id, &location).await;
+                postcard::to_stdvec(&probed.map_err(|error| format!("{error:#}")))?
+            }
         })
     }
 }
 
-/// Asks `peer` for its report.
+impl Handler for PeerHandler {
+    fn handle(&self, _: PeerId, request: Bytes, _: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let response = self.respond(&request).await;
+            response
+                .map(Bytes::from)
+                .map_err(|error| HandlerError(format!("{error:#}")))
+        })
+    }
+}
+
+/// Asks how far the log of `peer` goes.
 ///
 /// # Errors
-/// When it does not answer, or runs an older build.
-pub(crate) async fn ask(network: &dyn Network, peer: PeerId) -> Result<SafetyReport> {
-    let answer = network.request(peer, SAFETY, Bytes::new(), WITHIN).await?;
-    // Fields that a later build added come after these.
-    Ok(postcard::take_from_bytes(&answer)?.0)
+/// When it does not respond.
+pub(crate) async fn extent(network: &dyn Network, peer: PeerId) -> Result<LogExtent> {
+    let response = network.request(peer, SAFETY, Bytes::new(), WITHIN).await?;
+    Ok(postcard::take_from_bytes(&response)?.0)
+}
+
+/// Returns about 1 MiB of the entries of `peer` from `first` on; none if its log lacks that entry.
+///
+/// # Errors
+/// When it does not respond, or runs an older build.
+pub(crate) async fn entries(
+    network: &dyn Network,
+    peer: PeerId,
+    first: u64,
+) -> Result<Vec<(u64, Bytes)>> {
+    let entries: Vec<(u64, Vec<u8>)> =
+        request(network, peer, &PeerRequest::Entries { first }).await?;
+    Ok(entries
+        .into_iter()
+        .map(|(index, entry)| (index, entry.into()))
+        .collect())
+}
+
+/// Has `peer` run [`probe`]. Returns its result.
+///
+/// # Errors
+/// When it does not respond, or runs an older build.
+pub(crate) async fn probe_at(
+    network: &dyn Network,
+    peer: PeerId,
+    location: &BackupLocation,
+) -> Result<Result<ProbeResult, String>> {
+    request(network, peer, &PeerRequest::Probe(location.clone())).await
+}
+
+/// Checks that this node can list `location`, write a file there and read it back. Deletion is not required.
+///
+/// # Errors
+/// Says what does not work.
+pub(crate) async fn probe(
+    access: &BackupAccess,
+    cluster_id: &str,
+    location: &BackupLocation,
+) -> Result<ProbeResult> {
+    let store = access.open_for_writing(location)?.folder(cluster_id);
+    let probing = async {
+        Catalog::load(&store)
+            .await?
+            .check_key_for_writing(&store)
+            .await?;
+        let (folder, name) = (
+            store.folder("probes"),
+            format!("{:016x}", u64::from_ne_bytes(random::bytes())),
+        );
+        folder
+            .write_whole(&name, Bytes::from_static(b"a test of this location\n"))
+            .await?;
+        ensure!(
+            folder.names().await?.contains(&name),
+            "a new file is missing in its listing"
+        );
+        folder.discard(&name).await;
+        Ok(())
+    };
+    let probed = tokio::time::timeout(PROBE_WITHIN, probing).await;
+    probed.with_context(|| format!("no response within {} s", PROBE_WITHIN.as_secs()))??;
+    Ok(ProbeResult {
+        key_fingerprint: store.key_fingerprint(),
+        has_own_server: access.backup.s3.is_some() && store.directory().is_none(),
+    })
+}
+
+async fn request<T: DeserializeOwned>(
+    network: &dyn Network,
+    peer: PeerId,
+    request: &PeerRequest,
+) -> Result<T> {
+    let request = postcard::to_stdvec(request)?.into();
+    Ok(postcard::from_bytes(
+        &network.request(peer, BACKUP, request, WITHIN).await?,
+    )?)
 }

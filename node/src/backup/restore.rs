@@ -1,95 +1,109 @@
 //! `yin restore`: founds a new cluster from a backup, or from the data of one stopped node.
 //!
-//! Everything that is needed is checked before anything is written. The identity is written last, so a restore
-//! that broke off leaves no node that could start.
+//! The source is only read. The identity is written last, so an interrupted restore leaves no node that could
+//! start. If less than the requested moment can be restored, the command fails before it writes anything. If the
+//! result is usable but needs attention, it ends with warnings.
+use std::fs::{self, File};
 use std::path::{Component, Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures_util::TryStreamExt as _;
 use model::error::Fault;
 use model::level;
 use model::time::{LEAP_MS_MAX, Timestamp};
-use raft::quorum_recovery::{self, LogExtent};
+use raft::quorum_recovery;
 use raft::refounding::ReplayTarget;
+use rustix::fs::{FlockOperation, flock};
 use storage::directory_owner::DirectoryOwner;
+use tokio::task::block_in_place;
 
-use crate::backup::archive::{self, LogPart};
 use crate::backup::cli::RestoreArgs;
-use crate::backup::founder::{LaterEntries, NewDirectory, Replayed, Restored};
-use crate::backup::manifest::{self, BEGUN, BackupManifest, calendar_time};
+use crate::backup::founder::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
+use crate::backup::location::BackupLocation;
+use crate::backup::manifest::{self, calendar_time};
 use crate::backup::pace::Pace;
-use crate::backup::place::BackupPlace;
-use crate::backup::store::{self, BackupStore};
+use crate::backup::plan::{self, Plan, Selection};
+use crate::backup::store::{self, BackupAccess, BackupStore};
 use crate::backup::stored_file::{Checksum, StoredFile};
-use crate::backup::{client, drill, videos};
-use crate::config::settings::{Config, S3Config};
+use crate::backup::{client, drill, make, videos};
+use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, array, is_there};
 use crate::data::log_and_state::{self, OpenResult};
 use crate::data::{bucket, disk_space};
 use crate::serve::open_files::OpenFiles;
 
-const CLUSTER_ID_DIGITS: usize = 32;
-
 /// What is restored.
 #[derive(Clone, Debug)]
 pub(crate) struct RestoreOrder {
     pub(crate) from: RestoreSource,
-    /// `None`: the only cluster in that place.
-    pub(crate) cluster: Option<String>,
-    /// The name of a backup. `None`: the latest one that fits.
-    pub(crate) backup: Option<String>,
-    /// `None`: the moment of the backup.
-    pub(crate) target: Option<ReplayTarget>,
-    pub(crate) with_blobs: bool,
-    /// Leaves damaged videos and log entries out. Otherwise they end the restore.
-    pub(crate) despite_damage: bool,
+    pub(crate) selection: Selection,
+    pub(crate) access: BackupAccess,
+    pub(crate) videos: Videos,
+    /// Turns a shortfall from an error into a warning.
+    pub(crate) allow_incomplete: bool,
     /// How fast the backup is read; `None`: without a limit.
     pub(crate) mib_per_s: Option<u64>,
-    /// So much has to stay free on the disk, for a node that runs there.
+    /// This much has to stay free on the disk, for a node that runs there.
     pub(crate) spare_bytes: u64,
     pub(crate) zone: String,
-    /// Gets what happens, in sentences for people.
+    /// Receives progress messages.
     pub(crate) tell: fn(&str),
 }
 
 /// Where the data comes from.
 #[derive(Clone, Debug)]
 pub(crate) enum RestoreSource {
-    Backups(BackupPlace),
+    Backups(BackupLocation),
     /// The data directory of a stopped node.
     Node(PathBuf),
 }
 
-/// Runs the command.
+/// What a restore does about videos and covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Videos {
+    /// Looks for a few in the bucket.
+    Sample,
+    /// Copies those that the bucket lacks.
+    Copy,
+    /// Reads all copies in the backup, and writes none.
+    Verify,
+    /// Nothing, because no bucket was named.
+    Skip,
+}
+
+/// Runs the command. Returns false if it ended with warnings that the operator has not accepted.
 ///
 /// # Errors
-/// When there is no such backup, it is damaged, or the data directory is not empty.
-pub(crate) async fn run(flags: &RestoreArgs) -> Result<()> {
-    let s3 = flags.server.settings()?;
+/// When the requested moment cannot be restored, or the data directory is not empty.
+pub(crate) async fn run(flags: &RestoreArgs) -> Result<bool> {
     let order = RestoreOrder::of(flags).await?;
-    if flags.dry_run || flags.drill {
-        let rehearsal = drill::rehearse(&flags.data, drill::ON_DEMAND, &order, &s3, flags.drill);
-        let restored = rehearsal.await?;
+    let restored = if flags.dry_run || flags.drill {
+        let restored = drill::rehearse(&flags.data, drill::ON_DEMAND, &order, flags.drill).await?;
         println!("{}\nAll of it was deleted again.", describe(&restored));
-        return Ok(());
-    }
-    let restored = restore(&flags.data, &order, &s3).await?;
-    let shown = flags.data.display();
-    println!(
-        "{}\nStart it:           yin serve --data {shown} …\nAdd further nodes:  yin token --data {shown}\n\
-         Users stay logged in. Nodes of the old cluster cannot join with their old data.",
-        describe(&restored)
-    );
-    if manifest::now_ms().saturating_sub(restored.written_ms) > LEAP_MS_MAX {
+        restored
+    } else {
+        let restored = restore(&flags.data, &order).await?;
+        let shown = flags.data.display();
         println!(
-            "The last write is more than a week old: after the start, check the clock and run `yin clock --accept`."
+            "{}\nStart it:           yin serve --data {shown} …\nAdd further nodes:  yin token --data {shown}\n\
+             Users stay logged in. Nodes of the old cluster cannot join with their old data.",
+            describe(&restored)
         );
+        if manifest::now_ms().saturating_sub(restored.moment.written_ms) > LEAP_MS_MAX {
+            println!(
+                "The last write is more than a week old: after the start, check the clock and run `yin clock --accept`."
+            );
+        }
+        restored
+    };
+    for warning in &restored.warnings {
+        eprintln!("warning: {warning}");
     }
-    Ok(())
+    Ok(restored.warnings.is_empty() || flags.allow_incomplete)
 }
 
 impl RestoreOrder {
-    /// Reads the flags. Without a place there, asks the node that runs in the data directory.
+    /// Reads the flags. Without a location there, asks the node that runs in the data directory.
     async fn of(flags: &RestoreArgs) -> Result<Self> {
         let target = match (flags.index, flags.time) {
             (Some(index), _) => Some(ReplayTarget::Index(index)),
@@ -102,234 +116,148 @@ impl RestoreOrder {
         let mut cluster = flags.cluster.clone();
         let from = match &flags.from {
             Some(from) if is_there(&Path::new(from).join("identity.json"))? => {
-                let is_for_backups =
-                    cluster.is_some() || flags.backup.is_some() || flags.with_blobs;
                 ensure!(
-                    !is_for_backups,
-                    "{from} is the data directory of a node, not a place with backups: leave out --cluster, \
+                    cluster.is_none()
+                        && flags.timeline.is_none()
+                        && flags.backup.is_none()
+                        && !flags.with_blobs,
+                    "{from} is the data directory of a node, not a backup location: omit --cluster, --timeline, \
                      --backup and --with-blobs"
                 );
                 RestoreSource::Node(PathBuf::from(from))
             }
-            Some(from) => RestoreSource::Backups(place(from)?),
+            Some(from) => RestoreSource::Backups(BackupLocation::from_argument(from)?),
             None => {
-                let scheduled = client::scheduled_place(&flags.data).await;
-                let (own, to) = scheduled.context("name the place of the backups with --from")?;
+                let scheduled = client::scheduled_location(&flags.data).await;
+                let (own, to) = scheduled.context("name the backup location with --from")?;
                 cluster = cluster.or(Some(own));
-                RestoreSource::Backups(place(&to)?)
+                RestoreSource::Backups(BackupLocation::from_argument(&to)?)
             }
         };
+        let is_rehearsal = flags.dry_run || flags.drill;
+        let videos = if flags.drill || (flags.dry_run && flags.with_blobs) {
+            Videos::Verify
+        } else if flags.with_blobs {
+            Videos::Copy
+        } else if flags.access.names_video_bucket() {
+            Videos::Sample
+        } else {
+            Videos::Skip
+        };
+        let reserve = Config::default().storage.disk_reserve_bytes;
         Ok(Self {
             from,
-            cluster,
-            backup: flags.backup.clone(),
-            target,
-            with_blobs: flags.with_blobs,
-            despite_damage: flags.despite_damage,
-            mib_per_s: None,
-            spare_bytes: if flags.dry_run || flags.drill {
-                Config::default().storage.disk_reserve_bytes
-            } else {
-                0
+            selection: Selection {
+                cluster,
+                timeline: flags.timeline,
+                backup: flags.backup.clone(),
+                target,
             },
+            access: flags.access.read()?,
+            videos,
+            allow_incomplete: flags.allow_incomplete,
+            mib_per_s: None,
+            spare_bytes: if is_rehearsal { reserve } else { 0 },
             zone: flags.zone.clone(),
             tell: |text| eprintln!("{text}"),
         })
     }
 
-    /// Returns an error for damage in a part that this restore can do without, or only warns of it.
-    fn bear(&self, damage: &anyhow::Error) -> Result<()> {
+    /// Returns `shortfall` as a warning if the operator allows that, and otherwise as an error.
+    fn tolerate(&self, shortfall: String) -> Result<String> {
         ensure!(
-            self.despite_damage,
-            "{damage:#}. Nothing was written. To restore without this part, add --despite-damage"
+            self.allow_incomplete,
+            "{shortfall}. Nothing was restored. To continue regardless, add --allow-incomplete"
         );
-        (self.tell)(&format!("warning: {damage:#}. It is left out"));
-        Ok(())
+        Ok(shortfall)
     }
-}
-
-/// Reads a place from the command line, where a path may be relative.
-///
-/// # Errors
-/// Says what is allowed.
-pub(crate) fn place(text: &str) -> Result<BackupPlace> {
-    if text.contains("://") {
-        return BackupPlace::parse(text).map_err(anyhow::Error::msg);
-    }
-    let path = std::path::absolute(text).with_context(|| format!("the path {text:?}"))?;
-    Ok(BackupPlace::Directory(path))
 }
 
 /// Makes the first node of a new cluster in the directory `data`.
 ///
 /// # Errors
 /// As [`run`].
-pub(crate) async fn restore(data: &Path, order: &RestoreOrder, s3: &S3Config) -> Result<Restored> {
-    match &order.from {
-        RestoreSource::Backups(place) => from_backup(data, place, order, s3).await,
-        RestoreSource::Node(node) => from_node(data, node, order).await,
+pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restored> {
+    NewDirectory::check(data)?;
+    let mut restored = match &order.from {
+        RestoreSource::Backups(location) => from_backup(data, location, order).await?,
+        RestoreSource::Node(node) => from_node(data, node, order).await?,
+    };
+    let count = restored.report.difference_count;
+    if count > 0 {
+        restored.warnings.push(format!(
+            "{count} counters differ from their sets: run `yin verify` after the start"
+        ));
     }
+    Ok(restored)
 }
 
 async fn from_backup(
     data: &Path,
-    place: &BackupPlace,
+    location: &BackupLocation,
     order: &RestoreOrder,
-    s3: &S3Config,
 ) -> Result<Restored> {
-    let root = BackupStore::open(place, s3)?;
-    NewDirectory::check(data)?;
-    let store = cluster(&root, place, order.cluster.as_deref()).await?;
-    let manifest = choose(&store, place, order).await?;
-    level::check(manifest.level).map_err(|Fault(why)| anyhow::anyhow!(why))?;
-    disk_space::check_room(data, manifest.bytes(), order.spare_bytes)?;
-    let name = manifest.name();
-    (order.tell)(&format!(
-        "backup {name}: all up to log entry {}, written {}; {} files, {} MiB. Checking them …",
-        manifest.index,
-        calendar_time(manifest.written_ms),
-        manifest.files.len(),
-        manifest.bytes() >> 20
-    ));
-    // So that no other node deletes files of this backup meanwhile. The place may be read-only.
-    let hold = format!("{BEGUN}/{}-0-0", manifest::time_now());
-    let note = bytes::Bytes::from_static(b"a restore reads here\n");
-    let is_held = store.write_whole(&hold, note).await.is_ok();
     let pace = order.mib_per_s.map_or_else(Pace::unlimited, Pace::new);
-    let restored = async {
-        let SoundParts { log, blobs } = check(&store, &manifest, order, &pace).await?;
-        let directory = NewDirectory::begin(data)?;
-        for file in &manifest.files {
-            copy(&store, file, &directory.0.state(), &pace).await?;
-        }
-        let owner = DirectoryOwner {
-            cluster_id: manifest.cluster_id.clone(),
-            node: manifest.node,
-            incarnation: array(&manifest.incarnation)?,
-        };
-        let later = LaterEntries::Kept(store.clone(), log);
-        let replayed = directory.replay(owner, &later, order.target).await?;
-        check_for_hole(&store, &replayed, order).await?;
-        if order.with_blobs {
-            restore_videos(&store, &replayed, &blobs, order, s3).await?;
-        }
-        directory.found(replayed, &order.zone).await
-    };
-    let restored = restored.await;
-    if is_held && let Err(error) = store.delete(&hold).await {
-        (order.tell)(&format!("warning: {error:#}"));
+    (order.tell)(&format!("verifying the backup in {location} …"));
+    let plan = plan::plan(&order.access.open(location)?, &order.selection, &pace).await?;
+    let Plan {
+        store,
+        name,
+        manifest,
+        chain,
+        ..
+    } = &plan;
+    let mut warnings = plan.warnings.clone();
+    if let Some(why) = &chain.shortfall {
+        warnings.push(order.tolerate(format!(
+            "{why}. Everything up to log entry {} can be restored",
+            chain.end.index
+        ))?);
     }
-    restored
-}
-
-/// Returns the folder of the cluster that was backed up.
-async fn cluster(
-    root: &BackupStore,
-    place: &BackupPlace,
-    wanted: Option<&str>,
-) -> Result<BackupStore> {
-    let clusters = clusters(root).await?;
-    match (wanted, clusters.as_slice()) {
-        (Some(wanted), _) => Ok(root.folder(wanted)),
-        (None, [only]) => Ok(root.folder(only)),
-        (None, []) => bail!("there is no backup in {place}"),
-        (None, _) => bail!(
-            "{place} has backups of several clusters: choose one with --cluster: {}",
-            clusters.join(", ")
-        ),
-    }
-}
-
-/// Returns the ids of the clusters with backups in a place.
-///
-/// # Errors
-/// When the place does not answer.
-pub(crate) async fn clusters(root: &BackupStore) -> Result<Vec<String>> {
-    let is_id = |name: &String| {
-        name.len() == CLUSTER_ID_DIGITS && name.bytes().all(|digit| digit.is_ascii_hexdigit())
-    };
-    Ok(root.names().await?.into_iter().filter(is_id).collect())
-}
-
-/// Returns the latest backup that is not newer than the target.
-async fn choose(
-    store: &BackupStore,
-    place: &BackupPlace,
-    order: &RestoreOrder,
-) -> Result<BackupManifest> {
-    for name in manifest::complete(store).await?.iter().rev() {
-        let text = name.to_string();
-        if order.backup.as_ref().is_some_and(|wanted| *wanted != text) {
-            continue;
-        }
-        if matches!(order.target, Some(ReplayTarget::Index(index)) if name.index > index) {
-            continue;
-        }
-        let manifest = BackupManifest::read(store, &text).await;
-        let manifest = manifest.context("choose another backup with --backup")?;
-        let written = Timestamp(manifest.written_ms);
-        if matches!(order.target, Some(ReplayTarget::Time(time)) if written > time) {
-            continue;
-        }
-        return Ok(manifest);
-    }
-    bail!("no complete backup fits: `yin backup list --from {place}` shows what can be restored")
-}
-
-/// What a restore takes besides the files of the state. All of it was read and is undamaged.
-struct SoundParts {
-    /// Entries after those in the state.
-    log: Vec<LogPart>,
-    /// Videos and covers.
-    blobs: Vec<StoredFile>,
-}
-
-/// Reads the whole backup and the log after it, and compares the checksums.
-async fn check(
-    store: &BackupStore,
-    manifest: &BackupManifest,
-    order: &RestoreOrder,
-    pace: &Pace,
-) -> Result<SoundParts> {
-    ensure!(
-        !order.with_blobs || manifest.blob_lists.is_some(),
-        "this backup has no videos: leave out --with-blobs, and use the bucket of the old cluster"
-    );
-    for file in &manifest.files {
-        store.check(file, pace).await?;
-    }
-    let mut sound = SoundParts {
-        log: Vec::new(),
-        blobs: Vec::new(),
-    };
-    // Videos may take hours to read.
-    if order.with_blobs || !order.despite_damage {
-        for file in manifest::blobs(store, manifest).await? {
-            match store.check(&file, pace).await {
-                Ok(()) => sound.blobs.push(file),
-                Err(damage) => order.bear(&anyhow::anyhow!(
-                    "{damage:#}. It is the copy of {}: if you delete it, the next backup copies that again",
+    if order.videos == Videos::Verify {
+        for file in manifest.blobs(store).await? {
+            if let Err(error) = store.check(&file, &pace).await {
+                warnings.push(order.tolerate(format!(
+                    "{error:#}. It is the copy of {}: if you delete it, the next backup copies that again",
                     file.path
-                ))?,
+                ))?);
             }
         }
     }
-    for part in archive::parts(store).await? {
-        if part.last <= manifest.index {
-            continue;
-        }
-        let is_needed = match order.target {
-            None => false,
-            Some(ReplayTarget::Index(index)) => part.first < index,
-            Some(ReplayTarget::End | ReplayTarget::Time(_)) => true,
-        };
-        match part.read(store).await {
-            Ok(_) if is_needed => sound.log.push(part),
-            Ok(_) => {}
-            Err(damage) => order.bear(&damage)?,
-        }
+    for note in &plan.notes {
+        (order.tell)(&format!("note: {note}"));
     }
-    Ok(sound)
+    (order.tell)(&format!(
+        "restoring backup {name} ({} MiB) and {} segments of the log …",
+        manifest.bytes() >> 20,
+        chain.segments.len()
+    ));
+    disk_space::check_room(data, manifest.bytes(), order.spare_bytes)?;
+    let directory = NewDirectory::begin(data)?;
+    for file in &manifest.files {
+        copy(store, file, &directory.0.state(), &pace).await?;
+    }
+    let owner = DirectoryOwner {
+        cluster_id: manifest.cluster_id.clone(),
+        node: manifest.node,
+        incarnation: array(&manifest.incarnation)?,
+    };
+    let later = LaterEntries::Archived(store.clone(), chain.segments.clone());
+    let replayed = directory
+        .replay(owner, &later, ReplayTarget::Index(chain.end.index))
+        .await?;
+    warnings.extend(match order.videos {
+        Videos::Copy => copy_videos(&plan, &replayed, order).await?,
+        _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
+    });
+    let restored = directory
+        .found(replayed, &order.zone, plan.latest_number)
+        .await?;
+    Ok(Restored {
+        left_out: chain.left_out,
+        warnings,
+        ..restored
+    })
 }
 
 /// Copies a file of the state, and checks what was written.
@@ -338,142 +266,208 @@ async fn copy(store: &BackupStore, file: &StoredFile, state: &Path, pace: &Pace)
     let is_below = |part: Component<'_>| matches!(part, Component::Normal(_));
     ensure!(
         path.components().all(is_below),
-        "the backup has a file for {}, which is no place in a state",
+        "the backup has a file for {}, which lies outside of the state",
         file.path
     );
-    let Some(chunks) = store.read(&file.name()).await? else {
-        bail!("{} was deleted meanwhile: try again", file.name());
-    };
     let mut sum = Checksum::default();
-    let chunks = pace.slow(chunks);
+    let chunks = pace.slow(store.read(&file.name()).await?);
     let chunks = chunks.inspect_ok(|chunk| sum.update(chunk));
     store::write_file(&state.join(path), chunks).await?;
     ensure!(
         sum.finish(&file.path) == *file,
-        "{} came damaged: try again",
+        "{} was corrupted in transit: try again",
         file.name()
     );
     Ok(())
 }
 
-/// Checks that the replay did not stop early, at a hole in the kept log.
-async fn check_for_hole(
-    store: &BackupStore,
+/// Copies the videos and covers of the restored state into the bucket. Returns a warning if some stay missing.
+async fn copy_videos(
+    plan: &Plan,
     replayed: &Replayed,
     order: &RestoreOrder,
-) -> Result<()> {
-    let has_open_end = matches!(
-        order.target,
-        Some(ReplayTarget::End | ReplayTarget::Time(_))
-    );
-    if !has_open_end || replayed.left_out.is_some() {
-        return Ok(());
-    }
-    let end = replayed.index;
-    let parts = archive::parts(store).await?.into_iter().map(|it| it.first);
-    let backups = manifest::complete(store)
-        .await?
-        .into_iter()
-        .map(|it| it.index);
-    let Some(next) = parts.chain(backups).filter(|index| *index > end).min() else {
-        return Ok(());
-    };
-    let hole = format!(
-        "the kept log has a hole from entry {} to {next}, so the restore ends with what was written {}",
-        end + 1,
-        calendar_time(replayed.written_ms)
-    );
-    ensure!(
-        order.despite_damage,
-        "{hole}. If that is enough, use --index {end}. `yin backup list` shows whether there are later backups"
-    );
-    (order.tell)(&format!("warning: {hole}"));
-    Ok(())
-}
-
-/// Puts the videos and covers of the restored state into the bucket. `checked` are those of the backup.
-async fn restore_videos(
-    store: &BackupStore,
-    replayed: &Replayed,
-    checked: &[StoredFile],
-    order: &RestoreOrder,
-    s3: &S3Config,
-) -> Result<()> {
+) -> Result<Option<String>> {
     let view = replayed.view()?;
     let named = tokio::task::spawn_blocking(move || videos::named_by(&view)).await??;
-    let missing = videos::restore(&named, checked, store, &bucket::build(s3)?).await?;
-    if let Some(first) = missing.first() {
-        (order.tell)(&format!(
-            "warning: {} videos and covers are neither in the bucket nor in a backup, so they will not play. \
-             After the start, `yin verify --blobs` names them. The first one is {first:#}",
+    let listed = plan
+        .manifest
+        .blobs(&plan.store)
+        .await
+        .unwrap_or_else(|error| {
+            (order.tell)(&format!(
+                "note: {error:#}. Videos are looked up by their checksums instead"
+            ));
+            Vec::new()
+        });
+    let bucket = bucket::build(&order.access.videos)?;
+    let missing = videos::restore(&named, &listed, &plan.store, &bucket).await?;
+    Ok(missing.first().map(|first| {
+        format!(
+            "{} videos and covers are neither in the bucket nor intact in a backup, so they will not play. After \
+             the start, `yin verify --blobs` names them. The first one is {first:#}",
             missing.len()
-        ));
+        )
+    }))
+}
+
+/// Checks that the bucket has some of the videos. Returns a warning if it does not.
+async fn look_for_videos(
+    replayed: &Replayed,
+    order: &RestoreOrder,
+    has_copies: bool,
+) -> Result<Option<String>> {
+    let view = replayed.view()?;
+    if order.videos == Videos::Verify || model::bucket::used(&view, None, 1)?.is_empty() {
+        return Ok(None);
     }
-    Ok(())
+    if order.videos == Videos::Skip {
+        (order.tell)(
+            "note: the videos were not checked, because no bucket was named with --config. If the bucket is lost, \
+             restore with --with-blobs",
+        );
+        return Ok(None);
+    }
+    let s3 = &order.access.videos;
+    let sampled = async { videos::sample(&view, &bucket::build(s3)?).await };
+    let lack = match sampled.await {
+        Ok((_, 0)) => return Ok(None),
+        Ok((all, missing)) => format!(
+            "the bucket {} lacks {missing} of {all} sampled videos and covers",
+            s3.bucket
+        ),
+        Err(error) => return Ok(Some(format!("the videos could not be checked: {error:#}"))),
+    };
+    if has_copies {
+        return order
+            .tolerate(format!(
+                "{lack}: add --with-blobs to copy them from the backup"
+            ))
+            .map(Some);
+    }
+    Ok(Some(format!(
+        "{lack}, and the source has no copies for --with-blobs: start the cluster with the old bucket"
+    )))
 }
 
 async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Restored> {
     let shown = node.display();
-    let source = DataDirectory::lock(node)?;
+    let _lock = lock_for_reading(node)?;
+    let directory = NewDirectory::begin(data)?;
+    // Opening log and state writes to them, so a copy is opened.
+    let copy = data.join(SOURCE);
+    block_in_place(|| copy_node(node, &copy, order.spare_bytes))?;
+    let source = DataDirectory::lock(&copy)?;
     let mut identity = match source.identity()? {
         Some(identity) if identity.is_established => identity,
         _ => bail!("{shown} holds no node that ever ran: name the data directory of one that did"),
     };
-    level::check(identity.level).map_err(|Fault(why)| anyhow::anyhow!(why))?;
+    level::check(identity.level).map_err(|Fault(why)| anyhow!(why))?;
     let (config, files) = (Config::default(), OpenFiles::claim(0));
     let stores = match log_and_state::open(&config, files, &source, &mut identity)? {
         OpenResult::Ready(stores) => stores,
         OpenResult::Damaged(what) => {
-            bail!("the data in {shown} is damaged ({what}): take another node's, or a backup")
+            bail!("the data in {shown} is corrupt ({what}): use another node's, or a backup")
         }
     };
     let extent = quorum_recovery::extent(&*stores.log, &*stores.state)?;
-    let LogExtent {
-        last_index,
-        committed_index,
-        ..
-    } = extent;
     (order.tell)(&format!(
-        "node {}: all up to log entry {last_index}. Writes after entry {committed_index} may be missing, if other \
-         nodes had more",
-        identity.node
+        "node {}: all up to log entry {}. Other nodes or a backup may have writes after entry {}",
+        identity.node, extent.last_index, extent.committed_index
     ));
-    let directory = NewDirectory::begin(data)?;
-    let (state, path) = (stores.state.clone(), directory.0.state());
-    let copying = tokio::task::spawn_blocking(move || state.checkpoint(&path));
-    drop(copying.await??);
+    drop(block_in_place(|| {
+        stores.state.checkpoint(&directory.0.state())
+    })?);
     let later = LaterEntries::OfNode(stores.log.clone());
-    let target = Some(order.target.unwrap_or(ReplayTarget::End));
+    let target = order.selection.target.unwrap_or(ReplayTarget::End);
     let replayed = directory.replay(identity.owner()?, &later, target).await?;
-    let restored = directory.found(replayed, &order.zone).await?;
-    stores.log.close()?;
-    Ok(restored)
+    stores.close().await;
+    fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;
+
+    let mut warnings = Vec::from_iter(look_for_videos(&replayed, order, false).await?);
+    if matches!(target, ReplayTarget::Time(time) if replayed.left_out.is_none() && time.0 > replayed.moment.written_ms)
+    {
+        warnings.push(format!(
+            "the data of this node ends before the requested time, with {}",
+            replayed.moment
+        ));
+    }
+    let restored = directory.found(replayed, &order.zone, 0).await?;
+    Ok(Restored {
+        warnings,
+        ..restored
+    })
+}
+
+/// Keeps a node from running in the data directory `node`, without writing there.
+fn lock_for_reading(node: &Path) -> Result<Option<File>> {
+    let path = node.join("lock");
+    if !is_there(&path)? {
+        return Ok(None);
+    }
+    let lock = File::open(&path).with_context(|| format!("opening {}", path.display()))?;
+    flock(&lock, FlockOperation::NonBlockingLockShared).with_context(|| {
+        format!(
+            "the data directory {} is in use: stop its node first",
+            node.display()
+        )
+    })?;
+    Ok(Some(lock))
+}
+
+/// Copies the identity, the log and the state of a stopped node.
+fn copy_node(node: &Path, copy: &Path, spare_bytes: u64) -> Result<()> {
+    let mut files = vec![("identity.json".to_owned(), 0)];
+    for folder in ["log", "state"].map(|name| node.join(name)) {
+        files.extend(
+            make::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
+        );
+    }
+    disk_space::check_room(
+        copy,
+        files.iter().map(|(_, bytes)| bytes).sum(),
+        spare_bytes,
+    )?;
+    for (name, _) in files {
+        let (from, to) = (node.join(&name), copy.join(&name));
+        // Not `fs::copy`, which would keep a file read-only.
+        let copying = || {
+            fs::create_dir_all(to.parent().unwrap_or(copy))?;
+            let mut file = File::create(&to)?;
+            std::io::copy(&mut File::open(&from)?, &mut file)?;
+            file.sync_all()
+        };
+        copying().with_context(|| format!("copying {}", from.display()))?;
+    }
+    Ok(())
 }
 
 fn describe(restored: &Restored) -> String {
     let Restored {
         cluster_id,
-        index,
-        written_ms,
+        moment,
         left_out,
         report,
+        ..
     } = restored;
-    let left_out = match left_out {
-        Some(entry) => {
-            let time = entry.time.map(|time| calendar_time(time.0).to_string());
-            let time = time.map_or_else(String::new, |time| format!(", written {time}"));
-            format!("\nThe first one that was left out: {}{time}", entry.index)
-        }
-        None => String::new(),
-    };
-    let differences = match report.difference_count {
-        0 => "every counter equals its set".to_owned(),
-        count => format!("{count} DIFFERENCES: run `yin verify` after the start"),
+    let left_out = left_out.map(|entry| {
+        let time = entry
+            .time
+            .map(|time| format!(", written {}", calendar_time(time.0)));
+        format!(
+            "\nThe first one that was left out: {}{}",
+            entry.index,
+            time.unwrap_or_default()
+        )
+    });
+    let verdict = if report.difference_count == 0 {
+        "; every counter equals its set"
+    } else {
+        ""
     };
     format!(
-        "cluster {cluster_id}: all up to log entry {index}, written {}{left_out}\n\
-         Recounted: {} users, {} videos, {} comments, {} follows, {} favorites, {} messages; {differences}",
-        calendar_time(*written_ms),
+        "cluster {cluster_id}: all up to {moment}{}\n\
+         Recounted: {} users, {} videos, {} comments, {} follows, {} favorites, {} messages{verdict}",
+        left_out.unwrap_or_default(),
         report.users,
         report.videos,
         report.comments,

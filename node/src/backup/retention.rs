@@ -1,53 +1,72 @@
-//! Deletes old backups, and the files that no kept backup needs.
+//! Deletes old backups, and the segments and files that no remaining backup needs.
+//!
+//! Age is measured by timeline and log index only, so a wrong clock deletes nothing.
 use std::collections::BTreeSet;
 
 use anyhow::Result;
+use model::timeline::TimelineId;
 
-use crate::backup::archive;
-use crate::backup::manifest::{self, BACKUPS, BEGUN, BackupManifest, BackupName};
+use crate::backup::catalog::{BACKUPS, BEGUN, BackupName};
+use crate::backup::manifest::BackupManifest;
+use crate::backup::ownership::OwnedLocation;
 use crate::backup::store::BackupStore;
 use crate::backup::stored_file::FILES;
 
-/// A backup that began so long ago and is not complete has broken off.
-const BROKEN_OFF_MS: u64 = 24 * 3_600 * 1_000;
+/// Begins the warning after a failure of [`prune`].
+pub(crate) const FAILED: &str = "old backups cannot be deleted";
 
-/// Keeps the latest `keep` backups in the folder of a cluster, and at least one.
+/// Which backups are retained. The latest one always is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Retention {
+    /// This many scheduled backups, and all others since the oldest of them: `backup.keep`.
+    Scheduled(usize),
+    /// This many backups of any kind: `yin backup --keep`.
+    Latest(usize),
+}
+
+/// Deletes what `retention` does not cover.
 ///
 /// # Errors
-/// When a kept backup is damaged, or the store does not answer. Then nothing more is deleted.
-pub(crate) async fn tidy(store: &BackupStore, keep: usize) -> Result<()> {
-    let mut kept = manifest::complete(store).await?;
-    let old = kept.len().saturating_sub(keep.max(1));
-    for name in kept.drain(..old) {
+/// When a retained manifest is corrupt, or the store fails. Then nothing more is deleted.
+pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result<()> {
+    let OwnedLocation { store, catalog, .. } = owned;
+    let (old, kept) = catalog.backups.split_at(first_retained(owned, retention));
+    for name in old {
         store.delete(&format!("{BACKUPS}/{name}")).await?;
-        tracing::info!(%name, "an old backup was deleted");
+        tracing::info!(%name, "deleted an old backup");
     }
-    // Another node may count on files that no complete backup has, and a restore on those of an old one.
-    if is_in_use(store).await? {
+    let (Some(oldest), Some(first)) = (catalog.backups.first(), kept.first()) else {
         return Ok(());
+    };
+    // A backup that is older than all complete ones, or of an earlier timeline, was interrupted.
+    for name in &catalog.begun {
+        if name.order() < oldest.order() || name.timeline < owned.timeline.id {
+            store.delete(&format!("{BEGUN}/{name}")).await?;
+        }
     }
-    // Clocks differ, so the oldest one by its name may not be the one that ends first.
-    if let Some(first) = kept.iter().map(|name| name.index).min() {
-        archive::forget(store, first).await?;
+    let same_timeline = kept.iter().filter(|name| name.timeline == first.timeline);
+    let start = (
+        first.timeline,
+        same_timeline.map(|name| name.index).min().unwrap_or(0),
+    );
+    for segment in &catalog.segments {
+        if (segment.timeline, segment.last) <= start {
+            store.delete(&segment.path()).await?;
+        }
     }
     let mut needed = BTreeSet::new();
-    for name in &kept {
-        let manifest = BackupManifest::read(store, &name.to_string()).await?;
-        let blobs = manifest::blobs(store, &manifest).await?;
-        let lists = manifest.blob_lists.into_iter().flatten();
-        let files = manifest.files.into_iter().chain(lists).chain(blobs);
-        needed.extend(files.map(|file| file.sha256));
+    for name in kept {
+        let files = BackupManifest::read(store, name)
+            .await?
+            .all_files(store)
+            .await?;
+        needed.extend(files.into_iter().map(|file| file.sha256));
     }
-    if !is_in_use(store).await? {
+    if is_idle(store, kept).await? {
         store.folder(FILES).delete_unfinished().await?;
     }
-    for name in store.folder(FILES).names().await? {
-        if needed.contains(&name) {
-            continue;
-        }
-        // Reading the manifests took a while. In this order, since a backup is complete before it is not under
-        // way any more.
-        if is_in_use(store).await? || manifest::complete(store).await? != kept {
+    for name in store.folder(FILES).names().await?.difference(&needed) {
+        if !is_idle(store, kept).await? {
             break;
         }
         store.delete(&format!("{FILES}/{name}")).await?;
@@ -55,97 +74,127 @@ pub(crate) async fn tidy(store: &BackupStore, keep: usize) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether a backup or a restore is under way. Forgets those that broke off long ago.
-async fn is_in_use(store: &BackupStore) -> Result<bool> {
-    let now = manifest::now_ms();
-    let mut is_in_use = false;
-    for name in store.folder(BEGUN).names().await? {
-        let began = BackupName::parse(&name).and_then(|name| name.made_ms());
-        if began.is_some_and(|began| now < began.saturating_add(BROKEN_OFF_MS)) {
-            is_in_use = true;
-        } else {
-            store.delete(&format!("{BEGUN}/{name}")).await?;
+/// Returns the place in the catalog of the oldest backup that is retained.
+fn first_retained(owned: &OwnedLocation, retention: Retention) -> usize {
+    let (count, only_scheduled) = match retention {
+        Retention::Scheduled(count) => (count, true),
+        Retention::Latest(count) => (count, false),
+    };
+    // Backups of an abandoned history do not count.
+    let history = owned.history().backups;
+    let counts = |name: &BackupName| {
+        (name.is_scheduled || !only_scheduled)
+            && (name.timeline == TimelineId::LEGACY || history.contains(name))
+    };
+    let newest_first = owned.catalog.backups.iter().enumerate().rev();
+    let first = newest_first
+        .filter(|(_, name)| counts(name))
+        .nth(count.saturating_sub(1));
+    first.map_or(0, |(place, _)| place)
+}
+
+/// Returns whether no backup has begun besides `kept`. Another node's backup may rely on any file.
+async fn is_idle(store: &BackupStore, kept: &[BackupName]) -> Result<bool> {
+    // In this order, because a manifest is written before its note is deleted.
+    for folder in [BEGUN, BACKUPS] {
+        let names: Vec<_> = store.parse_names(folder, BackupName::parse).await?;
+        if names.iter().any(|name| !kept.contains(name)) {
+            return Ok(false);
         }
     }
-    Ok(is_in_use)
+    Ok(true)
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use model::timeline::Timeline;
 
     use super::*;
+    use crate::backup::catalog::Catalog;
+    use crate::backup::manifest;
     use crate::backup::stored_file::Checksum;
-    use crate::data::directory::Base64;
 
-    /// Writes a backup whose files contain these texts.
-    async fn write_backup(store: &BackupStore, index: u64, texts: [&'static str; 2]) {
-        let mut manifest = BackupManifest::new("c", 1, Base64(vec![7; 16]));
-        manifest.index = index;
+    /// Writes a backup whose files contain these texts. The clock runs backward as the index rises.
+    async fn write_backup(
+        store: &BackupStore,
+        index: u64,
+        is_scheduled: bool,
+        texts: [&'static str; 2],
+    ) -> BackupName {
+        let mut files = Vec::new();
         for text in texts {
             let mut sum = Checksum::default();
             sum.update(text.as_bytes());
             let file = sum.finish(text);
-            let (name, bytes) = (file.name(), Bytes::from_static(text.as_bytes()));
-            store.write_whole(&name, bytes).await.unwrap();
-            manifest.files.push(file);
+            store.write_whole(&file.name(), text.into()).await.unwrap();
+            files.push(file);
         }
-        let name = format!("{BACKUPS}/{}", manifest.name());
-        let manifest = manifest.encode().unwrap();
-        store.write_whole(&name, manifest).await.unwrap();
+        let manifest = serde_json::json!({
+            "format": 1, "cluster_id": "c", "node": 1, "incarnation": "", "made_ms": 0, "index": index,
+            "written_ms": 0, "level": 6, "files": files,
+        });
+        let (timeline, written_s) = (Timeline::default().id, 1_000 - index);
+        let name = BackupName {
+            timeline,
+            index,
+            written_s,
+            node: 1,
+            id: index,
+            is_scheduled,
+        };
+        manifest::write_json(store, &format!("{BACKUPS}/{name}"), &manifest)
+            .await
+            .unwrap();
+        name
     }
 
-    async fn counts(store: &BackupStore) -> [usize; 3] {
-        let mut counts = [0; 3];
-        for (count, folder) in counts.iter_mut().zip([BACKUPS, FILES, "log"]) {
-            *count = store.folder(folder).names().await.unwrap().len();
-        }
-        counts
+    /// Prunes. Returns the indexes of the backups, and the numbers of files and segments that are left.
+    async fn pruned(store: &BackupStore, retention: Retention) -> (Vec<u64>, usize, usize) {
+        let owned = OwnedLocation {
+            cluster_id: "c".to_owned(),
+            store: store.clone(),
+            catalog: Catalog::load(store).await.unwrap(),
+            timeline: Timeline::default(),
+            applied: 0,
+        };
+        prune(&owned, retention).await.unwrap();
+        let left = Catalog::load(store).await.unwrap();
+        let files = store.folder(FILES).names().await.unwrap().len();
+        (
+            left.backups.iter().map(|name| name.index).collect(),
+            files,
+            left.segments.len(),
+        )
     }
 
     #[tokio::test]
-    async fn old_backups_go_with_what_only_they_need() {
+    async fn old_backups_are_deleted_with_what_only_they_need() {
         let dir = tempfile::tempdir().unwrap();
-        let store = BackupStore::Directory(dir.path().to_owned());
-        for (index, texts) in [(10, ["a", "b"]), (20, ["b", "c"]), (30, ["c", "d"])] {
-            write_backup(&store, index, texts).await;
-        }
-        // Entries of the log that only the first backup needs, and later ones.
-        for part in ["log/10-20-a", "log/20-30-a", "log/30-35-a"] {
-            store.write_whole(part, Bytes::new()).await.unwrap();
+        let store = BackupStore::in_directory(dir.path());
+        write_backup(&store, 10, true, ["a", "b"]).await;
+        write_backup(&store, 20, true, ["b", "c"]).await;
+        write_backup(&store, 25, false, ["b", "c"]).await;
+        let last = write_backup(&store, 30, true, ["c", "d"]).await;
+        for range in ["10-20", "20-30", "30-35"] {
+            let name = format!("log/{range}-a-1-{0:016}-{0:016}-9", 0);
+            store.write_whole(&name, Bytes::new()).await.unwrap();
         }
         let unfinished = dir.path().join(FILES).join("e.new");
         std::fs::write(&unfinished, "half").unwrap();
-        let hold = format!("{BEGUN}/{}-0-0", manifest::time_now());
-        store.write_whole(&hold, Bytes::new()).await.unwrap();
-        tidy(&store, 2).await.unwrap();
-        assert_eq!(counts(&store).await, [2, 4, 3], "a restore may read them");
-        assert!(unfinished.exists(), "another node may write it");
-        store.delete(&hold).await.unwrap();
-        tidy(&store, 2).await.unwrap();
-        assert_eq!(counts(&store).await, [2, 3, 2]);
-        assert!(!unfinished.exists());
-        tidy(&store, 0).await.unwrap();
-        assert_eq!(counts(&store).await, [1, 2, 1], "the last one stays");
-    }
+        let running = format!("{BEGUN}/{}", BackupName { node: 2, ..last });
+        store.write_whole(&running, Bytes::new()).await.unwrap();
 
-    #[tokio::test]
-    async fn the_log_stays_for_the_backup_that_ends_first() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = BackupStore::Directory(dir.path().to_owned());
-        // The clock of the second node was behind.
-        for (made_ms, index) in [(2_000, 10), (1_000, 20)] {
-            let mut manifest = BackupManifest::new("c", 1, Base64(vec![7; 16]));
-            (manifest.made_ms, manifest.index) = (made_ms, index);
-            let name = format!("{BACKUPS}/{}", manifest.name());
-            let manifest = manifest.encode().unwrap();
-            store.write_whole(&name, manifest).await.unwrap();
-        }
-        store
-            .write_whole("log/10-20-a", Bytes::new())
-            .await
-            .unwrap();
-        tidy(&store, 2).await.unwrap();
-        assert_eq!(counts(&store).await, [2, 0, 1]);
+        let two = Retention::Scheduled(2);
+        assert_eq!(
+            pruned(&store, two).await,
+            (vec![20, 25, 30], 4, 2),
+            "another node may need any file"
+        );
+        assert!(unfinished.exists());
+        store.delete(&running).await.unwrap();
+        assert_eq!(pruned(&store, two).await, (vec![20, 25, 30], 3, 2));
+        assert!(!unfinished.exists());
+        assert_eq!(pruned(&store, Retention::Latest(0)).await, (vec![30], 2, 1));
     }
 }

@@ -1,6 +1,6 @@
-//! Reads and writes the files of backups, in a directory or in a bucket.
+//! Reads and writes the files of backups, in a directory or in a bucket, with optional encryption.
 //!
-//! A file appears under its name only once it is complete and durable, in both.
+//! A file appears under its name only once it is complete and durable.
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -8,31 +8,47 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use storage::blob::{self, Blobs, ByteRange};
 use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::ReaderStream;
 
+use crate::backup::encryption::{BackupKey, MAGIC};
+use crate::backup::location::BackupLocation;
 use crate::backup::pace::Pace;
-use crate::backup::place::BackupPlace;
-use crate::backup::stored_file::{FileStream, StoredFile};
-use crate::config::settings::S3Config;
+use crate::backup::stored_file::{Checksum, FileStream, StoredFile};
+use crate::config::settings::{BackupConfig, Config, S3Config};
 use crate::data::bucket;
 use crate::random;
 
 const CHUNK_BYTES: usize = 1 << 20;
 /// Files are synced in such steps, so that syncs of the Raft log on the same disk wait less.
 const SYNC_BYTES: usize = 8 << 20;
-/// A file that is read as a whole is never longer: a manifest, or a part of the log.
+/// The limit for a file that is read as a whole: a manifest, or a segment of the log.
 const WHOLE_BYTES_MAX: usize = 320 << 20;
-/// The ending of a file that is being written.
+/// The suffix of a file that is being written.
 const UNFINISHED: &str = ".new";
 const CONTENT_TYPE: &str = "application/octet-stream";
 
-/// An open [`BackupPlace`], or a folder in it. Names have `/` between their parts.
+/// The servers, credentials and key with which one node opens locations. None of it is replicated.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BackupAccess {
+    /// The bucket with the videos. Its server also holds backups, unless `backup` names another.
+    pub(crate) videos: S3Config,
+    pub(crate) backup: BackupConfig,
+}
+
+/// An open [`BackupLocation`], or a folder in it. Names have `/` between their parts.
 #[derive(Clone)]
-pub(crate) enum BackupStore {
+pub(crate) struct BackupStore {
+    backend: Backend,
+    key: Option<Arc<BackupKey>>,
+}
+
+#[derive(Clone)]
+enum Backend {
     Directory(PathBuf),
     Bucket {
         blobs: Arc<dyn Blobs>,
@@ -40,50 +56,95 @@ pub(crate) enum BackupStore {
     },
 }
 
-impl BackupStore {
-    /// Opens a place. `s3` says how to reach the server of its bucket.
+impl BackupAccess {
+    pub(crate) fn of(config: &Config) -> Self {
+        Self {
+            videos: config.s3.clone(),
+            backup: config.backup.clone(),
+        }
+    }
+
+    /// Opens a location, without sending a request.
     ///
     /// # Errors
-    /// When a setting or a key is missing. Whether the bucket answers is not known yet.
-    pub(crate) fn open(place: &BackupPlace, s3: &S3Config) -> Result<Self> {
-        Ok(match place {
-            BackupPlace::Directory(path) => Self::Directory(path.clone()),
-            BackupPlace::Bucket { bucket, folder } => {
+    /// When a setting, the credentials or the key file are missing.
+    pub(crate) fn open(&self, location: &BackupLocation) -> Result<BackupStore> {
+        let backend = match location {
+            BackupLocation::Directory(path) => Backend::Directory(path.clone()),
+            BackupLocation::Bucket { bucket, folder } => {
                 let s3 = S3Config {
                     bucket: bucket.clone(),
-                    ..s3.clone()
+                    is_for_backups: self.backup.s3.is_some(),
+                    ..self.backup.s3.as_ref().unwrap_or(&self.videos).clone()
                 };
-                Self::Bucket {
+                Backend::Bucket {
                     blobs: Arc::new(bucket::build(&s3)?),
                     folder: folder.clone(),
                 }
             }
-        })
+        };
+        let key = self.backup.key_file.as_deref().map(BackupKey::read);
+        let key = key.transpose()?.map(Arc::new);
+        Ok(BackupStore { backend, key })
+    }
+
+    /// Opens a location for new backups.
+    ///
+    /// # Errors
+    /// As [`BackupAccess::open`]. Also when a node would delete what is stored there.
+    pub(crate) fn open_for_writing(&self, location: &BackupLocation) -> Result<BackupStore> {
+        let other = self.backup.s3.as_ref();
+        let is_same_server = other.is_none_or(|other| other.endpoint == self.videos.endpoint);
+        location.check_is_permanent(is_same_server.then_some(&self.videos.bucket))?;
+        self.open(location)
+    }
+}
+
+impl BackupStore {
+    #[cfg(test)]
+    pub(crate) fn in_directory(path: &Path) -> Self {
+        let backend = Backend::Directory(path.to_owned());
+        Self { backend, key: None }
     }
 
     /// Returns one of its folders.
     pub(crate) fn folder(&self, name: &str) -> Self {
-        match self {
-            Self::Directory(path) => Self::Directory(path.join(name)),
-            Self::Bucket { blobs, folder } => Self::Bucket {
+        let backend = match &self.backend {
+            Backend::Directory(path) => Backend::Directory(path.join(name)),
+            Backend::Bucket { blobs, folder } => Backend::Bucket {
                 blobs: blobs.clone(),
                 folder: join(folder, name),
             },
+        };
+        let key = self.key.clone();
+        Self { backend, key }
+    }
+
+    /// Returns its path; `None` in a bucket.
+    pub(crate) fn directory(&self) -> Option<&Path> {
+        match &self.backend {
+            Backend::Directory(path) => Some(path),
+            Backend::Bucket { .. } => None,
         }
+    }
+
+    /// Returns the fingerprint of the key with which new files are encrypted, if they are.
+    pub(crate) fn key_fingerprint(&self) -> Option<String> {
+        self.key.as_ref().map(|key| key.fingerprint.clone())
     }
 
     /// Returns the names of the files and folders in it, sorted.
     ///
     /// # Errors
-    /// When the disk or the bucket does not answer.
+    /// When the disk or the bucket fails.
     pub(crate) async fn names(&self) -> Result<BTreeSet<String>> {
         let mut names = BTreeSet::new();
-        match self {
-            Self::Directory(path) => {
+        match &self.backend {
+            Backend::Directory(path) => {
                 let all = all_names(path).await?.into_iter();
                 names.extend(all.filter(|name| !name.ends_with(UNFINISHED)));
             }
-            Self::Bucket { blobs, folder } => {
+            Backend::Bucket { blobs, folder } => {
                 let prefix = join(folder, "");
                 let mut keys = blobs.list(&prefix);
                 while let Some((key, _)) = keys.try_next().await? {
@@ -98,51 +159,119 @@ impl BackupStore {
         Ok(names)
     }
 
-    /// Returns the bytes of a file; `None` if there is no such file.
+    /// Returns the names in one of its folders that `parse` accepts.
     ///
     /// # Errors
-    /// When the disk or the bucket does not answer.
-    pub(crate) async fn read(&self, name: &str) -> Result<Option<FileStream>> {
-        match self {
-            Self::Directory(path) => read_file(&path.join(name)).await,
-            Self::Bucket { blobs, folder } => {
+    /// As [`BackupStore::names`].
+    pub(crate) async fn parse_names<T, C: FromIterator<T>>(
+        &self,
+        folder: &str,
+        parse: fn(&str) -> Option<T>,
+    ) -> Result<C> {
+        let names = self.folder(folder).names().await?;
+        Ok(names.iter().filter_map(|name| parse(name)).collect())
+    }
+
+    /// Returns the plaintext of a file, and whether it is stored encrypted; `None` if there is no such file.
+    ///
+    /// # Errors
+    /// When the key is missing or wrong, or the disk or the bucket fails.
+    pub(crate) async fn open_file(&self, name: &str) -> Result<Option<(FileStream, bool)>> {
+        let stored = match &self.backend {
+            Backend::Directory(path) => read_file(&path.join(name)).await?,
+            Backend::Bucket { blobs, folder } => {
                 match blobs.read(&join(folder, name), ByteRange::Whole).await {
-                    Ok(found) => Ok(Some(found.stream.err_into::<anyhow::Error>().boxed())),
-                    Err(blob::Error::NotFound { .. }) => Ok(None),
-                    Err(error) => Err(error.into()),
+                    Ok(found) => Some(found.stream.err_into::<anyhow::Error>().boxed()),
+                    Err(blob::Error::NotFound { .. }) => None,
+                    Err(error) => return Err(error.into()),
                 }
             }
+        };
+        let Some(mut rest) = stored.map(|chunks| chunks.fuse()) else {
+            return Ok(None);
+        };
+        let mut head = Vec::new();
+        while head.len() < MAGIC.len()
+            && let Some(chunk) = rest.try_next().await?
+        {
+            head.extend_from_slice(&chunk);
+        }
+        let is_encrypted = head.starts_with(MAGIC);
+        let chunks = stream::iter([Ok(head.into())]).chain(rest).boxed();
+        match (is_encrypted, self.key.clone()) {
+            (false, _) => Ok(Some((chunks, false))),
+            (true, Some(key)) => Ok(Some((key.decrypt(name, chunks).await?, true))),
+            (true, None) => bail!(
+                "{name} is encrypted, and no key is configured: set key_file in the section [backup] of the                  configuration file, or pass --key-file"
+            ),
         }
     }
 
-    /// Returns a short file as a whole; `None` if there is no such file.
+    /// Returns the plaintext of a file.
     ///
     /// # Errors
-    /// When it is too long, or the disk or the bucket does not answer.
-    pub(crate) async fn read_whole(&self, name: &str) -> Result<Option<Bytes>> {
-        let Some(mut chunks) = self.read(name).await? else {
-            return Ok(None);
-        };
+    /// As [`BackupStore::open_file`]. Also when the file is missing.
+    pub(crate) async fn read(&self, name: &str) -> Result<FileStream> {
+        let opened = self.open_file(name).await?;
+        Ok(opened
+            .with_context(|| format!("{name} is missing in the backup location"))?
+            .0)
+    }
+
+    /// Returns a short file as a whole.
+    ///
+    /// # Errors
+    /// As [`BackupStore::read`]. Also when the file is too long.
+    pub(crate) async fn read_whole(&self, name: &str) -> Result<Bytes> {
+        let mut chunks = self.read(name).await?;
         let mut whole = Vec::new();
         while let Some(chunk) = chunks.try_next().await? {
             whole.extend_from_slice(&chunk);
             ensure!(whole.len() <= WHOLE_BYTES_MAX, "{name} is too long");
         }
-        Ok(Some(whole.into()))
+        Ok(whole.into())
     }
 
-    /// Writes a file, complete or not at all.
+    /// Returns a short file whose checksum must be `sha256`.
+    ///
+    /// # Errors
+    /// As [`BackupStore::read_whole`]. Also when the file is corrupt.
+    pub(crate) async fn read_checked(&self, name: &str, sha256: &str) -> Result<Bytes> {
+        let bytes = self.read_whole(name).await?;
+        ensure!(
+            Checksum::of(&bytes) == sha256,
+            "{name} is corrupt: checksum mismatch"
+        );
+        Ok(bytes)
+    }
+
+    /// Reads a file and compares it with its checksum.
+    ///
+    /// # Errors
+    /// When it is missing or corrupt, or cannot be read.
+    pub(crate) async fn check(&self, file: &StoredFile, pace: &Pace) -> Result<()> {
+        let name = file.name();
+        let found = StoredFile::measure(&file.path, self.read(&name).await?, pace).await?;
+        ensure!(found == *file, "{name} is corrupt: checksum mismatch");
+        Ok(())
+    }
+
+    /// Writes a file, completely or not at all. The caller must read it back.
     ///
     /// # Errors
     /// When `chunks` fail, or the disk or the bucket does.
     pub(crate) async fn write(
         &self,
         name: &str,
-        mut chunks: impl Stream<Item = Result<Bytes>> + Send + Unpin,
+        chunks: BoxStream<'_, Result<Bytes>>,
     ) -> Result<()> {
-        match self {
-            Self::Directory(path) => write_file(&path.join(name), chunks).await,
-            Self::Bucket { blobs, folder } => {
+        let mut chunks = match &self.key {
+            Some(key) => key.encrypt(chunks)?,
+            None => chunks,
+        };
+        match &self.backend {
+            Backend::Directory(path) => write_file(&path.join(name), chunks).await,
+            Backend::Bucket { blobs, folder } => {
                 let mut blob = blobs.create(&join(folder, name), CONTENT_TYPE).await?;
                 while let Some(chunk) = chunks.try_next().await? {
                     blob.write(chunk).await?;
@@ -152,32 +281,49 @@ impl BackupStore {
         }
     }
 
-    /// Writes a short file.
+    /// Writes a short file, and reads it back.
     ///
     /// # Errors
-    /// As [`BackupStore::write`].
+    /// As [`BackupStore::write`]. Also when other bytes come back; then the file is deleted, if possible.
     pub(crate) async fn write_whole(&self, name: &str, bytes: Bytes) -> Result<()> {
-        let chunks = futures_util::stream::iter([Ok(bytes)]);
-        let written = self.write(name, chunks).await;
-        written.with_context(|| format!("writing {name}"))
+        let written = self
+            .write(name, stream::iter([Ok(bytes.clone())]).boxed())
+            .await;
+        written.with_context(|| format!("writing {name}"))?;
+        let read = self.read_whole(name).await;
+        if read.with_context(|| format!("reading {name} back"))? != bytes {
+            self.discard(name).await;
+            bail!("{name} was read back with other contents than were written");
+        }
+        Ok(())
     }
 
     /// Deletes a file, if it exists.
     ///
     /// # Errors
-    /// When the disk or the bucket does not answer.
+    /// When the disk or the bucket fails, or does not permit it.
     pub(crate) async fn delete(&self, name: &str) -> Result<()> {
-        match self {
-            Self::Directory(path) => {
-                let path = path.join(name);
-                match fs::remove_file(&path).await {
-                    Err(error) if error.kind() != ErrorKind::NotFound => {
-                        Err(error).with_context(|| format!("deleting {}", path.display()))
-                    }
-                    _ => Ok(()),
+        let deleted = match &self.backend {
+            Backend::Directory(path) => match fs::remove_file(path.join(name)).await {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    Err(anyhow::Error::from(error))
                 }
+                _ => Ok(()),
+            },
+            Backend::Bucket { blobs, folder } => {
+                blobs.delete(&join(folder, name)).await.map_err(Into::into)
             }
-            Self::Bucket { blobs, folder } => Ok(blobs.delete(&join(folder, name)).await?),
+        };
+        deleted.with_context(|| format!("deleting {name}"))
+    }
+
+    /// Deletes a file that nothing needs. A failure is only logged, because a location may forbid deletion.
+    pub(crate) async fn discard(&self, name: &str) {
+        if let Err(error) = self.delete(name).await {
+            tracing::warn!(
+                error = format!("{error:#}"),
+                "an unused file stays in the backup location"
+            );
         }
     }
 
@@ -187,7 +333,7 @@ impl BackupStore {
     /// # Errors
     /// When the disk fails.
     pub(crate) async fn delete_unfinished(&self) -> Result<()> {
-        let Self::Directory(path) = self else {
+        let Some(path) = self.directory() else {
             return Ok(());
         };
         let names = all_names(path).await?;
@@ -195,46 +341,6 @@ impl BackupStore {
             self.delete(name).await?;
         }
         Ok(())
-    }
-
-    /// Reads a file and compares it with its checksum.
-    ///
-    /// # Errors
-    /// When it is missing or damaged, or cannot be read.
-    pub(crate) async fn check(&self, file: &StoredFile, pace: &Pace) -> Result<()> {
-        let name = file.name();
-        let Some(chunks) = self.read(&name).await? else {
-            bail!("{name} is missing in the backup");
-        };
-        let found = StoredFile::measure(&file.path, chunks, pace).await?;
-        ensure!(
-            found == *file,
-            "{name} is damaged: its bytes do not fit its name"
-        );
-        Ok(())
-    }
-
-    /// Returns whether `file` is there and can be used again. In a directory its bytes are compared, because
-    /// a damaged file would damage all later backups. Bytes in a bucket cost money to read, so there only the
-    /// size is compared; a restore compares all.
-    ///
-    /// # Errors
-    /// When the disk or the bucket does not answer.
-    pub(crate) async fn holds(&self, file: &StoredFile, pace: &Pace) -> Result<bool> {
-        match self {
-            Self::Directory(_) => {
-                let Some(chunks) = self.read(&file.name()).await? else {
-                    return Ok(false);
-                };
-                let found = StoredFile::measure(&file.path, chunks, pace).await?;
-                Ok(found == *file)
-            }
-            Self::Bucket { blobs, folder } => match blobs.size(&join(folder, &file.name())).await {
-                Ok(bytes) => Ok(bytes == file.bytes),
-                Err(blob::Error::NotFound { .. }) => Ok(false),
-                Err(error) => Err(error.into()),
-            },
-        }
     }
 }
 
@@ -279,6 +385,7 @@ pub(crate) async fn write_file(
         bail!("{} is no path of a file", path.display());
     };
     let what = || format!("writing {}", path.display());
+    let created = directory.ancestors().take_while(|it| !it.exists()).count();
     fs::create_dir_all(directory).await.with_context(what)?;
     // Another node may write the same file at the same time.
     let number = u64::from_ne_bytes(random::bytes());
@@ -297,8 +404,11 @@ pub(crate) async fn write_file(
     file.flush().await.with_context(what)?;
     file.sync_all().await.with_context(what)?;
     fs::rename(&new, path).await.with_context(what)?;
-    let directory = File::open(directory).await.with_context(what)?;
-    directory.sync_all().await.with_context(what)
+    for directory in directory.ancestors().take(created + 1) {
+        let directory = File::open(directory.join(".")).await.with_context(what)?;
+        directory.sync_all().await.with_context(what)?;
+    }
+    Ok(())
 }
 
 fn join(folder: &str, name: &str) -> String {
@@ -310,7 +420,6 @@ fn join(folder: &str, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use futures_util::stream;
     use tokio::sync::mpsc;
 
     use super::*;
@@ -318,7 +427,7 @@ mod tests {
     #[tokio::test]
     async fn two_nodes_may_write_the_same_file_at_once() {
         let dir = tempfile::tempdir().unwrap();
-        let store = &BackupStore::Directory(dir.path().to_owned());
+        let store = &BackupStore::in_directory(dir.path());
         let (chunks, waiting) = mpsc::channel::<Result<Bytes>>(1);
         let waiting = stream::unfold(waiting, |mut waiting| async move {
             let chunk = waiting.recv().await?;
@@ -336,8 +445,44 @@ mod tests {
         let (slow, ()) = tokio::join!(slow, quick);
         slow.unwrap();
         let read = store.read_whole("files/a").await.unwrap();
-        assert_eq!(read.as_deref(), Some(&b"abcd"[..]));
+        assert_eq!(read, "abcd");
         let names = all_names(&dir.path().join("files")).await.unwrap();
         assert_eq!(names, ["a"]);
+    }
+
+    #[tokio::test]
+    async fn an_encrypted_file_needs_its_key_and_all_its_bytes() {
+        let dir = tempfile::tempdir().unwrap();
+        let [right, wrong] = ["right", "wrong"].map(|name| {
+            let (mut access, path) = (BackupAccess::default(), dir.path().join(name));
+            BackupKey::generate(&path).unwrap();
+            assert!(
+                BackupKey::generate(&path).is_err(),
+                "a key is never replaced"
+            );
+            access.backup.key_file = Some(path);
+            access
+                .open(&BackupLocation::Directory(dir.path().to_owned()))
+                .unwrap()
+        });
+        // Two whole chunks of the format, each with a tag of 16 bytes.
+        let plain = Bytes::from(b"password".repeat(16_384));
+        right.write_whole("empty", Bytes::new()).await.unwrap();
+        right.write_whole("a", plain).await.unwrap();
+        let stored = std::fs::read(dir.path().join("a")).unwrap();
+        assert!(!stored.windows(8).any(|it| it == b"password"));
+        std::fs::write(dir.path().join("cut"), &stored[..stored.len() - 65_552]).unwrap();
+        for (store, name, expected) in [
+            (wrong, "a", "wrong key"),
+            (
+                BackupStore::in_directory(dir.path()),
+                "a",
+                "no key is configured",
+            ),
+            (right, "cut", "corrupt"),
+        ] {
+            let error = store.read_whole(name).await.unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 }

@@ -1,9 +1,10 @@
 //! The videos and covers of a state, and their way from a backup back into a bucket.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use futures_util::TryStreamExt as _;
-use model::{bucket, video};
+use model::read::Read as _;
+use model::{bucket, key, video};
 use storage::blob::{self, Blobs};
 use storage::state::SharedView;
 
@@ -13,6 +14,8 @@ use crate::backup::stored_file::StoredFile;
 
 /// So many blobs are read from the state at once.
 const BLOBS_AT_ONCE: usize = 1_000;
+/// A restore looks for this many of the oldest blobs, and of the newest videos.
+const SAMPLED: usize = 16;
 
 /// Returns all videos and covers that a state names.
 ///
@@ -35,43 +38,65 @@ pub(crate) fn named_by(view: &SharedView) -> Result<Vec<StoredFile>> {
     }
 }
 
-/// Puts the `named` videos and covers into the bucket, unless it has them. `checked` are the undamaged ones of the
-/// restored backup. Later ones, which only the log names, are looked for among the files of later backups.
+/// Looks for the oldest and the newest videos of a state in the bucket. Returns how many files it looked for,
+/// and how many of them are missing.
+///
+/// # Errors
+/// When the state cannot be read, or the bucket does not respond.
+pub(crate) async fn sample(view: &SharedView, bucket: &dyn Blobs) -> Result<(usize, usize)> {
+    let mut keys: BTreeSet<_> = bucket::used(view, None, SAMPLED)?
+        .into_iter()
+        .map(|(key, _)| key)
+        .collect();
+    for entry in view.list::<key::Feed>((), None).take(SAMPLED) {
+        keys.extend(video::blobs(view, entry?.1)?.map(|(video, _)| video.key));
+    }
+    let mut missing = 0;
+    for key in &keys {
+        missing += usize::from(size(bucket, key).await?.is_none());
+    }
+    Ok((keys.len(), missing))
+}
+
+/// Copies the `named` videos and covers into the bucket, unless it has them. `listed` are those of the restored
+/// backup. Later ones, which only the log names, are looked for among the files of later backups.
 ///
 /// Returns for each one that stays missing why it does.
 ///
 /// # Errors
-/// When the bucket does not answer, or the store fails during a copy.
+/// When the bucket does not respond, or the store fails during a copy.
 pub(crate) async fn restore(
     named: &[StoredFile],
-    checked: &[StoredFile],
+    listed: &[StoredFile],
     store: &BackupStore,
     bucket: &dyn Blobs,
 ) -> Result<Vec<anyhow::Error>> {
     // A blob that differs from its record was copied as it was, under another checksum.
-    let checked: BTreeMap<_, _> = checked.iter().map(|file| (&file.path, file)).collect();
+    let listed: BTreeMap<_, _> = listed.iter().map(|file| (&file.path, file)).collect();
     let mut missing = Vec::new();
     for file in named {
-        match bucket.size(&file.path).await {
-            Ok(_) => continue,
-            Err(blob::Error::NotFound { .. }) => {}
-            Err(error) => return Err(error).context("looking for a video in the bucket"),
+        let file = listed.get(&file.path).copied().unwrap_or(file);
+        if size(bucket, &file.path).await? == Some(file.bytes) {
+            continue;
         }
-        match checked.get(&file.path) {
-            Some(file) => copy(file, store, bucket).await?,
-            None => match store.check(file, &Pace::unlimited()).await {
-                Ok(()) => copy(file, store, bucket).await?,
-                Err(why) => missing.push(why.context(file.path.clone())),
-            },
+        match store.check(file, &Pace::unlimited()).await {
+            Ok(()) => copy(file, store, bucket).await?,
+            Err(why) => missing.push(why.context(file.path.clone())),
         }
     }
     Ok(missing)
 }
 
+async fn size(bucket: &dyn Blobs, key: &str) -> Result<Option<u64>> {
+    match bucket.size(key).await {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(blob::Error::NotFound { .. }) => Ok(None),
+        Err(error) => Err(error).context("looking for a video in the bucket"),
+    }
+}
+
 async fn copy(file: &StoredFile, store: &BackupStore, bucket: &dyn Blobs) -> Result<()> {
-    let Some(mut chunks) = store.read(&file.name()).await? else {
-        bail!("{} was deleted meanwhile: try again", file.name());
-    };
+    let mut chunks = store.read(&file.name()).await?;
     let mut writer = bucket.create(&file.path, content_type(&file.path)).await?;
     while let Some(chunk) = chunks.try_next().await? {
         writer.write(chunk).await?;

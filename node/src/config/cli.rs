@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::backup::cli::{BackupArgs, RestoreArgs};
+use crate::backup::cli::{AccessArgs, BackupArgs, RestoreArgs};
 use crate::config::cli::config::ConfigCommand;
 use crate::config::cli::show::ShowCommand;
 use crate::config::host_port::HostPort;
@@ -323,9 +323,21 @@ pub(crate) struct RecoverArgs {
     /// The stopped node's data directory. If several nodes are left, compare what `--dry-run` says on each.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: PathBuf,
-    /// Only says what this node has, and from which log entry on writes may be missing.
+    /// Only reports what this node, the running nodes and the backup have.
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// The backup location. Default: `backup.to`, as far as this node knows it.
+    #[arg(long, value_name = "LOCATION")]
+    pub(crate) from: Option<String>,
+    /// The cluster address of a running node that this one does not know. May be repeated.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) peer: Vec<HostPort>,
+    /// Continues although a running node or the backup has, or may have, writes that cannot be fetched. Those
+    /// writes are lost.
+    #[arg(long)]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
 }
 
 #[derive(Debug, Args)]

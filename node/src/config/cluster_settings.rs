@@ -286,13 +286,13 @@ pub(crate) static SETTINGS: [SettingRow; 51] = [
         "backup.keep",
         number(1, 10_000),
         "backups",
-        "How many backups are kept; older ones are deleted after each new one.",
+        "How many scheduled backups are retained. Other backups stay as long as an older scheduled one does.",
     ),
     backup_option(
         "backup.log_every_s",
         number(10, 86_400),
         "s",
-        "How often new log entries are kept beside the backups: after a disaster, later writes are missing.",
+        "How often the log is archived. A disaster loses the writes since then.",
     ),
     backup_option(
         "backup.mib_per_s",
@@ -304,13 +304,13 @@ pub(crate) static SETTINGS: [SettingRow; 51] = [
         "backup.node",
         number(1, 1_000_000),
         "",
-        "The node that makes the backups. Without a value: the first living one that does not lead.",
+        "The node that makes the backups. Without a value, or while it is down: a living voter.",
     ),
     backup_option(
         "backup.to",
         SettingKind::Text { bytes_max: 1_000 },
         "",
-        "Where backups are kept: a directory on the node that makes them, or s3://BUCKET/FOLDER.",
+        "The backup location: a directory on the node that makes them, or s3://BUCKET/FOLDER.",
     ),
     backup_option(
         "backup.with_blobs",

@@ -26,6 +26,7 @@ pub(crate) struct Config {
     pub(crate) https: api::HttpsFiles,
     pub(crate) cluster: ClusterConfig,
     pub(crate) s3: S3Config,
+    pub(crate) backup: BackupConfig,
     pub(crate) raft: RaftConfig,
     pub(crate) storage: StorageConfig,
     pub(crate) media: MediaConfig,
@@ -86,6 +87,19 @@ pub(crate) struct S3Config {
     pub(crate) session_token_file: Option<PathBuf>,
     /// How long the server may take to begin an answer. Then the node asks again, up to four times.
     pub(crate) answer_timeout_ms: u64,
+    /// Set for `[backup.s3]`, whose credentials are in other environment variables.
+    #[serde(skip)]
+    pub(crate) is_for_backups: bool,
+}
+
+/// The secrets of backups. Unlike the cluster's settings `backup.…`, they are never replicated.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct BackupConfig {
+    /// File with the key that encrypts backups. `None`: they are not encrypted.
+    pub(crate) key_file: Option<PathBuf>,
+    /// The server for `s3://` locations, which name the bucket themselves. `None`: the server of the videos.
+    pub(crate) s3: Option<S3Config>,
 }
 
 /// Timing of elections, and how much of the log is kept. A failover takes about `election_max_ms` plus a
@@ -156,6 +170,17 @@ impl Default for ClusterConfig {
     }
 }
 
+impl S3Config {
+    /// Returns the prefix of its environment variables, and its section in the configuration file.
+    pub(crate) fn names(&self) -> (&'static str, &'static str) {
+        if self.is_for_backups {
+            ("YIN_BACKUP_S3", "[backup.s3]")
+        } else {
+            ("YIN_S3", "[s3]")
+        }
+    }
+}
+
 impl Default for S3Config {
     fn default() -> Self {
         Self {
@@ -167,6 +192,7 @@ impl Default for S3Config {
             secret_key_file: None,
             session_token_file: None,
             answer_timeout_ms: 4_000,
+            is_for_backups: false,
         }
     }
 }

@@ -100,11 +100,6 @@ impl MonitoredBucket {
         Ok(monitored)
     }
 
-    /// Returns the settings of the bucket.
-    pub(crate) fn s3(&self) -> &S3Config {
-        &self.s3
-    }
-
     /// Returns what deletes the blobs of this cluster without a video, when they are older than `age_min`.
     pub(crate) fn sweeper(&self, cluster: &str, replica: &Replica, age_min: Duration) -> Sweeper {
         Sweeper {
@@ -223,18 +218,20 @@ async fn check(bucket: &S3Bucket) -> Result<(), Problem> {
 pub(crate) fn build(s3: &S3Config) -> Result<S3Bucket> {
     let endpoint = s3.endpoint.clone().unwrap_or_default();
     let is_plain = endpoint.starts_with("http://");
-    if is_plain && !is_loopback(&endpoint) {
+    // Backups open their client for each round, and have their own encryption.
+    if is_plain && !is_loopback(&endpoint) && !s3.is_for_backups {
         tracing::warn!(
             endpoint,
             "videos travel unencrypted to this blob store: use https"
         );
     }
+    let (prefix, section) = s3.names();
     let (keys, key_source) = match keys::read(s3)? {
         Some(keys) => (keys, keys::again(s3)),
         None if keys::is_aws(&endpoint) => (keys::NONE, KeySource::Aws),
         None => bail!(
-            "no S3 key: set YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY (or …_FILE), or name their files \
-             in [s3]"
+            "no S3 key: set {prefix}_ACCESS_KEY and {prefix}_SECRET_KEY (or …_FILE), or name their files \
+             in {section}"
         ),
     };
     let answer = Duration::from_millis(s3.answer_timeout_ms);

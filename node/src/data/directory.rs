@@ -20,7 +20,6 @@ use storage::metadata::MetadataStore;
 use transport::identity::{NodeIdentity, SealKey};
 use transport::network::PeerId;
 
-use crate::backup::safety::BackupRecord;
 use crate::data::permissions;
 use crate::membership::certificates::PendingRenewal;
 
@@ -28,6 +27,8 @@ use crate::membership::certificates::PendingRenewal;
 const DAMAGED: &str = "damaged-";
 /// The file with the starts of this node and the last known starts of others.
 const STARTS: &str = "starts.json";
+/// The file that says why the rest of the log was not archived at the last stop.
+pub(crate) const UNARCHIVED: &str = "unarchived";
 
 /// Bytes as base64 text in JSON.
 #[derive(Clone, PartialEq, Eq)]
@@ -295,13 +296,12 @@ impl DataDirectory {
         self.save("former.json", &former_voters)
     }
 
-    /// Returns the latest backup that this node made.
-    pub(crate) fn last_backup(&self) -> Result<Option<BackupRecord>> {
-        self.load("backup.json")
-    }
-
-    pub(crate) fn save_last_backup(&self, backup: &BackupRecord) -> Result<()> {
-        self.save("backup.json", backup)
+    /// Stores why the rest of the log was not archived when this node stopped; `None` if it was.
+    pub(crate) fn save_unarchived(&self, reason: Option<String>) -> Result<()> {
+        match reason {
+            Some(reason) => self.write(UNARCHIVED, reason.as_bytes()),
+            None => self.remove(UNARCHIVED),
+        }
     }
 
     /// Returns how many runs of this node failed, with the present one.

@@ -1,23 +1,32 @@
 //! `yin recover`: continues a cluster from one node when most voters are lost for good.
-use std::collections::BTreeSet;
+//!
+//! The node first copies the log entries that it lacks from the backup and from running nodes. Then it becomes
+//! the only voter, and starts a new timeline.
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use futures_util::future::join_all;
 use model::cluster::RetireNode;
 use model::command::{Operation, RequestId};
 use model::id::NodeId;
+use model::timeline::{self, Cause, StartTimeline};
+use model::{backup, level, setting};
 use raft::interface::Proposal;
-use raft::quorum_recovery::{self, LogExtent, QuorumRecovery, become_only_voter, voters};
+use raft::quorum_recovery::{self, LogExtent, Members, QuorumRecovery};
+use raft::refounding::ReplayTarget;
 use raft::replica::Replica;
+use storage::log::LogStore as _;
 use storage::state::StateStore;
 use transport::endpoint::{Endpoint, Options};
-use transport::network::Network as _;
+use transport::network::{Network as _, PeerId};
 
-use crate::backup::safety;
+use crate::backup::catalog::{Catalog, Moment};
+use crate::backup::location::BackupLocation;
+use crate::backup::{archive, ownership, peer, plan};
 use crate::config::cli::RecoverArgs;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, StoredIdentity};
@@ -27,12 +36,52 @@ use crate::serve::open_files::OpenFiles;
 
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// Says what the stopped node of a data directory has, and makes it the only voter of its cluster.
+/// The stopped node that continues the cluster.
+struct Survivor<'a> {
+    flags: &'a RecoverArgs,
+    me: NodeId,
+    identity: StoredIdentity,
+    stores: LogAndState,
+    state: Arc<dyn StateStore>,
+    /// Entries up to this one are known to be committed.
+    committed: u64,
+    /// The addresses that were tried.
+    asked: BTreeSet<SocketAddr>,
+    /// The nodes that responded, with the extents of their logs if they told them.
+    running: BTreeMap<PeerId, Option<LogExtent>>,
+}
+
+/// Makes the stopped node of a data directory the only voter of its cluster, with the most recent data that can
+/// be reached.
 ///
 /// # Errors
-/// When the node is running, never voted, or lacks entries that a living node has, or when a majority of the
-/// voters answers.
+/// When the node is running or never voted, a majority of the voters responds, or more recent data exists but
+/// cannot be fetched.
 pub(crate) async fn run(flags: &RecoverArgs) -> Result<()> {
+    let (directory, identity, stores) = open(flags)?;
+    let endpoint = Endpoint::bind(Options {
+        listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
+        advertise: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 1))),
+        identity: identity.for_transport(),
+        admission: None,
+    })?;
+    let survivor = Survivor {
+        flags,
+        me: NodeId(identity.node),
+        identity,
+        committed: 0,
+        state: stores.state.clone(),
+        stores: stores.clone(),
+        asked: BTreeSet::new(),
+        running: BTreeMap::new(),
+    };
+    let recovered = survivor.recover(&directory, &endpoint).await;
+    endpoint.close().await;
+    stores.close().await;
+    recovered
+}
+
+fn open(flags: &RecoverArgs) -> Result<(DataDirectory, StoredIdentity, LogAndState)> {
     let shown = flags.data.display();
     let owner = std::fs::metadata(&flags.data)
         .with_context(|| format!("looking at the data directory {shown}"))?
@@ -48,113 +97,307 @@ pub(crate) async fn run(flags: &RecoverArgs) -> Result<()> {
         Some(identity) if identity.is_established => identity,
         _ => bail!("{shown} holds no node that ever ran: name the data directory of one that did"),
     };
+    level::check(identity.level)?;
     if directory.seal_key()?.is_none() {
         bail!(
-            "node {} never voted, so it lacks the key with which new nodes are let in: choose a node that \
-             did, or copy seal.json from the data directory of one into {shown}",
+            "node {} never voted, so it lacks the key that admits new nodes. Keep it running and recover on a \
+             former voter, which fetches its entries; or copy seal.json from the data directory of a voter into \
+             {shown}. If no voter is left, use `yin restore --from {shown}`",
             identity.node
         );
     }
     let config = Config::default();
-    let stores = match log_and_state::open(&config, OpenFiles::claim(0), &directory, &mut identity)?
-    {
-        OpenResult::Ready(stores) => stores,
+    match log_and_state::open(&config, OpenFiles::claim(0), &directory, &mut identity)? {
+        OpenResult::Ready(stores) => Ok((directory, identity, stores)),
         OpenResult::Damaged(what) => {
-            bail!("the data in {shown} is damaged ({what}): choose another node")
+            bail!("the data in {shown} is corrupt ({what}): choose another node")
         }
-    };
-    let me = NodeId(identity.node);
-    let own = quorum_recovery::extent(&*stores.log, &*stores.state)?;
-    let loss = describe_loss(&own);
-    eprintln!(
-        "node {me} has all up to log entry {}, which is of term {}. {loss}",
-        own.last_index, own.term
-    );
-    let mut others = refuse_without_need(&identity, &stores, &own).await?;
-    if flags.dry_run {
+    }
+}
+
+impl Survivor<'_> {
+    async fn recover(mut self, directory: &DataDirectory, endpoint: &Endpoint) -> Result<()> {
+        let (me, own) = (self.me, self.extent()?);
+        self.committed = own.committed_index;
+        eprintln!(
+            "node {me} has all up to log entry {}, which is of term {}",
+            own.last_index, own.term
+        );
+        self.find_running_nodes(endpoint).await?;
+        if !self.flags.dry_run {
+            quorum_recovery::prepare(&*self.stores.log, &self.state).await?;
+        }
+        let location = self.location()?;
+        let timeline = self.consult_backup(location.as_ref()).await?;
+        // The fetched entries may name further nodes.
+        self.find_running_nodes(endpoint).await?;
+        self.consult_running_nodes(endpoint).await?;
+        let members = self.find_running_nodes(endpoint).await?;
+        let is_silent =
+            |node: &&NodeId| **node != me && !self.running.contains_key(&PeerId(node.0));
+        let silent = list(members.addresses.keys().filter(is_silent));
+        // The last entry does not tell: the lost nodes may have agreed on others in place of the latest ones.
+        let loss = format!(
+            "Writes may be missing from entry {} on: those that only unreachable nodes had ({silent}).",
+            self.committed + 1
+        );
+        if self.flags.dry_run {
+            println!(
+                "{loss}\nNothing was changed. Start any other node that still has its data, so that its entries \
+                 can be fetched."
+            );
+            return Ok(());
+        }
+        // Stored first. If this command is killed before its end, the next start deletes the note.
+        let others = members.voters.iter().filter(|node| **node != me);
+        directory.save_former_voters(&others.map(|node| node.0).collect::<Vec<_>>())?;
+        directory
+            .change_identity(|identity| identity.level = identity.level.max(level::TIMELINES))?;
+        let operations = [
+            level::raise(level::TIMELINES),
+            Operation::StartTimeline(timeline),
+        ];
+        let operations = operations.map(|operation| (RequestId(random::bytes()), operation));
+        let recovering = quorum_recovery::become_only_voter(
+            me,
+            &*self.stores.log,
+            self.state,
+            operations.into(),
+        );
+        let QuorumRecovery { former, last_index } = recovering
+            .await
+            .context("making this node the only voter")?;
+        let shown = self.flags.data.display();
         println!(
-            "Nothing was changed. If other nodes are left that do not run, ask them in the same way: recover from \
-             the one with the latest term, and among equal ones from the one with the last entry."
+            "node {me} is the only voter now, with all up to entry {last_index}. {loss}\n\
+             Start it: yin serve --data {shown}\n\
+             It makes a backup when it starts, if backup.to is set. Otherwise run `yin backup`.\n\
+             Never start a former voter ({}) with its old data: empty its data directory, and join as a new node.",
+            list(former.iter())
         );
-        return Ok(());
+        Ok(())
     }
-    others.remove(&me);
-    // Stored first. If this command is killed before its end, the next start deletes the note.
-    directory.save_former_voters(&others.iter().map(|node| node.0).collect::<Vec<_>>())?;
-    let QuorumRecovery { former, last_index } = become_only_voter(me, &*stores.log, stores.state)
-        .await
-        .context("making this node the only voter")?;
-    let former: Vec<String> = former.iter().map(NodeId::to_string).collect();
-    println!(
-        "node {} is the only voter now, with all up to entry {last_index}. {loss}\n\
-         Start it: yin serve --data {shown}\nThen make a backup: yin backup --data {shown}\n\
-         Never start node {} again with the old data: empty the data directory, and join as a new node.",
-        identity.node,
-        former.join(", ")
-    );
-    Ok(())
-}
 
-/// Says from which entry on writes may be missing. The last entry does not tell: the lost nodes may have agreed
-/// on others in the place of the latest ones.
-fn describe_loss(own: &LogExtent) -> String {
-    format!(
-        "Writes may be missing from entry {} on: those that only other nodes had",
-        own.committed_index + 1
-    )
-}
+    fn extent(&self) -> Result<LogExtent> {
+        Ok(quorum_recovery::extent(&*self.stores.log, &*self.state)?)
+    }
 
-/// Returns the voters. Fails while a majority of them answers: it could elect a leader, and the cluster would
-/// split in two. Fails also if a living node has more than this one.
-async fn refuse_without_need(
-    identity: &StoredIdentity,
-    stores: &LogAndState,
-    own: &LogExtent,
-) -> Result<BTreeSet<NodeId>> {
-    let state: Arc<dyn StateStore> = stores.state.clone();
-    let voters = voters(&*stores.log, &state).context("reading who votes")?;
-    let peers = identity.other_nodes();
-    let others = peers
-        .iter()
-        .filter(|(peer, _)| voters.contains(&NodeId(peer.0)));
-    let endpoint = Endpoint::bind(Options {
-        listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
-        advertise: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 1))),
-        identity: identity.for_transport(),
-        admission: None,
-    })?;
-    let asked = others.map(async |(peer, address)| {
-        let found = endpoint.who_is_at(*address).await;
-        if found.as_ref() != Ok(peer) {
-            return None;
-        }
-        endpoint.set_address(*peer, *address);
-        // A node with an older build lives, too, but does not tell how much it has.
-        let report = safety::ask(&*endpoint, *peer).await.ok();
-        Some((*peer, report.map(|report| report.extent)))
-    });
-    let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-    endpoint.close().await;
-    let alive = 1 + answers.len();
-    if 2 * alive > voters.len() {
-        bail!(
-            "{alive} of {} voters live, this one counted, so nothing is lost: start this node again with \
-             `yin serve`, and `yin retire` those that are gone",
-            voters.len()
+    /// Asks the members that were not asked yet. Fails if a majority of the voters responds: it could elect a
+    /// leader, and the cluster would split in two.
+    async fn find_running_nodes(&mut self, endpoint: &Endpoint) -> Result<Members> {
+        let members = quorum_recovery::members(&*self.stores.log, &self.state)
+            .context("reading the members")?;
+        let others = members
+            .addresses
+            .iter()
+            .filter(|(node, _)| **node != self.me);
+        let stored = self
+            .identity
+            .other_nodes()
+            .into_iter()
+            .map(|(_, address)| address);
+        let named = self.flags.peer.iter().map(|peer| peer.address);
+        let addresses = others
+            .map(|(_, address)| *address)
+            .chain(stored)
+            .chain(named);
+        let asking = addresses
+            .filter(|address| self.asked.insert(*address))
+            .map(async |address| {
+                let peer = endpoint
+                    .who_is_at(address)
+                    .await
+                    .ok()
+                    .filter(|peer| *peer != endpoint.me())?;
+                endpoint.set_address(peer, address);
+                Some((peer, peer::extent(endpoint, peer).await.ok()))
+            });
+        let responses = join_all(asking).await;
+        self.running.extend(responses.into_iter().flatten());
+        let is_alive =
+            |node: &&NodeId| **node == self.me || self.running.contains_key(&PeerId(node.0));
+        let (alive, voters) = (
+            members.voters.iter().filter(is_alive).count(),
+            members.voters.len(),
         );
+        // The only voter may be an old copy, for which the backup has more.
+        ensure!(
+            2 * alive <= voters || members.voters == BTreeSet::from([self.me]),
+            "{alive} of {voters} voters live, this one counted, so nothing is lost: start this node again with \
+             `yin serve`, and `yin retire` those that are gone"
+        );
+        Ok(members)
     }
-    let has_more = |its: &LogExtent| (its.term, its.last_index) > (own.term, own.last_index);
-    for (peer, its) in answers {
-        if let Some(its) = its.filter(has_more) {
-            bail!(
-                "node {peer} lives and has more: all up to entry {} of term {}. Stop that one, and recover from \
-                 its data",
-                its.last_index,
-                its.term
+
+    /// Returns `--from`, or `backup.to`, or the location of the latest backup.
+    fn location(&self) -> Result<Option<BackupLocation>> {
+        let view = self.state.read()?.view;
+        let configured = setting::stored(&view)?
+            .remove("backup.to")
+            .map(|it| it.value);
+        let latest = backup::status(&view)?.latest.map(|it| it.location);
+        let location = self
+            .flags
+            .from
+            .clone()
+            .or(configured.filter(|it| !it.is_empty()))
+            .or(latest);
+        location
+            .as_deref()
+            .map(BackupLocation::from_argument)
+            .transpose()
+    }
+
+    /// Fetches the archived entries that this node lacks. Returns the timeline to start.
+    async fn consult_backup(&mut self, location: Option<&BackupLocation>) -> Result<StartTimeline> {
+        let view = self.state.read()?.view;
+        let mut number = timeline::current(&view)?.id.number;
+        let mut shared_index = self.committed;
+        let mut last_index = u64::MAX;
+        if let Some(location) = location {
+            let fetched = self.fetch_archived(location, &mut number).await;
+            if let Err(error) = fetched {
+                self.lose(&format!("the backup in {location}"), &error, "If that is the more recent data, use `yin restore`. For credentials and keys, pass --config")?;
+                shared_index = shared_index.min(ownership::verified_index(&view, location)?);
+            } else {
+                shared_index = self.committed;
+                last_index = self.committed;
+            }
+        } else {
+            eprintln!(
+                "this node knows no backup location. If one was set later, name it with --from"
             );
         }
+        // Running nodes may still archive what they have.
+        let running = self
+            .running
+            .values()
+            .flatten()
+            .map(|extent| extent.last_index);
+        Ok(StartTimeline {
+            id: ownership::timeline_after(number),
+            cause: Cause::Recover,
+            shared_index,
+            supersedes: (number, running.fold(last_index, u64::max)),
+        })
     }
-    Ok(voters)
+
+    /// Raises `number` to the latest timeline in the location.
+    async fn fetch_archived(&mut self, location: &BackupLocation, number: &mut u32) -> Result<()> {
+        let cluster_id = &self.identity.cluster_id;
+        let store = self.flags.access.read()?.open(location)?.folder(cluster_id);
+        let catalog = Catalog::load(&store).await?;
+        let Some((latest, _)) = catalog.end() else {
+            eprintln!(
+                "warning: {location} has no backup of this cluster. If another machine has it, name it with --from"
+            );
+            return Ok(());
+        };
+        let is_superseded = latest.number < *number;
+        *number = latest.number.max(*number);
+        catalog.check_key(&store).await?;
+        let history = catalog.history(cluster_id, &catalog.timeline(&store, latest).await?);
+        eprintln!(
+            "the backup in {location} has all up to log entry {}",
+            history.last_index()
+        );
+        ensure!(
+            !catalog.conflicts.contains(&latest),
+            "two clusters with this id have used the location, so it may hold the history of a copy"
+        );
+        if is_superseded && latest.number > 0 {
+            return Ok(());
+        }
+        // From the last entry that both have, so that a different history is detected even if it is shorter.
+        let index = self.committed.min(history.last_index().saturating_sub(1));
+        let own = self.stores.log.read(index..index + 1, 1)?.pop();
+        let digest = own.map(|(_, entry)| archive::digest(&entry));
+        let start = Moment {
+            index,
+            written_ms: 0,
+        };
+        let chain = plan::follow(&store, &history, start, digest, ReplayTarget::End).await?;
+        if let Some(shortfall) = chain
+            .shortfall
+            .filter(|_| history.last_index() > self.committed)
+        {
+            bail!("it does not continue this node's log: {shortfall}");
+        }
+        for segment in chain.segments.iter().filter(|_| !self.flags.dry_run) {
+            let entries = segment.read(&store).await?;
+            quorum_recovery::adopt(self.me, &*self.stores.log, self.committed, entries).await?;
+        }
+        self.committed = self.committed.max(chain.end.index);
+        Ok(())
+    }
+
+    /// Fetches the entries of the running node with the most recent log, if that is more recent than this one.
+    async fn consult_running_nodes(&mut self, endpoint: &Endpoint) -> Result<()> {
+        for (node, extent) in &self.running {
+            match extent {
+                Some(its) => eprintln!(
+                    "node {node} is running, and has all up to log entry {}, which is of term {}",
+                    its.last_index, its.term
+                ),
+                None => self.lose(
+                    &format!("node {node}"),
+                    &anyhow::anyhow!("it does not tell how far its log goes"),
+                    "Wait until it has started",
+                )?,
+            }
+        }
+        let own = self.extent()?;
+        let extents = self
+            .running
+            .iter()
+            .filter_map(|(node, extent)| Some(((*extent)?, *node)));
+        let best = extents
+            .max()
+            .filter(|(its, _)| (its.term, its.last_index) > (own.term, own.last_index));
+        let Some((its, node)) = best else {
+            return Ok(());
+        };
+        match self.fetch_entries(endpoint, node, its.last_index).await {
+            Ok(()) => self.committed = self.committed.max(its.committed_index),
+            Err(error) => self.lose(&format!("node {node}"), &error, "Stop that node and recover from its data instead; if it never voted, first copy seal.json from this data directory to that one")?,
+        }
+        Ok(())
+    }
+
+    async fn fetch_entries(&self, endpoint: &Endpoint, node: PeerId, last: u64) -> Result<()> {
+        let mut next = self.committed + 1;
+        while next <= last {
+            let entries = peer::entries(endpoint, node, next).await?;
+            let (end, _) = entries
+                .last()
+                .with_context(|| format!("its log no longer has entry {next}"))?;
+            next = end + 1;
+            if !self.flags.dry_run {
+                quorum_recovery::adopt(self.me, &*self.stores.log, self.committed, entries).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails because `source` could not be used, unless the operator accepts the loss.
+    fn lose(&self, source: &str, error: &anyhow::Error, advice: &str) -> Result<()> {
+        ensure!(
+            self.flags.force,
+            "{source} may have writes that this node lacks, and they cannot be fetched: {error:#}. {advice}. To \
+             continue without those writes, add --force"
+        );
+        eprintln!("warning: continuing without {source}: {error:#}");
+        Ok(())
+    }
+}
+
+fn list<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> String {
+    let nodes: Vec<String> = nodes.map(|node| format!("node {node}")).collect();
+    if nodes.is_empty() {
+        "none".to_owned()
+    } else {
+        nodes.join(", ")
+    }
 }
 
 /// Retires the former voters at the first start after `yin recover`. If one of them returns with its old

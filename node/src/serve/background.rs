@@ -17,7 +17,6 @@ use model::sweep::Sweep;
 use raft::interface::{Proposal, Role, Status};
 use raft::plan::{self, Step};
 use raft::replica::Replica;
-use storage::free_space::Reserve;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use transport::endpoint::Endpoint;
@@ -59,7 +58,6 @@ pub(crate) struct BackgroundTasks {
     pub(crate) replica: Replica,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) directory: Arc<DataDirectory>,
-    pub(crate) reserve: Arc<Reserve>,
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) stop: CancellationToken,
     pub(crate) observer: Observer,

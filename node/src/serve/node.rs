@@ -15,6 +15,7 @@ use sd_notify::NotifyState;
 use storage::free_space::Reserve;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
@@ -24,6 +25,9 @@ use crate::admin::drain;
 use crate::admin::page::part;
 use crate::admin::server::{AdminContext, AdminState};
 use crate::backup::job::{BackupJob, Backups};
+use crate::backup::peer;
+use crate::backup::source::BackupSource;
+use crate::backup::store::BackupAccess;
 use crate::config::cli::ServeArgs;
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
@@ -80,7 +84,10 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
         .with_context(|| format!("listening for clients on {}", config.http.listen))?;
     let startup = Startup::begin(listener, &config.api, files.connections, https.clone())?;
     let bounds = api::Bounds::new(&config.api, files.connections, DRAIN_MAX)?;
-    let mut tasks = NodeTasks::default();
+    let mut tasks = NodeTasks {
+        backups: Backups::new(BackupAccess::of(&config)),
+        ..NodeTasks::default()
+    };
     let NodeTasks { tracker, stop, .. } = &tasks;
     let admin_state = admin::open(&config, &directory, &startup, metrics, tracker, stop).await;
     tasks.page_part = Some(part::service(&admin_state));
@@ -162,6 +169,7 @@ struct RunningNode {
     observer: Observer,
     clock: Arc<dyn Clock>,
     address: SocketAddr,
+    started: Instant,
     draining: watch::Sender<bool>,
     tasks: NodeTasks,
 }
@@ -210,7 +218,10 @@ impl RunningNode {
             directory: directory.clone(),
         };
         let services = ClusterServices::add(&mut handlers, config, &bucket, admission, &endpoint)?;
-        handlers.requests.push(tasks.backups.service(&stores));
+        let access = &tasks.backups.access;
+        handlers
+            .requests
+            .extend(peer::services(&stores, &identity.cluster_id, access));
         handlers.requests.extend(tasks.page_part.clone());
         peers::set_first_access(&endpoint, &stores)?;
         network.serve(handlers);
@@ -237,6 +248,7 @@ impl RunningNode {
             observer,
             clock,
             address,
+            started: Instant::now(),
             draining: watch::channel(false).0,
             tasks,
         })
@@ -300,7 +312,7 @@ impl RunningNode {
     }
 
     /// Reports `draining` to load balancers and peers, and serves on during `notice`, so that they look
-    /// elsewhere first. Then it hands over leadership, and finishes running requests.
+    /// elsewhere first. Then it hands over leadership, finishes running requests, and archives the log.
     async fn drain(
         &self,
         notice: Duration,
@@ -322,6 +334,7 @@ impl RunningNode {
         {
             tracing::warn!(%error, "the HTTP server ended badly");
         }
+        self.tasks.backups.finish(&self.backup_job()).await;
         let departure = *self.tasks.leave.borrow();
         drain::finish(departure, &self.replica, NodeId(self.identity.node)).await;
     }
@@ -384,6 +397,24 @@ impl RunningNode {
         }
     }
 
+    fn backup_job(&self) -> BackupJob {
+        BackupJob {
+            source: BackupSource {
+                cluster_id: self.identity.cluster_id.clone(),
+                me: NodeId(self.identity.node),
+                stores: self.stores.clone(),
+                directory: self.directory.clone(),
+                replica: self.replica.clone(),
+                blobs: self.bucket.blobs.clone(),
+                reserve: self.reserve.clone(),
+                access: self.tasks.backups.access.clone(),
+            },
+            settings: self.services.settings.clone(),
+            members: self.gossip.members(),
+            started: self.started,
+        }
+    }
+
     fn admin_context(&self, https: Option<Https>) -> AdminContext {
         AdminContext {
             cluster_id: self.identity.cluster_id.clone(),
@@ -415,7 +446,6 @@ impl RunningNode {
             replica: self.replica.clone(),
             network: self.network.clone(),
             directory: self.directory.clone(),
-            reserve: self.reserve.clone(),
             members: self.gossip.members(),
             stop: self.tasks.stop.clone(),
             observer: self.observer.clone(),
@@ -424,8 +454,8 @@ impl RunningNode {
         };
         let tasks = &self.tasks.tracker;
         let settings = self.services.settings.clone();
-        let job = BackupJob::new(&background, &self.stores, &self.bucket, &settings);
-        tasks.spawn(self.tasks.backups.clone().run(job));
+        let backups = self.tasks.backups.clone();
+        tasks.spawn(backups.run(self.backup_job(), self.tasks.stop.clone()));
         let tuner = http_api.tuner.clone();
         tasks.spawn(settings.follow(tuner, self.tasks.stop.clone()));
         tasks.spawn(background.clone().keep_address_known());

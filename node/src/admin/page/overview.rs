@@ -32,8 +32,8 @@ use crate::admin::settings::{self, HistoryRequest, RevisionShape, SettingsShape}
 use crate::admin::shapes::{MemberShape, StatusShape};
 use crate::admin::traffic::{self, TrafficQuery, TrafficShape};
 use crate::admin::{status, traces};
+use crate::backup::health::{BackupRecord, Restorable};
 use crate::backup::make::BackupProgress;
-use crate::backup::safety::BackupRecord;
 use crate::logs::summary::{self, ProblemCount};
 use crate::logs::tally::LogTally;
 use crate::traces::cluster::RecentTraces;
@@ -138,6 +138,7 @@ struct BackupShape {
     every_h: u64,
     keep: usize,
     latest: Option<BackupRecord>,
+    restorable: Option<Restorable>,
     /// The latest one that an operator asked the node for.
     progress: BackupProgress,
 }
@@ -236,6 +237,7 @@ async fn gather<'a>(
             every_h: options.every_h,
             keep: options.keep,
             latest: status.backup,
+            restorable: status.restorable,
             progress: admin.backups.progress(),
         },
         silent,

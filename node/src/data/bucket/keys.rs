@@ -27,14 +27,15 @@ pub(super) const NONE: Keys = Keys {
 /// # Errors
 /// When a file cannot be read, or one of the two keys is missing.
 pub(super) fn read(s3: &S3Config) -> Result<Option<Keys>> {
+    let (prefix, section) = s3.names();
     // Compose files and scripts often set a variable that has no value.
     let secret = |name: &str, file: &Option<PathBuf>| -> Result<Option<String>> {
-        let secret = environment_secret(name, file.as_deref())?;
+        let secret = environment_secret(&format!("{prefix}_{name}"), file.as_deref())?;
         Ok(secret.filter(|secret| !secret.is_empty()))
     };
-    let access_key = secret("YIN_S3_ACCESS_KEY", &s3.access_key_file)?;
-    let secret_key = secret("YIN_S3_SECRET_KEY", &s3.secret_key_file)?;
-    let session_token = secret("YIN_S3_SESSION_TOKEN", &s3.session_token_file)?;
+    let access_key = secret("ACCESS_KEY", &s3.access_key_file)?;
+    let secret_key = secret("SECRET_KEY", &s3.secret_key_file)?;
+    let session_token = secret("SESSION_TOKEN", &s3.session_token_file)?;
     let missing = match (access_key, secret_key) {
         (Some(access_key), Some(secret_key)) => {
             return Ok(Some(Keys {
@@ -44,10 +45,12 @@ pub(super) fn read(s3: &S3Config) -> Result<Option<Keys>> {
             }));
         }
         (None, None) => return Ok(None),
-        (None, Some(_)) => "YIN_S3_ACCESS_KEY",
-        (Some(_), None) => "YIN_S3_SECRET_KEY",
+        (None, Some(_)) => "ACCESS_KEY",
+        (Some(_), None) => "SECRET_KEY",
     };
-    bail!("no S3 key: set {missing} or {missing}_FILE, or name a file in [s3]")
+    bail!(
+        "no S3 key: set {prefix}_{missing} or {prefix}_{missing}_FILE, or name a file in {section}"
+    )
 }
 
 /// Returns a source that reads the keys again while the node runs, since temporary keys expire.

@@ -135,11 +135,13 @@ function Change({ change }) {
   `;
 }
 
-export function Backups({ of: { place, every_h, keep, latest, progress } }) {
+export function Backups({ of: { place, every_h, keep, latest, restorable, progress } }) {
   const percent = progress.all_bytes > 0 ? Math.floor((100 * progress.done_bytes) / progress.all_bytes) : 0;
   return html`
     <${Section} id="backups" title="Backups" command="yin backup list">
       <dl>
+        <dt>Restorable up to</dt>
+        <dd>${restorable ? html`${agoAtNode(restorable.written_ms)} (log entry ${restorable.index})` : "no log is archived"}</dd>
         <dt>Latest</dt>
         <dd>${latest ? html`${agoAtNode(latest.made_ms)}, in ${latest.place}` : "none"}</dd>
         <dt>Schedule</dt>

@@ -1,0 +1,111 @@
+//! The parts of a running node that backups read, and its way to report results through the log.
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use bytes::Bytes;
+use model::backup::{BackupEvent, ReportBackup};
+use model::command::{Operation, Reply, RequestId};
+use model::id::NodeId;
+use raft::interface::{Consistency, Proposal, Reading};
+use raft::replica::Replica;
+use storage::blob::Blobs;
+use storage::free_space::Reserve;
+use storage::log::LogStore as _;
+
+use crate::backup::store::{BackupAccess, BackupStore};
+use crate::data::directory::DataDirectory;
+use crate::data::disk_space;
+use crate::data::log_and_state::LogAndState;
+use crate::random;
+
+/// How long to wait for a quorum. Backups also work without one.
+const QUORUM_WITHIN: Duration = Duration::from_secs(2);
+const WRITE_WITHIN: Duration = Duration::from_secs(5);
+
+/// What a backup copies.
+#[derive(Clone)]
+pub(crate) struct BackupSource {
+    pub(crate) cluster_id: String,
+    pub(crate) me: NodeId,
+    pub(crate) stores: LogAndState,
+    pub(crate) directory: Arc<DataDirectory>,
+    pub(crate) replica: Replica,
+    /// The bucket with the videos.
+    pub(crate) blobs: Arc<dyn Blobs>,
+    /// What must stay free on the disk with the node's data.
+    pub(crate) reserve: Arc<Reserve>,
+    pub(crate) access: BackupAccess,
+}
+
+impl BackupSource {
+    /// Checks that the node keeps its disk reserve when `store` grows by `bytes`.
+    ///
+    /// # Errors
+    /// When the store is on the node's own disk, and that has too little free space.
+    pub(crate) fn check_room(&self, store: &BackupStore, bytes: u64) -> Result<()> {
+        let data = self.directory.path();
+        match store.directory() {
+            Some(path) if disk_space::is_same_disk(data, path)? => {
+                disk_space::check_room(data, bytes, self.reserve.bytes())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the latest state that this node can get, and whether a quorum confirmed that it is current.
+    ///
+    /// # Errors
+    /// When this node cannot read its state.
+    pub(crate) async fn read(&self) -> Result<(Reading, bool)> {
+        if let Ok(reading) = self
+            .replica
+            .read(Consistency::Linearizable, QUORUM_WITHIN)
+            .await
+        {
+            return Ok((reading, true));
+        }
+        Ok((
+            self.replica.read(Consistency::Local, QUORUM_WITHIN).await?,
+            false,
+        ))
+    }
+
+    /// Returns an encoded entry of this node's log; `None` if the log does not have it.
+    ///
+    /// # Errors
+    /// When the log cannot be read.
+    pub(crate) fn entry(&self, index: u64) -> Result<Option<Bytes>> {
+        let entries = self.stores.log.read(index..index.saturating_add(1), 1);
+        Ok(entries
+            .context("reading the log")?
+            .pop()
+            .map(|(_, bytes)| bytes))
+    }
+
+    /// Records results in the cluster's state.
+    ///
+    /// # Errors
+    /// When there is no quorum, or the cluster's feature level is too low.
+    pub(crate) async fn report(&self, events: Vec<BackupEvent>) -> Result<()> {
+        self.write(Operation::ReportBackup(ReportBackup { events }))
+            .await
+    }
+
+    /// Commits an operation.
+    ///
+    /// # Errors
+    /// As [`BackupSource::report`].
+    pub(crate) async fn write(&self, operation: Operation) -> Result<()> {
+        let proposal = Proposal {
+            request: RequestId(random::bytes()),
+            issued: None,
+            actor: None,
+            operation,
+        };
+        match self.replica.write(proposal, WRITE_WITHIN).await?.reply {
+            Reply::Rejected(rejection) => bail!(rejection),
+            _ => Ok(()),
+        }
+    }
+}

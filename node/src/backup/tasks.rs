@@ -1,0 +1,222 @@
+//! The steps that keep a cluster's backups current. Each records its result in the cluster's state. `job`
+//! decides when, and on which node, they run.
+use anyhow::{Context as _, Result};
+use model::backup::{self, BackupEvent, BackupFailure, BackupTask, RestorePoint};
+use model::level;
+use model::time::{self, Timestamp};
+use model::timeline::TimelineId;
+use storage::state::SharedView;
+
+use crate::backup::archive;
+use crate::backup::catalog::{BackupName, Moment};
+use crate::backup::location::BackupLocation;
+use crate::backup::make::{self, BackupOrder};
+use crate::backup::manifest::BackupManifest;
+use crate::backup::options::BackupOptions;
+use crate::backup::ownership::{self, NotOwner, OwnedLocation};
+use crate::backup::pace::Pace;
+use crate::backup::retention::Retention;
+use crate::backup::source::BackupSource;
+
+/// What one round of archiving found in the location.
+#[derive(Clone, Debug)]
+pub(crate) struct Survey {
+    pub(crate) location: BackupLocation,
+    /// The last log entry that this node had applied.
+    pub(crate) applied: u64,
+    /// `None`: the location has no backup of this history.
+    pub(crate) restorable: Option<Moment>,
+    /// Why only a new backup makes the latest writes restorable.
+    pub(crate) defect: Option<String>,
+    /// Whether the latest backup belongs to this timeline, and has the videos if they are wanted.
+    is_current: bool,
+    /// The latest backup that counts toward `backup.keep`, or else the latest of any kind.
+    scheduled: Option<BackupName>,
+    is_contested: bool,
+}
+
+/// Archives the log, and checks the latest backup: with `is_thorough`, that all its files exist.
+///
+/// # Errors
+/// [`NotOwner`]. Also when the log or the location fails.
+pub(crate) async fn archive_log(
+    source: &BackupSource,
+    location: &BackupLocation,
+    options: &BackupOptions,
+    is_thorough: bool,
+) -> Result<Survey> {
+    let mut owned = ownership::acquire(source, location).await?;
+    let applied = owned.applied;
+    archive::extend(source, &mut owned, applied, &Pace::new(options.mib_per_s)).await?;
+    let history = owned.history();
+    let backups = &owned.catalog.backups;
+    let mut survey = Survey {
+        location: location.clone(),
+        applied,
+        restorable: None,
+        defect: None,
+        is_current: false,
+        scheduled: backups
+            .iter()
+            .rfind(|it| it.is_scheduled)
+            .or(backups.last())
+            .cloned(),
+        is_contested: owned.catalog.conflicts.contains(&owned.timeline.id),
+    };
+    let Some(newest) = history.backups.last() else {
+        survey.defect = Some("the location has no complete backup of this cluster".to_owned());
+        return Ok(survey);
+    };
+    let reach = history.reach(newest);
+    match check_backup(&owned, newest, is_thorough).await {
+        Ok(manifest) => {
+            let written_ms = if reach.index == newest.index {
+                manifest.written_ms
+            } else {
+                reach.written_ms
+            };
+            survey.restorable = Some(Moment {
+                written_ms,
+                ..reach
+            });
+            survey.is_current = newest.timeline == owned.timeline.id
+                && (manifest.blob_lists.is_some() || !options.with_blobs);
+            if reach.index < applied && source.entry(reach.index)?.is_none() {
+                survey.defect = Some(format!(
+                    "this node's log no longer has entry {}",
+                    reach.index
+                ));
+            }
+        }
+        Err(error) => survey.defect = Some(format!("the latest backup is unusable: {error:#}")),
+    }
+    Ok(survey)
+}
+
+async fn check_backup(
+    owned: &OwnedLocation,
+    name: &BackupName,
+    is_thorough: bool,
+) -> Result<BackupManifest> {
+    let manifest = BackupManifest::read(&owned.store, name).await?;
+    if is_thorough {
+        make::check_is_complete(&owned.store, &manifest).await?;
+    }
+    Ok(manifest)
+}
+
+/// Records the result of [`archive_log`] in the cluster's state.
+///
+/// # Errors
+/// When there is no quorum.
+pub(crate) async fn report_archiving(
+    source: &BackupSource,
+    location: &BackupLocation,
+    result: &Result<Survey>,
+) -> Result<()> {
+    let failure = match result {
+        Ok(survey) => survey.defect.as_ref().map(|why| {
+            format!("the latest writes cannot be restored until a new backup is complete: {why}")
+        }),
+        Err(error) => Some(archiving_failure(error)),
+    };
+    let mut events = vec![outcome(source, location, BackupTask::Archive, failure)];
+    if let Ok(survey) = result {
+        let contested = survey.is_contested.then(|| {
+            "a copy of this cluster tried to write to the backup location, and was kept out. Stop the copy or \
+             change its backup.to, then run `yin backup claim` on the original"
+                .to_owned()
+        });
+        events.push(outcome(source, location, BackupTask::Ownership, contested));
+        events.extend(survey.restorable.map(|moment| {
+            BackupEvent::Archived(RestorePoint {
+                location: location.to_string(),
+                node: source.me,
+                index: moment.index,
+                written: Timestamp(moment.written_ms),
+            })
+        }));
+    }
+    report(source, events).await
+}
+
+/// Describes an error of [`archive_log`] for operators.
+pub(crate) fn archiving_failure(error: &anyhow::Error) -> String {
+    format!("new writes cannot be restored, because the log is not archived: {error:#}")
+}
+
+/// Returns the event for a task that failed for `reason`, or succeeded.
+pub(crate) fn outcome(
+    source: &BackupSource,
+    location: &BackupLocation,
+    task: BackupTask,
+    reason: Option<String>,
+) -> BackupEvent {
+    let failure = reason.map(|reason| BackupFailure {
+        location: location.to_string(),
+        node: source.me,
+        reason,
+    });
+    BackupEvent::Outcome { task, failure }
+}
+
+/// Records events, once the cluster's feature level has them.
+///
+/// # Errors
+/// When there is no quorum.
+pub(crate) async fn report(source: &BackupSource, events: Vec<BackupEvent>) -> Result<()> {
+    if source.replica.level()? < level::TIMELINES {
+        return Ok(());
+    }
+    source.report(events).await
+}
+
+/// Archives the rest of the log before a node stops.
+///
+/// # Errors
+/// When writes that this node has applied remain unrestorable.
+pub(crate) async fn archive_rest(
+    source: &BackupSource,
+    location: &BackupLocation,
+    options: &BackupOptions,
+) -> Result<Option<Survey>> {
+    match archive_log(source, location, options, false).await {
+        // Another node has archived more than this one has.
+        Err(error) if matches!(error.downcast_ref(), Some(NotOwner::Behind)) => Ok(None),
+        Ok(Survey {
+            defect: Some(defect),
+            ..
+        }) => Err(anyhow::anyhow!(defect)).context("a new backup is needed"),
+        result => result.map(Some),
+    }
+}
+
+impl Survey {
+    /// Returns the backup that is due as of `view`, if any. The schedule follows the cluster's time.
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub(crate) fn due(
+        &self,
+        view: &SharedView,
+        options: &BackupOptions,
+    ) -> Result<Option<BackupOrder>> {
+        let age_ms = match (&self.scheduled, backup::status(view)?.scheduled) {
+            (None, _) => u64::MAX,
+            (Some(name), Some(time)) if name.timeline != TimelineId::LEGACY => {
+                time.elapsed_ms(view)?
+            }
+            (Some(name), _) => time::last_stamp(view)?.0.abs_diff(name.written_s * 1_000),
+        };
+        let is_scheduled = age_ms >= options.every_ms();
+        let is_due = is_scheduled || self.defect.is_some() || !self.is_current;
+        Ok(is_due.then(|| BackupOrder {
+            to: self.location.clone(),
+            is_scheduled,
+            is_claim: false,
+            retention: Some(Retention::Scheduled(options.keep)),
+            with_blobs: options.with_blobs,
+            mib_per_s: options.mib_per_s,
+        }))
+    }
+}
