@@ -1,7 +1,12 @@
 //! The certificate for HTTPS. When its files change, new connections get the new one, and the others go on.
 //!
 //! Programs that renew certificates write the certificate and its key one after the other. So a change counts
-//! only when two looks at the files see the same. If the new pair is useless, clients get the former one.
+//! only when two looks at the files see the same. If clients could reject the new pair although they accept the
+//! former one, they keep getting the former one. At a start there is none, so defects only cause warnings.
+mod chain;
+#[cfg(test)]
+mod renewals;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -15,7 +20,8 @@ use rustls::sign::CertifiedKey;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 use tokio::time;
-use x509_parser::prelude::{ASN1Time, FromDer as _, X509Certificate};
+
+use self::chain::{Chain, Defect, Roots, Validity};
 
 /// How often the files are read. This takes less than a millisecond.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -56,6 +62,7 @@ pub(crate) struct UsedCertificate {
 struct PemFiles {
     certificate: PathBuf,
     key: PathBuf,
+    roots: Roots,
 }
 
 /// What is in the files.
@@ -72,9 +79,11 @@ struct Certificate {
     /// The digest of its files.
     digest: [u8; 32],
     key: Arc<CertifiedKey>,
-    /// The time since 1970.
-    begins: Duration,
-    ends: Duration,
+    /// Of each certificate in the chain.
+    validities: Vec<Validity>,
+    defects: Vec<Defect>,
+    /// What it lacks compared with the expired certificate that it replaced.
+    loss: Option<String>,
 }
 
 impl HttpsFiles {
@@ -91,6 +100,10 @@ impl UsedCertificate {
     /// # Errors
     /// When a file cannot be read, or the key does not belong to the certificate.
     pub(crate) fn open(files: &HttpsFiles) -> Result<Option<Self>, UnusableCertificate> {
+        Self::open_with(files, chain::system_roots)
+    }
+
+    fn open_with(files: &HttpsFiles, roots: Roots) -> Result<Option<Self>, UnusableCertificate> {
         let files = match (&files.certificate_file, &files.key_file) {
             (None, None) => return Ok(None),
             (None, Some(key)) => {
@@ -100,11 +113,12 @@ impl UsedCertificate {
             (Some(certificate), key) => PemFiles {
                 certificate: certificate.clone(),
                 key: key.as_ref().unwrap_or(certificate).clone(),
+                roots,
             },
         };
         let certificate = files.parse(&files.read()?)?;
         certificate.report();
-        if let Some(warning) = certificate.warning(&files.certificate, now()) {
+        for warning in certificate.warnings(&files.certificate, now()) {
             tracing::warn!("{warning}");
         }
         Ok(Some(Self {
@@ -132,12 +146,16 @@ impl UsedCertificate {
 
     /// Returns what operators should know about the certificate.
     pub(crate) fn warnings(&self) -> Vec<String> {
+        self.warnings_at(now())
+    }
+
+    fn warnings_at(&self, now: Duration) -> Vec<String> {
         let refused = self.refused.load();
         let refused = refused.as_deref();
         let refused =
             refused.map(|error| format!("{error}. Until then, clients get the former certificate"));
-        let ends = self.used.load().warning(&self.files.certificate, now());
-        refused.into_iter().chain(ends).collect()
+        let used = self.used.load().warnings(&self.files.certificate, now);
+        refused.into_iter().chain(used).collect()
     }
 
     /// Looks at the files, and takes a new certificate if `before`, the result of the last look, is the same.
@@ -155,8 +173,11 @@ impl UsedCertificate {
             Ok(newer) => {
                 self.refused.store(None);
                 if let Some(newer) = newer {
-                    let days = newer.ends.saturating_sub(now).as_secs() / DAY.as_secs();
+                    let days = newer.ends().saturating_sub(now).as_secs() / DAY.as_secs();
                     newer.report();
+                    for warning in newer.warnings(&self.files.certificate, now) {
+                        tracing::warn!("{warning}");
+                    }
                     self.used.store(Arc::new(newer));
                     tracing::info!(days, "clients get the new HTTPS certificate");
                 }
@@ -167,6 +188,9 @@ impl UsedCertificate {
     }
 
     /// Returns the certificate in `texts`, unless it is the present one.
+    ///
+    /// # Errors
+    /// When it is unusable, or worse than a present one that is still valid.
     fn newer(
         &self,
         texts: &PemTexts,
@@ -176,12 +200,27 @@ impl UsedCertificate {
         if texts.digest() == used.digest {
             return Ok(None);
         }
-        let newer = self.files.parse(texts)?;
-        if !newer.is_valid(now) && used.is_valid(now) {
-            let why = "today is not between its first and its last day: get a new one";
-            return Err(unusable(&self.files.certificate, why));
+        let rejected = |why: String| unusable(&self.files.certificate, why);
+        let mut newer = self.files.parse(texts)?;
+        let chain = Chain::parse(&newer.key.cert).map_err(rejected)?;
+        let former = Chain::parse(&used.key.cert).map_err(rejected)?;
+        let loss = chain.loss_against(&former, self.files.roots);
+        if used.outdated(now).is_some() {
+            newer.loss = loss;
+            return Ok(Some(newer));
         }
-        Ok(Some(newer))
+        if let Some(why) = newer.outdated(now) {
+            return Err(rejected(why));
+        }
+        // Clients evidently tolerate the defects of the present certificate.
+        let is_new = |defect: &&Defect| used.defects.iter().all(|old| old.kind != defect.kind);
+        let defect = newer.defects.iter().find(is_new);
+        match defect.map(|defect| defect.why.clone()).or(loss) {
+            Some(why) => Err(rejected(format!(
+                "{why}, or restart this node if the change is intended"
+            ))),
+            None => Ok(Some(newer)),
+        }
     }
 
     /// Keeps the former certificate. Logs each reason once.
@@ -221,11 +260,8 @@ impl PemFiles {
             let why = "it is damaged or not complete: copy it again";
             unusable(&self.certificate, why)
         })?;
-        let first = chain.first().ok_or_else(|| {
-            let why = "it has no certificate, which begins with -----BEGIN CERTIFICATE-----";
-            unusable(&self.certificate, why)
-        })?;
-        let (begins, ends) = validity(first).map_err(|why| unusable(&self.certificate, why))?;
+        let parsed = Chain::parse(&chain).map_err(|why| unusable(&self.certificate, why))?;
+        let (validities, defects) = (parsed.validities(), parsed.defects(self.roots));
         let key = PrivateKeyDer::from_pem_slice(&texts.key).map_err(|_| {
             let why = "it has no private key, which begins with -----BEGIN PRIVATE KEY-----. A key with a \
                        password cannot be used";
@@ -236,8 +272,8 @@ impl PemFiles {
             rustls::Error::InconsistentKeys(_) => {
                 let certificate = self.certificate.display();
                 let why = format!(
-                    "this key does not belong to the certificate in {certificate}: name the key that was made \
-                     for it in https.key_file"
+                    "this key does not belong to the first certificate in {certificate}: put the server's \
+                     certificate first, and name the key that was made for it in https.key_file"
                 );
                 unusable(&self.key, why)
             }
@@ -246,8 +282,9 @@ impl PemFiles {
         Ok(Certificate {
             digest: texts.digest(),
             key: Arc::new(key),
-            begins,
-            ends,
+            validities,
+            defects,
+            loss: None,
         })
     }
 }
@@ -260,32 +297,61 @@ impl PemTexts {
 }
 
 impl Certificate {
-    fn is_valid(&self, now: Duration) -> bool {
-        (self.begins..=self.ends).contains(&now)
+    /// Returns when the first certificate of the chain expires.
+    fn ends(&self) -> Duration {
+        let ends = self.validities.iter().map(|it| it.ends);
+        ends.min().unwrap_or_default()
+    }
+
+    /// Returns which certificate of the chain is not valid at `now`, and what to do.
+    fn outdated(&self, now: Duration) -> Option<String> {
+        self.validities.iter().find_map(|Validity { of, begins, ends }| {
+            if now > *ends {
+                Some(format!("{of} has expired: replace it, or set this machine's clock"))
+            } else {
+                (now < *begins).then(|| format!("{of} is not valid yet: wait for its first day, or set this machine's clock"))
+            }
+        })
     }
 
     fn report(&self) {
-        metrics::gauge!("yin_https_certificate_expires_seconds").set(self.ends);
+        metrics::gauge!("yin_https_certificate_expires_seconds").set(self.ends());
     }
 
-    /// Returns what to do if clients refuse this certificate from `file`, or soon will.
-    fn warning(&self, file: &Path, now: Duration) -> Option<String> {
+    /// Returns what to do if clients reject this certificate from `file`, or soon will.
+    fn warnings(&self, file: &Path, now: Duration) -> Vec<String> {
         let file = file.display();
-        if !self.is_valid(now) {
-            return Some(format!(
-                "clients refuse the HTTPS certificate in {file}, because today is not between its first and its \
-                 last day: replace the file, or set this machine's clock"
+        let defects = self.defects.iter().map(|it| it.why.clone());
+        let loss = self
+            .loss
+            .iter()
+            .map(|why| format!("{why}, or restart this node if the change is intended"));
+        let mut warnings: Vec<_> = defects
+            .chain(loss)
+            .map(|why| format!("clients may refuse the HTTPS certificate in {file}: {why}"))
+            .collect();
+        if let Some(why) = self.outdated(now) {
+            warnings.push(format!(
+                "clients refuse the HTTPS certificate in {file}: {why}"
             ));
+            return warnings;
         }
-        let left = self.ends.saturating_sub(now);
-        let whole = self.ends.saturating_sub(self.begins);
-        (left < WARN_BEFORE.min(whole / 4)).then(|| {
-            let days = left.as_secs() / DAY.as_secs();
+        let ends_soon = |it: &&Validity| {
+            it.ends.saturating_sub(now) < WARN_BEFORE.min(it.ends.saturating_sub(it.begins) / 4)
+        };
+        let first = self
+            .validities
+            .iter()
+            .filter(ends_soon)
+            .min_by_key(|it| it.ends);
+        warnings.extend(first.map(|Validity { of, ends, .. }| {
+            let days = ends.saturating_sub(now).as_secs() / DAY.as_secs();
             format!(
-                "the HTTPS certificate in {file} ends in {days} days: replace the file, and clients get the new \
-                 one within seconds"
+                "in the HTTPS certificate file {file}, {of} ends in {days} days: replace the file, and clients \
+                 get the new one within seconds"
             )
-        })
+        }));
+        warnings
     }
 }
 
@@ -294,19 +360,6 @@ fn unusable(file: &Path, why: impl Into<String>) -> UnusableCertificate {
         file: file.to_owned(),
         why: why.into(),
     }
-}
-
-/// Returns when a certificate begins and ends, since 1970.
-fn validity(certificate: &[u8]) -> Result<(Duration, Duration), String> {
-    let parsed = X509Certificate::from_der(certificate);
-    let (_, parsed) = parsed.map_err(|error| format!("this is no certificate: {error}"))?;
-    let since_1970 =
-        |date: ASN1Time| Duration::from_secs(u64::try_from(date.timestamp()).unwrap_or(0));
-    let validity = parsed.validity();
-    Ok((
-        since_1970(validity.not_before),
-        since_1970(validity.not_after),
-    ))
 }
 
 /// Returns the time since 1970.
@@ -322,16 +375,16 @@ mod tests {
     use super::*;
 
     /// A day in 2027.
-    const NOW: Duration = Duration::from_secs(1_800_000_000);
+    pub(super) const NOW: Duration = Duration::from_secs(1_800_000_000);
 
     /// Files for a certificate and its key.
-    struct Files {
+    pub(super) struct Files {
         _folder: tempfile::TempDir,
-        settings: HttpsFiles,
+        pub(super) settings: HttpsFiles,
     }
 
     impl Files {
-        fn new() -> Self {
+        pub(super) fn new() -> Self {
             let folder = tempfile::tempdir().unwrap();
             let place = |name: &str| Some(folder.path().join(name));
             let settings = HttpsFiles {
@@ -344,7 +397,7 @@ mod tests {
             }
         }
 
-        fn write(&self, certificate: &str, key: &str) {
+        pub(super) fn write(&self, certificate: &str, key: &str) {
             let HttpsFiles {
                 certificate_file,
                 key_file,
@@ -376,7 +429,7 @@ mod tests {
         let (first, second, ended) = (pair(2100), pair(2101), pair(2021));
         files.write(&first.0, &first.1);
         let used = UsedCertificate::open(&files.settings).unwrap().unwrap();
-        let ends = || used.used.load().ends;
+        let ends = || used.used.load().ends();
         let looks = |count: usize| {
             let mut before = None;
             for _ in 0..count {
@@ -391,7 +444,7 @@ mod tests {
             (&new.0[..new.0.len() / 2], new.1, "not complete"),
             ("", new.1, "BEGIN CERTIFICATE"),
             (new.0, "", "no private key"),
-            (ended.0, ended.1, "today is not between"),
+            (ended.0, ended.1, "has expired"),
         ] {
             files.write(certificate, key);
             looks(2);
@@ -449,19 +502,22 @@ mod tests {
         files.write(&certificate, &key);
         let used = UsedCertificate::open(&files.settings).unwrap().unwrap();
         let used = used.used.load();
-        let warning = |now: Duration| used.warning(Path::new("tls.crt"), now).unwrap_or_default();
-        assert_eq!(warning(used.ends - 11 * DAY), "");
-        assert!(warning(used.ends - 9 * DAY - DAY / 2).contains("ends in 9 days"));
-        assert!(warning(used.ends + DAY).contains("refuse"));
-        assert!(warning(used.begins - DAY).contains("refuse"));
+        let Validity { of, begins, ends } = used.validities[0].clone();
+        let warning = |now: Duration| used.warnings(Path::new("tls.crt"), now).concat();
+        assert_eq!(warning(ends - 11 * DAY), "");
+        assert!(warning(ends - 9 * DAY - DAY / 2).contains("ends in 9 days"));
+        assert!(warning(ends + DAY).contains("refuse"));
+        assert!(warning(begins - DAY).contains("refuse"));
+        let begins = ends - 6 * DAY;
         let short = Certificate {
             digest: used.digest,
             key: Arc::clone(&used.key),
-            begins: used.ends - 6 * DAY,
-            ends: used.ends,
+            validities: vec![Validity { of, begins, ends }],
+            defects: Vec::new(),
+            loss: None,
         };
-        let warning = |now: Duration| short.warning(Path::new("tls.crt"), now);
-        assert_eq!(warning(used.ends - 3 * DAY), None);
-        assert!(warning(used.ends - DAY).is_some());
+        let warnings = |now: Duration| short.warnings(Path::new("tls.crt"), now).len();
+        assert_eq!(warnings(ends - 3 * DAY), 0);
+        assert_eq!(warnings(ends - DAY), 1);
     }
 }

@@ -130,15 +130,15 @@ async fn clients_use_https_and_a_new_certificate_needs_no_restart() {
     let [former, new] = [&first, &second].map(|made| made.cert.der().to_vec());
     let early = connect(usual);
     assert_eq!(shown(&early, &base).await, former);
-    let (certificate, key) = (second.cert.pem(), second.signing_key.serialize_pem());
-    files.write(&certificate[..certificate.len() / 2], &key);
+    let other = rcgen::generate_simple_self_signed(["mail.example".to_owned()]);
+    files.write_pair(&other.expect("a certificate"));
     node.says("clients still get the former HTTPS certificate")
         .await;
     let late = connect(usual);
     assert_eq!(shown(&late, &base).await, former);
     let status = node.ask("status").expect("status answers");
     let warnings = status["warnings"].to_string();
-    assert!(warnings.contains("not complete"), "{warnings}");
+    assert!(warnings.contains("not valid for yin.example"), "{warnings}");
 
     files.write_pair(&second);
     wait::until("the new certificate", PATIENCE, || async {
