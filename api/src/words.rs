@@ -6,6 +6,8 @@
 //! ```text
 //! # finds "spam", "SPAM", "ｓｐａｍ" and "s p a m", but not "spammer"
 //! spam
+//! # finds "coño" and "COÑO", but not "cono"; without its accent it would find all three
+//! coño
 //! # finds these characters anywhere
 //! 敏感词
 //! # finds "$pam", but not "pam"
@@ -24,8 +26,9 @@ use std::io::Read as _;
 use std::ops::Range;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
+use model::text::is_hidden;
 
-use self::folded::FoldedText;
+use self::folded::{Accents, FoldedText};
 use crate::options::WordOptions;
 
 /// The largest file with words: about a million.
@@ -33,6 +36,9 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// At the ends of a word, these stand for letters or belong to it: `$pam`, `c++`.
 const SIGNS: [char; 8] = ['$', '@', '!', '+', '#', '*', '€', '£'];
+
+/// What ends a line, in the files of any system.
+const LINE_ENDS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 
 /// Finds the words of a list.
 #[derive(Default)]
@@ -42,6 +48,20 @@ pub struct WordFilter {
     sensitive: usize,
     /// For the few words that have some, by their number.
     signs: BTreeMap<usize, EndSigns>,
+    /// For the words that have some, by their number. A text must have the same.
+    accents: BTreeMap<usize, Accents>,
+    /// A word has the Turkish `ı`, so a text's `I` may stand for that.
+    has_dotless_i: bool,
+}
+
+/// Where a text has listed words, in bytes.
+#[derive(Default)]
+struct Matches {
+    /// Each with whether the listed word has accents.
+    sensitive: Vec<(Range<usize>, bool)>,
+    allowed: Vec<Range<usize>>,
+    /// Those of `allowed` where the text has the same accents as the list.
+    allowed_exactly: Vec<Range<usize>>,
 }
 
 /// The [`SIGNS`] at the two ends of a word. Folding drops them, but a text must have them: otherwise `a$$` in the
@@ -86,15 +106,17 @@ impl WordFilter {
     pub fn new<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
         let (mut sensitive, mut allowed) = (Vec::new(), Vec::new());
         for line in lines {
-            let line = line.trim();
-            let (words, word) = match line.strip_prefix('+') {
+            // A byte order mark is hidden. Joined files have several.
+            let line = line.trim_matches(|it: char| it.is_whitespace() || is_hidden(it));
+            let line = line.split_once(" # ").map_or(line, |(word, _)| word);
+            let (words, word) = match line.strip_prefix(['+', '＋']) {
                 Some(word) => (&mut allowed, word),
                 None => (&mut sensitive, line),
             };
-            let folded = FoldedText::new(word);
+            let folded = FoldedText::new(word, 'i');
             // A word without letters would be found everywhere.
-            if let Some(letters) = folded.whole().filter(|_| !line.starts_with('#')) {
-                words.push((folded.text, EndSigns::around(word, letters)));
+            if let Some(letters) = folded.whole().filter(|_| !line.starts_with(['#', '＃'])) {
+                words.push((folded.text, EndSigns::around(word, letters), folded.accents));
             }
         }
         for words in [&mut sensitive, &mut allowed] {
@@ -107,18 +129,23 @@ impl WordFilter {
         let words = AhoCorasick::builder()
             // The others take five times the memory, or much more.
             .kind(Some(AhoCorasickKind::ContiguousNFA))
-            .build(sensitive.iter().chain(&allowed).map(|(word, _)| word))
+            .build(sensitive.iter().chain(&allowed).map(|(word, ..)| word))
             .map_err(|error| format!("the list of words cannot be used: {error}"))?;
-        let count = sensitive.len();
-        let signs = sensitive.into_iter().chain(allowed).map(|(_, signs)| signs);
-        let signs = signs
-            .enumerate()
-            .filter(|(_, it)| *it != EndSigns::default());
-        Ok(Self {
+        let mut filter = Self {
             words: Some(words),
-            sensitive: count,
-            signs: signs.collect(),
-        })
+            sensitive: sensitive.len(),
+            ..Self::default()
+        };
+        for (number, (word, signs, accents)) in sensitive.into_iter().chain(allowed).enumerate() {
+            filter.has_dotless_i |= word.contains('ı');
+            if signs != EndSigns::default() {
+                filter.signs.insert(number, signs);
+            }
+            if !accents.is_empty() {
+                filter.accents.insert(number, accents);
+            }
+        }
+        Ok(filter)
     }
 
     /// Makes the filter for the words in the settings and in their file. This blocks the thread.
@@ -129,7 +156,10 @@ impl WordFilter {
         let text = options.file.as_deref().map(read).transpose()?;
         let text = text.unwrap_or_default();
         let list = options.list.as_deref().unwrap_or_default();
-        Self::new(text.lines().chain(list.split([',', '，'])))
+        let listed = list
+            .split(LINE_ENDS)
+            .flat_map(|line| line.split([',', '，']));
+        Self::new(text.split(LINE_ENDS).chain(listed))
     }
 
     /// Returns the first sensitive word, as the text has it.
@@ -165,8 +195,30 @@ impl WordFilter {
         let Some(words) = &self.words else {
             return Vec::new();
         };
-        let folded = FoldedText::new(text);
-        let (mut sensitive, mut allowed) = (Vec::new(), Vec::new());
+        let mut matches = Matches::default();
+        self.search(words, text, 'i', &mut matches);
+        if self.has_dotless_i && text.contains('I') {
+            self.search(words, text, 'ı', &mut matches);
+        }
+        let is_allowed = covered_by(matches.allowed);
+        // `+cac` does not allow a listed `cặc`.
+        let is_allowed_exactly = covered_by(matches.allowed_exactly);
+        let sensitive = matches
+            .sensitive
+            .into_iter()
+            .filter(|(place, has_accents)| {
+                !if *has_accents {
+                    is_allowed_exactly(place)
+                } else {
+                    is_allowed(place)
+                }
+            });
+        sensitive.map(|(place, _)| place).collect()
+    }
+
+    /// Adds the matches in a text whose `I` is the capital of `small_i`.
+    fn search(&self, words: &AhoCorasick, text: &str, small_i: char, matches: &mut Matches) {
+        let folded = FoldedText::new(text, small_i);
         for found in words.find_overlapping_iter(&folded.text) {
             let number = found.pattern().as_usize();
             let place = folded.word(found.range());
@@ -174,30 +226,39 @@ impl WordFilter {
                 Some(signs) => signs.widen(text, letters),
                 None => Some(letters),
             });
-            if let Some(place) = place {
-                let is_sensitive = number < self.sensitive;
-                let places = if is_sensitive {
-                    &mut sensitive
-                } else {
-                    &mut allowed
-                };
-                places.push(place);
+            let Some(place) = place else {
+                continue;
+            };
+            let accents = self.accents.get(&number).map_or(&[][..], Vec::as_slice);
+            let is_exact = folded.has_accents(found.range(), accents);
+            if !is_exact && !accents.is_empty() {
+                continue;
+            }
+            if number < self.sensitive {
+                matches.sensitive.push((place, !accents.is_empty()));
+            } else {
+                matches
+                    .allowed_exactly
+                    .extend(is_exact.then(|| place.clone()));
+                matches.allowed.push(place);
             }
         }
-        // For each allowed word: the furthest end of those that begin with it or before it.
-        allowed.sort_unstable_by_key(|place| place.start);
-        let mut furthest = 0;
-        for place in &mut allowed {
-            furthest = place.end.max(furthest);
-            place.end = furthest;
-        }
-        let is_allowed = |place: &Range<usize>| {
-            let count = allowed.partition_point(|other| other.start <= place.start);
-            let last = allowed[..count].last();
-            last.is_some_and(|other| place.end <= other.end)
-        };
-        sensitive.retain(|place| !is_allowed(place));
-        sensitive
+    }
+}
+
+/// Returns a test for whether a range lies within one of `places`.
+fn covered_by(mut places: Vec<Range<usize>>) -> impl Fn(&Range<usize>) -> bool {
+    // For each one: the furthest end of those that begin with it or before it.
+    places.sort_unstable_by_key(|place| place.start);
+    let mut furthest = 0;
+    for place in &mut places {
+        furthest = place.end.max(furthest);
+        place.end = furthest;
+    }
+    move |place| {
+        let count = places.partition_point(|other| other.start <= place.start);
+        let last = places[..count].last();
+        last.is_some_and(|other| place.end <= other.end)
     }
 }
 
@@ -220,13 +281,18 @@ fn read(path: &str) -> Result<String, String> {
     }
     let mut text = String::new();
     let read = file.take(FILE_BYTES_MAX).read_to_string(&mut text);
-    read.map_err(|error| format!("{path} cannot be read as UTF-8: {error}"))?;
+    let advice = "save it with the encoding UTF-8";
+    read.map_err(|error| format!("{path} cannot be read as UTF-8 ({error}): {advice}"))?;
+    if text.contains('\0') {
+        return Err(format!("{path} has zero bytes, as UTF-16 does: {advice}"));
+    }
     Ok(text)
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use unicode_normalization::UnicodeNormalization as _;
 
     use super::*;
 
@@ -236,7 +302,7 @@ mod tests {
 
     #[test]
     fn all_spellings_are_found() {
-        let filter = filter("spam\n敏感词\nbad word\n加vx\nnaïve\n# comment");
+        let filter = filter("spam\n敏感词\nbad word\n加vx\nnaive\n# comment");
         for (text, word) in [
             ("buy SPAM now", "SPAM"),
             ("ｓＰａｍ!", "ｓＰａｍ"),
@@ -253,7 +319,7 @@ mod tests {
             ("这是敏*感*词吗", "敏*感*词"),
             ("a Bad,  word.", "Bad,  word"),
             ("请加VX", "加VX"),
-            ("Naive", "Naive"),
+            ("Naïve", "Naïve"),
         ] {
             assert_eq!(filter.find(text), Some(word), "{text}");
         }
@@ -289,6 +355,47 @@ mod tests {
             WordFilter::new(["", " ", "!", "+"]).unwrap().find("a !"),
             None
         );
+    }
+
+    /// Each row has a list, texts that it finds, and texts that pass. All are tried in NFC and in NFD.
+    #[test]
+    fn accents_and_signs_tell_words_apart() {
+        let rows = [
+            ("cặc,coño", "cặc,CẶC,c ặ c,COÑO,c̶o̶ñ̶o̶", "các,cac,cạc,cono"),
+            ("cac,+các", "cac,cặc", "các,CÁC"),
+            ("cặc,+các,+cac", "cặc", "các,cac"),
+            ("cafe,+cafe au lait", "café", "café au lait"),
+            ("dâm,đĩ", "dâm,ĐĨ", "đâm,dấm,đi,dĩ"),
+            ("dit", "địt,dít", ""),
+            ("хуй,мои,ёб", "ХУЙ,ху\u{301}й,ЁБ", "хуи,мой,еб"),
+            ("еб", "ёб", ""),
+            ("μαλακας", "μαλάκας,ΜΑΛΑΚΑΣ", ""),
+            (
+                "バカ,かき",
+                "バカ,ﾊﾞｶ,ハ゛カ,バ カ",
+                "ハカ,パカ,バガ,かぎ,がき",
+            ),
+            ("시바,ㅅㅂ", "시바,시 바,ㅅㅂ", "시발,시방"),
+            ("ขี,หี", "ขี,หี", "ขี้,ขี่,หู"),
+            ("कम,लंड", "कम,लंड", "काम,कमी,लड"),
+            (
+                "sik,amcık,göt",
+                "SİK,AMCIK,amcık,GÖT",
+                "sık,amcik,AMCİK,got",
+            ),
+            ("كلب", "كَلْب,كـلب", ""),
+        ];
+        let forms = |text: &str| [text.nfc().collect::<String>(), text.nfd().collect()];
+        let mut wrong = Vec::new();
+        for (list, found, passing) in rows {
+            for filter in forms(list).map(|it| WordFilter::new(it.split(',')).unwrap()) {
+                let found = found.split(',').flat_map(forms);
+                wrong.extend(found.filter(|text| filter.find(text) != Some(text.as_str())));
+                let passing = passing.split(',').flat_map(forms);
+                wrong.extend(passing.filter(|text| filter.find(text).is_some()));
+            }
+        }
+        assert_eq!(wrong, [""; 0]);
     }
 
     #[test]
@@ -338,7 +445,9 @@ mod tests {
     #[test]
     fn a_file_and_a_list_are_one() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), "# ours\nspam\r\n敏感词\n").unwrap();
+        let lines =
+            "\u{feff}# ours\nspam\r\n敏感词\rjunk # since May\n\u{feff}+junk food\n＋junk bond";
+        std::fs::write(file.path(), lines).unwrap();
         let path = file.path().to_str().unwrap().to_owned();
         let options = WordOptions {
             list: Some("scam, 坏词，worse".to_owned()),
@@ -346,10 +455,13 @@ mod tests {
             ..WordOptions::default()
         };
         let filter = WordFilter::load(&options).unwrap();
-        for word in ["spam", "敏感词", "scam", "坏词", "worse"] {
+        for word in ["spam", "敏感词", "scam", "坏词", "worse", "junk"] {
             assert_eq!(filter.find(word), Some(word));
         }
+        assert_eq!(filter.find("ours: junk food, junk bond"), None);
         assert_eq!(check_file(&path), Ok(()));
+        std::fs::write(file.path(), b"s\0p\0a\0m\0").unwrap();
+        assert!(check_file(&path).unwrap_err().contains("UTF-16"));
         std::fs::write(file.path(), b"sp\xffam").unwrap();
         let folder = std::env::temp_dir();
         for wrong in ["/no/such/file", &path, folder.to_str().unwrap()] {

@@ -1,4 +1,8 @@
-//! A text as the filter compares it: small letters of usual width, without accents and hidden characters.
+//! A text as the filter compares it: small letters of usual width, without hidden characters, and with its
+//! accents kept apart. Composed and decomposed input (NFC, NFD) give the same result.
+//!
+//! An accent is a mark that writers may omit. Marks that make another letter stay in the text: `й`, `が`, and
+//! the vowel and tone signs of Indic scripts and Thai.
 //!
 //! Each of its letters knows its place in the original, because their lengths differ: `ﬁ` becomes `fi`.
 //!
@@ -10,20 +14,27 @@ use std::ops::Range;
 
 use model::text::is_hidden;
 use unicode_normalization::UnicodeNormalization;
-use unicode_normalization::char::is_combining_mark;
+use unicode_normalization::char::{compose, is_combining_mark};
+
+/// Stands for the stroke of letters such as `đ`, which Unicode does not decompose.
+const STROKE: char = '/';
+
+/// The accents of a word, in order: the offset of each one's letter in the folded word, and the mark.
+pub(super) type Accents = Vec<(usize, char)>;
 
 /// A text to search in, and its letters in the same order.
 pub(super) struct FoldedText {
     pub(super) text: String,
     letters: Vec<FoldedLetter>,
+    pub(super) accents: Accents,
 }
 
 struct FoldedLetter {
     /// Where it begins in the folded text.
     at: usize,
-    /// The character from which it comes, in the original.
+    /// The character from which it comes, with its marks, in the original.
     from: Range<usize>,
-    /// It is inside a word of a script that has spaces between words.
+    /// It is inside a word of a script that has spaces between words, or it is a sign on the letter before.
     continues: bool,
     /// It stands alone, and its script has spaces between words.
     is_single: bool,
@@ -45,12 +56,16 @@ enum Before {
 }
 
 impl FoldedText {
-    pub(super) fn new(text: &str) -> Self {
+    /// Folds a text in which `I` is the capital of `small_i`: `i`, or `ı` as in Turkish.
+    pub(super) fn new(text: &str, small_i: char) -> Self {
         let mut folded = Self {
             text: String::with_capacity(text.len()),
             letters: Vec::with_capacity(text.len()),
+            accents: Vec::new(),
         };
-        let shown = text.char_indices().filter(|(_, letter)| is_shown(*letter));
+        let shown = text
+            .char_indices()
+            .filter(|(_, letter)| !is_attached(*letter));
         let mut shown = shown.peekable();
         let mut before = Before::Nothing;
         // The last letter had a gap on both sides.
@@ -85,12 +100,32 @@ impl FoldedText {
                 }
             }
             is_in_chinese = is_chinese(letter);
-            let from = at..at + letter.len_utf8();
-            fold(letter, |part| {
-                before = folded.push(part, from.clone(), before, is_single);
-            });
+            let end = shown.peek().map_or(text.len(), |(next, _)| *next);
+            let is_plain =
+                end - at == letter.len_utf8() && (letter.is_ascii() || is_common(letter));
+            before = if is_plain {
+                let small = if letter == 'I' {
+                    small_i
+                } else {
+                    letter.to_ascii_lowercase()
+                };
+                folded.push(small, at..end, before, is_single)
+            } else {
+                folded.push_marked(&text[at..end], at, before, is_single)
+            };
         }
+        folded.accents.sort_unstable();
+        folded.accents.dedup();
         folded
+    }
+
+    /// Returns whether the letters at `found` in the folded text have exactly these accents.
+    pub(super) fn has_accents(&self, found: Range<usize>, accents: &[(usize, char)]) -> bool {
+        let first = self.accents.partition_point(|(at, _)| *at < found.start);
+        let own = self.accents[first..].iter();
+        let own = own.take_while(|(at, _)| *at < found.end);
+        own.map(|(at, mark)| (at - found.start, *mark))
+            .eq(accents.iter().copied())
     }
 
     /// Returns the place in the original from the first letter to the last one; `None` without letters.
@@ -111,6 +146,49 @@ impl FoldedText {
         (!is_part && !is_chance).then_some(first.from.start..last.from.end)
     }
 
+    /// Adds the usual form of a character and of what is attached to it. It begins at `at` in the original.
+    fn push_marked(
+        &mut self,
+        marked: &str,
+        at: usize,
+        mut before: Before,
+        is_single: bool,
+    ) -> Before {
+        let from = at..at + marked.trim_end_matches(is_hidden).len();
+        // The letter to which the next mark belongs. It is not added yet.
+        let mut open = None;
+        let parts = marked
+            .chars()
+            .filter(|it| !is_hidden(*it) && !is_ornament(*it));
+        for part in parts.nfkd().flat_map(char::to_lowercase) {
+            if let Some(letter) = open.and_then(|base| other_letter(base, part)) {
+                open = Some(letter);
+            } else if is_accent(part) {
+                self.accents.extend(open.map(|_| (self.text.len(), part)));
+            } else if is_of_word(part) {
+                let (base, has_stroke) = without_stroke(part);
+                if let Some(letter) = open.replace(base) {
+                    before = self.push(letter, from.clone(), before, is_single);
+                }
+                self.accents
+                    .extend(has_stroke.then_some((self.text.len(), STROKE)));
+            }
+        }
+        let Some(letter) = open else {
+            return before;
+        };
+        // In Thai and similar scripts, a word does not end between a letter and its sign.
+        let is_of_script = |last: char| u32::from(last) >> 7 == u32::from(letter) >> 7;
+        let is_sign = before == Before::Dense
+            && is_combining_mark(letter)
+            && self.text.ends_with(is_of_script);
+        let after = self.push(letter, from, before, is_single);
+        if let Some(last) = self.letters.last_mut() {
+            last.continues |= is_sign;
+        }
+        after
+    }
+
     /// Adds a letter, and returns what it is for the next one.
     fn push(&mut self, part: char, from: Range<usize>, before: Before, is_single: bool) -> Before {
         let is_spaced = has_spaces(part);
@@ -129,11 +207,62 @@ impl FoldedText {
     }
 }
 
-/// Accents are left out, like characters that cannot be seen.
-fn is_shown(letter: char) -> bool {
-    let is_accent = matches!(letter, '\u{300}'..='\u{36f}');
-    let is_known = letter.is_ascii() || is_common(letter) || is_wide_clause_end(letter);
-    is_known || !is_accent && !is_hidden(letter)
+/// Returns whether a character belongs to the one before it, or cannot be seen.
+fn is_attached(letter: char) -> bool {
+    if letter.is_ascii() || is_common(letter) || is_wide_clause_end(letter) {
+        return false;
+    }
+    // The later parts of a decomposed Korean syllable, and the wide and narrow voicing marks of Japanese.
+    let is_part = matches!(letter, '\u{1161}'..='\u{11ff}' | '゛' | '゜' | 'ﾞ' | 'ﾟ');
+    is_part || is_accent(letter) || is_ornament(letter) || is_hidden(letter)
+}
+
+/// The accents of Latin, Greek and Cyrillic, the vowel points of Hebrew and Arabic, and Japanese voicing marks
+/// on letters that have no voiced form.
+fn is_accent(mark: char) -> bool {
+    matches!(
+        mark,
+        '\u{300}'..='\u{36f}' | '\u{591}'..='\u{5c7}' | '\u{64b}'..='\u{65f}' | '\u{670}' | '\u{3099}' | '\u{309a}'
+    ) && is_combining_mark(mark)
+}
+
+/// Lines and frames that decorate a letter, and the Arabic stroke that stretches a word.
+fn is_ornament(mark: char) -> bool {
+    matches!(
+        mark,
+        '\u{305}' | '\u{332}'..='\u{338}' | '\u{488}' | '\u{489}' | '\u{640}' | '\u{20d0}'..='\u{20f0}'
+    )
+}
+
+/// Returns the letter that `base` and `mark` make, if it is one of its own and not an accented `base`.
+fn other_letter(base: char, mark: char) -> Option<char> {
+    match (base, mark) {
+        // `İ` is the capital of `i`.
+        ('i', '\u{307}') => Some('i'),
+        // Russian texts mostly have `е` for `ё`, and a grave accent marks stress.
+        ('е', '\u{308}') | (_, '\u{300}') => None,
+        (
+            '\u{400}'..='\u{4ff}'
+            | '\u{1100}'..='\u{11ff}'
+            | '\u{3041}'..='\u{30ff}'
+            | '\u{ac00}'..='\u{d7a3}',
+            _,
+        ) => compose(base, mark),
+        _ => None,
+    }
+}
+
+/// Returns the plain form of a small letter, and whether it had a stroke.
+fn without_stroke(letter: char) -> (char, bool) {
+    match letter {
+        'đ' => ('d', true),
+        'ħ' => ('h', true),
+        'ł' => ('l', true),
+        'ø' => ('o', true),
+        // Both have the same capital.
+        'ς' => ('σ', false),
+        _ => (letter, false),
+    }
 }
 
 /// Nearly all letters of Chinese, Japanese and Korean texts. They have one form only, which saves questions
@@ -141,7 +270,7 @@ fn is_shown(letter: char) -> bool {
 fn is_common(letter: char) -> bool {
     matches!(
         letter,
-        '\u{3041}'..='\u{309f}'
+        '\u{3041}'..='\u{3096}'
             | '\u{30a1}'..='\u{30fa}'
             | '\u{30fc}'..='\u{30ff}'
             | '\u{4e00}'..='\u{9fff}'
@@ -175,25 +304,4 @@ fn is_of_word(letter: char) -> bool {
 /// In Chinese, Japanese and Thai they do not, and Korean words have endings.
 fn has_spaces(letter: char) -> bool {
     matches!(letter, '\0'..='\u{dff}' | '\u{10a0}'..='\u{10ff}' | '\u{1e00}'..='\u{1fff}')
-}
-
-/// Gives the usual form of a letter to `push`, part by part.
-fn fold(letter: char, mut push: impl FnMut(char)) {
-    match letter {
-        '\0'..='\x7f' => push(letter.to_ascii_lowercase()),
-        _ if is_common(letter) => push(letter),
-        _ => {
-            let parts = || std::iter::once(letter).nfkd();
-            if parts()
-                .next()
-                .is_some_and(|first| first.is_ascii_alphanumeric())
-            {
-                let plain = parts().filter(char::is_ascii_alphanumeric);
-                plain.for_each(|part| push(part.to_ascii_lowercase()));
-            } else {
-                let usual = std::iter::once(letter).nfkc();
-                usual.flat_map(char::to_lowercase).for_each(push);
-            }
-        }
-    }
 }
