@@ -8,7 +8,7 @@ const { chromium, firefox } = need("playwright-core");
 
 export const PHONE = { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
 export const DESKTOP = { viewport: { width: 1280, height: 800 } };
-const PASSWORD = "correct horse";
+export const PASSWORD = "correct horse";
 /**
  * No faults of the page: a dead node refuses connections, a busy one answers 503, and Firefox refuses the style
  * `body {}`, which Playwright adds before it takes a picture.

@@ -8,8 +8,8 @@ import { strict as assert } from "node:assert";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { checkModules } from "./modules.mjs";
-import { DESKTOP, PHONE, Person, openBrowser } from "./people.mjs";
-import { addSample } from "./sample.mjs";
+import { DESKTOP, PASSWORD, PHONE, Person, openBrowser } from "./people.mjs";
+import { addSample, call } from "./sample.mjs";
 import { lookAtScreens } from "./screens.mjs";
 
 /**
@@ -96,6 +96,39 @@ await step("they talk", async () => {
   await ada.sees("Hi Ada! Where was that?");
   await ada.write("Message…", "Just behind my house.");
   await ben.sees("Just behind my house.");
+});
+
+await step("dora scrolls back to the start of a long conversation", async () => {
+  const dora = await Person.arrive(browser, home.url, PHONE);
+  await dora.menu("Profile").click();
+  await dora.button("Log in").click();
+  await dora.signUp("dora");
+  const { token } = await call(third.url, "user/login/", { username: "dora", password: PASSWORD });
+  const { user_id: peer } = await call(third.url, "user/register/", { username: "eric", password: PASSWORD });
+  for (let number = 1; number <= 70; number++) {
+    await call(third.url, "message/action/", { token, to_user_id: peer, action_type: 1, content: `Note ${number}` });
+  }
+  // As with `api.chat_messages_max = 30`.
+  await dora.context.route("**/message/chat/**", (route) => {
+    const url = new URL(route.request().url());
+    url.searchParams.set("limit", 30);
+    return route.continue({ url: url.href });
+  });
+  await dora.page.evaluate((peer) => { location.hash = `#/messages/${peer}`; }, peer);
+  await dora.sees("Note 70");
+  const log = dora.page.getByRole("log");
+  for (const [shown, older] of [[41, 11], [11, 1]]) {
+    await log.evaluate((log) => { log.scrollTop = 0; });
+    await dora.sees(`Note ${older}`);
+    const [frame, box] = [await log.boundingBox(), await log.getByText(`Note ${shown}`).boundingBox()];
+    assert.ok(box.y >= frame.y && box.y < frame.y + frame.height / 2, "what she was reading stays in view");
+  }
+  await dora.page.screenshot({ path: `${out}/older-messages.png` });
+  await log.evaluate((log) => { log.scrollTop = 0; });
+  await log.locator(".list-end").waitFor({ state: "detached" });
+  assert.equal(await log.locator(".bubble").count(), 70);
+  dora.hasNoFaults();
+  await dora.context.close();
 });
 
 await step("cleo's node is far away, so a nearer one serves her", async () => {

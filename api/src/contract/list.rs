@@ -105,12 +105,22 @@ pub(crate) fn limit(call: &Call, most: usize) -> Result<usize, ApiError> {
     }
 }
 
+/// The `cursor` that the client sent: an id. No element has the id 0, so that counts as none.
+pub(crate) fn cursor(call: &Call) -> Result<Option<u64>, ApiError> {
+    Ok(call.params.number("cursor")?.filter(|id| *id > 0))
+}
+
+/// The error for a cursor without a position. Otherwise the client would get the first page again and again.
+pub(crate) fn unknown_cursor() -> ApiError {
+    let why = "cursor was never in this list: begin again without it";
+    ApiError::new(Code::NumberInvalid, why)
+}
+
 /// Answers with a list.
 pub(crate) async fn answer<L: Listing>(call: &Call, view: SharedView, listing: L) -> HandlerResult {
     let limit = limit(call, call.app.options().list_items_max)?;
     let page = Page {
-        // No element has the id 0.
-        after: call.params.number("cursor")?.filter(|id| *id > 0),
+        after: cursor(call)?,
         limit: limit.min(FIRST_PAGE),
     };
     let full = || ApiError::from(Code::Overloaded).by(LISTS);
@@ -121,14 +131,10 @@ pub(crate) async fn answer<L: Listing>(call: &Call, view: SharedView, listing: L
     }
     let context = call.render_context();
     let items = listing.page(&view, page)?.ok_or(L::MISSING)?;
-    // Otherwise the client would get the first page again and again.
     if let Some(after) = page.after
         && !listing.has_place(&view, after)?
     {
-        return Err(ApiError::new(
-            Code::NumberInvalid,
-            "cursor was never in this list: begin again without it",
-        ));
+        return Err(unknown_cursor());
     }
     let mut text = Json::with_capacity((items.len() + 1) * wire::ITEM_BYTES);
     wire::start(L::NAME, &mut text);

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use model::command::Operation;
-use model::id::UserId;
+use model::id::{MessageId, UserId};
 use model::message::{self, ChatMessage, Part, SendMessage};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -39,13 +39,19 @@ pub(crate) async fn action(call: Call) -> HandlerResult {
 }
 
 /// `GET /douyin/message/chat/`: ascending; with `pre_msg_time` only later messages. With `wait_ms`,
-/// an empty answer waits that long for a message.
+/// an empty answer waits that long for a message. With `cursor`, the latest messages before that one.
 pub(crate) async fn chat(mut call: Call) -> HandlerResult {
     let peer = call.params.id("to_user_id", UserId)?;
     let after = call.params.moment("pre_msg_time");
-    let part = match after {
-        None => Part::Latest,
-        Some(moment) => Part::After {
+    let before = list::cursor(&call)?.map(MessageId);
+    let part = match (after, before) {
+        (None, None) => Part::Latest,
+        (None, Some(message)) => Part::Before(message),
+        (Some(_), Some(_)) => {
+            let why = "cursor asks for older messages and pre_msg_time for newer ones: send only one of them";
+            return Err(ApiError::new(Code::NumberInvalid, why));
+        }
+        (Some(moment), None) => Part::After {
             time: moment.last,
             includes_own: call.app.options().chat_poll_includes_own,
         },
@@ -62,7 +68,7 @@ pub(crate) async fn chat(mut call: Call) -> HandlerResult {
     };
     let found = query.find(&call, reader).await?;
     match wait {
-        Some(wait) if found.messages.is_empty() => {
+        Some(wait) if found.messages.is_empty() && before.is_none() => {
             // Polls that wait have places of their own.
             call.leave_place();
             let trace = call.trace.clone();

@@ -45,10 +45,16 @@ pub(crate) async fn friends(call: Call) -> HandlerResult {
     let user = call.params.id("user_id", UserId)?;
     let (reader, caller) = call.read_as_caller().await?;
     let limit = list::limit(&call, call.app.options().friends_max)?;
+    let after = list::cursor(&call)?.map(UserId);
+    if let Some(friend) = after
+        && relation::friendship_place(&reader.view, user, friend)?.is_none()
+    {
+        return Err(list::unknown_cursor());
+    }
     // All are read to sort them, however few are asked for.
     let turn = call.app.long_lists.turn(&call).await?;
     let found = seam::run(&call.app.parts.blocking, move || {
-        let found = relation::friends(&reader.view, caller.user, user, limit);
+        let found = relation::friends_after(&reader.view, caller.user, user, after, limit);
         drop(turn);
         found
     })

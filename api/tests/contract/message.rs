@@ -154,6 +154,39 @@ async fn polls_skip_nothing_when_they_are_capped() {
 }
 
 #[tokio::test]
+async fn a_cursor_leads_back_to_the_first_message() {
+    let mut options = options();
+    options.chat_messages_max = 60;
+    let cluster = Cluster::with(1, options).await;
+    let client = cluster.client();
+    let (anna, berta) = (
+        client.register("anna").await,
+        client.register("berta").await,
+    );
+    let sent: Vec<_> = (0..125).map(|number| number.to_string()).collect();
+    for (text, (from, to)) in sent
+        .iter()
+        .zip([(&anna, &berta), (&berta, &anna)].iter().cycle())
+    {
+        client.tell(from, to.id, text).await.ok();
+    }
+    for (more, size) in [("", 60), ("&limit=7&wait_ms=60000", 7)] {
+        let mut seen = client.chat(&anna, berta.id, more).await;
+        for _ in 0..=sent.len() / size {
+            let older = format!("{more}&cursor={}", seen[0]["id"]);
+            let page = client.chat(&anna, berta.id, &older).await;
+            assert_eq!(page.len(), size.min(sent.len() - seen.len()));
+            seen.splice(..0, page);
+        }
+        assert_eq!(contents(&seen), sent);
+    }
+    let (token, peer) = (&anna.token, berta.id);
+    let both =
+        format!("/douyin/message/chat/?token={token}&to_user_id={peer}&pre_msg_time=1&cursor=1");
+    assert_eq!(client.get(&both).await.code(), 1003);
+}
+
+#[tokio::test]
 async fn a_poll_may_include_ones_own() {
     let mut options = options();
     options.chat_poll_includes_own = true;

@@ -2,7 +2,7 @@
 use serde_json::Value;
 
 use crate::support::client::{Client, User};
-use crate::support::node::Cluster;
+use crate::support::node::{Cluster, options};
 
 async fn list(client: &Client, kind: &str, owner: &User, viewer: &str) -> Vec<Value> {
     let path = format!(
@@ -123,4 +123,43 @@ async fn friends_follow_each_other_and_only_the_owner_sees_messages() {
         ))
         .await
         .refused(3001);
+}
+
+#[tokio::test]
+async fn a_cursor_reaches_the_friends_beyond_the_limit() {
+    let mut options = options();
+    options.friends_max = 2;
+    let cluster = Cluster::with(1, options).await;
+    let client = cluster.client();
+    let anna = client.register("anna").await;
+    let mut friends = Vec::new();
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        let friend = client.register(name).await;
+        client.follow(&anna, friend.id, 1).await.ok();
+        client.follow(&friend, anna.id, 1).await.ok();
+        friends.push(friend);
+    }
+    for at in [1, 4, 0] {
+        client.tell(&anna, friends[at].id, "hi").await.ok();
+    }
+    for (viewer, expected) in [(&anna, "aebfdc"), (&friends[0], "fedcba")] {
+        let mut seen = list(&client, "friend", &anna, &viewer.token).await;
+        for _ in 0..3 {
+            let after = format!("{}&cursor={}", viewer.token, seen[seen.len() - 1]["id"]);
+            seen.extend(list(&client, "friend", &anna, &after).await);
+        }
+        assert_eq!(names(&seen).concat(), expected);
+    }
+    // A former friend keeps the position, with or without messages.
+    for (at, expected) in [(4, "bf"), (5, "dc")] {
+        client.follow(&anna, friends[at].id, 2).await.ok();
+        let after = format!("{}&cursor={}", anna.token, friends[at].id);
+        assert_eq!(
+            names(&list(&client, "friend", &anna, &after).await).concat(),
+            expected
+        );
+    }
+    let (id, token) = (anna.id, &anna.token);
+    let never = format!("/douyin/relation/friend/list/?user_id={id}&token={token}&cursor={id}");
+    client.get(&never).await.refused(1003);
 }

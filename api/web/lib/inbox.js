@@ -9,12 +9,16 @@ import { Store, keptStore } from "./store.js";
 import { unread } from "../ui/navigation.js";
 
 const PAUSE_MS = 5_000;
-const FRIENDS_MAX = 100;
+const FRIENDS_PAGE = 100;
 const MESSAGES_MAX = 100;
 const RECEIVED = 0;
 
 /** `null` until loaded, then `{ user, text, isOwn, unread, since }`, latest message first. `since`: see `readTimes`. */
 export const friends = new Store(null);
+/** Whether the person may have friends beyond those in `friends`. */
+export const hasMoreFriends = new Store(false);
+/** How many pages of friends are kept current. */
+let pages = 1;
 /** Times of the last message that was read, by `reader/writer`. */
 const readTimes = keptStore("read", {});
 
@@ -28,9 +32,9 @@ export function markRead(peer, time) {
 export async function loadFriends() {
   if (!account.value) return show(null);
   const { id, token } = account.value;
-  const body = await get("douyin/relation/friend/list/", { user_id: id, token, limit: FRIENDS_MAX });
+  const listed = await listFriends(id, token);
   const known = new Map((friends.value ?? []).map((friend) => [friend.user.id, friend]));
-  const loaded = await Promise.all(body.user_list.map(async ({ message, msgType, ...user }, at) => {
+  const loaded = await Promise.all(listed.map(async ({ message, msgType, ...user }, at) => {
     const friend = { user: keepUser(user), text: message, isOwn: msgType !== RECEIVED, unread: 0 };
     if (!message || friend.isOwn) return friend;
     const before = known.get(user.id);
@@ -40,6 +44,26 @@ export async function loadFriends() {
     return { ...friend, since, unread: isSame ? before.unread : await countUnread(id, token, user.id, since) };
   }));
   if (account.value?.id === id) show(loaded);
+}
+
+export function loadMoreFriends() {
+  pages = Math.ceil(friends.value.length / FRIENDS_PAGE) + 1;
+  return loadFriends();
+}
+
+async function listFriends(id, token) {
+  // A message between two requests changes the order, so a friend may come twice.
+  const byId = new Map();
+  let [cursor, isFull] = [undefined, true];
+  for (let page = 0; page < pages && isFull; page++) {
+    const body = await get("douyin/relation/friend/list/", { user_id: id, token, limit: FRIENDS_PAGE, cursor });
+    const before = byId.size;
+    for (const friend of body.user_list) byId.set(friend.id, friend);
+    cursor = body.user_list.at(-1)?.id;
+    isFull = body.user_list.length === FRIENDS_PAGE && byId.size > before;
+  }
+  hasMoreFriends.value = isFull;
+  return [...byId.values()];
 }
 
 async function countUnread(id, token, peer, since) {

@@ -11,11 +11,14 @@ import { explain, language, t } from "../lib/texts.js";
 import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
+import { ListEnd } from "../ui/lists.js";
 
 const WAIT_MS = 20_000;
 const RETRY_MS = 1_000;
 /** So many messages are loaded after one was sent. */
 const LATEST = 20;
+/** So many older messages are loaded at a time. */
+const OLDER = 100;
 /** A longer silence is shown with its time. */
 const SILENCE_MS = 15 * 60_000;
 
@@ -24,6 +27,7 @@ export function Conversation({ peer }) {
   const own = account.value.id;
   const user = knownUser(peer);
   const end = useRef();
+  const older = useOlder(peer, messages?.[0]?.id, add, end);
   useRecords();
   useEffect(() => {
     if (user) return;
@@ -56,6 +60,7 @@ export function Conversation({ peer }) {
       <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")}>
         ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
         ${messages?.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
+        ${!older.isComplete && html`<${ListEnd} ...${older} />`}
         ${messages?.map((message, at) => html`
           ${isAfterSilence(messages, at) && html`<time>${moment(message.create_time)}</time>`}
           <p class="bubble ${message.from_user_id === own ? "is-own" : ""}">${message.content}</p>
@@ -67,17 +72,49 @@ export function Conversation({ peer }) {
   `;
 }
 
+/** Returns the properties of a `ListEnd` that loads the messages before `oldest`. `end` is in the scrolling element. */
+function useOlder(peer, oldest, add, end) {
+  // The first message of the whole conversation, once it is known.
+  const [first, setFirst] = useState();
+  const [failure, setFailure] = useState(null);
+  const fromBottom = useRef(null);
+  // What the person is reading stays where it is.
+  useLayoutEffect(() => {
+    const log = end.current.parentNode;
+    if (fromBottom.current !== null) log.scrollTop = log.scrollHeight - fromBottom.current;
+    fromBottom.current = null;
+  }, [oldest]);
+  const more = async () => {
+    setFailure(null);
+    try {
+      const body = await asUser((token) =>
+        get("douyin/message/chat/", { token, to_user_id: peer, cursor: oldest, limit: OLDER }));
+      // A short page proves nothing: the operator may allow fewer. An older node ignores the cursor.
+      if (!body?.message_list.some((message) => message.id < oldest)) return setFirst(oldest);
+      const log = end.current?.parentNode;
+      if (log) fromBottom.current = log.scrollHeight - log.scrollTop;
+      add(body.message_list);
+    } catch (error) {
+      setFailure(error);
+    }
+  };
+  return { isComplete: oldest === undefined || oldest === first, failure, more };
+}
+
 /** Returns the messages, why they can't be loaded, and a function that adds some. */
 function useMessages(peer) {
   const [messages, setMessages] = useState(null);
   const [failure, setFailure] = useState(null);
   const add = (fresh) => setMessages((messages) => merge(messages ?? [], fresh));
+  // If the latest messages do not reach back to the known ones, those in between would never be loaded.
+  const resume = (latest) => setMessages((known) =>
+    merge(known?.some((message) => message.id === latest[0]?.id) ? known : [], latest));
   useEffect(() => {
     let reading;
     const restart = () => {
       reading?.abort();
       reading = new AbortController();
-      if (!document.hidden) read(peer, reading.signal, add, setFailure);
+      if (!document.hidden) read(peer, reading.signal, resume, add, setFailure);
     };
     restart();
     document.addEventListener("visibilitychange", restart);
@@ -92,7 +129,7 @@ function useMessages(peer) {
 }
 
 /** Loads the conversation, then waits for one message after the other. */
-async function read(peer, signal, onMessages, onFailure) {
+async function read(peer, signal, onLatest, onMessages, onFailure) {
   const ask = (parameters) => asUser((token) =>
     get("douyin/message/chat/", { token, to_user_id: peer, ...parameters }, { signal, isPatient: true }));
   // Later than no message: from here on, only received ones are wanted.
@@ -105,7 +142,8 @@ async function read(peer, signal, onMessages, onFailure) {
       if (!body || signal.aborted) return;
       const { message_list: messages } = body;
       onFailure(null);
-      if (messages.length > 0 || !isLoaded) onMessages(messages);
+      if (!isLoaded) onLatest(messages);
+      else if (messages.length > 0) onMessages(messages);
       if (messages.length > 0) {
         last = messages.at(-1).create_time;
         markRead(peer, last);

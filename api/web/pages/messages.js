@@ -1,14 +1,16 @@
 // The friends of the person, and the conversation with one of them.
+import { useState } from "preact/hooks";
+
 import { Conversation } from "./conversation.js";
 import { account } from "../lib/account.js";
-import { friends } from "../lib/inbox.js";
+import { friends, hasMoreFriends, loadMoreFriends } from "../lib/inbox.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
-import { Empty } from "../ui/lists.js";
+import { Empty, ListEnd } from "../ui/lists.js";
 
 export function Messages({ id }) {
   const own = useStore(account);
@@ -28,6 +30,9 @@ export function Messages({ id }) {
 
 function Friends({ current }) {
   const list = useStore(friends);
+  const hasMore = useStore(hasMoreFriends);
+  const [failure, setFailure] = useState(null);
+  const more = () => loadMoreFriends().then(() => setFailure(null), setFailure);
   if (!list) return html`<div class="spinner" role="status" aria-label=${t("loading")}></div>`;
   if (list.length === 0) return html`<${Empty} title=${t("noFriends")} hint=${t("noFriendsHint")} />`;
   return html`
@@ -43,6 +48,7 @@ function Friends({ current }) {
         </li>
       `)}
     </ul>
+    ${hasMore && html`<${ListEnd} failure=${failure} more=${more} />`}
   `;
 }
 

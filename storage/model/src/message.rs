@@ -38,6 +38,8 @@ pub struct ChatMessage {
 pub enum Part {
     /// The latest messages of both users.
     Latest,
+    /// The latest messages of both users that have a smaller id. Ids increase within a conversation.
+    Before(MessageId),
     /// Created strictly after `time`, oldest first.
     After { time: Timestamp, includes_own: bool },
 }
@@ -65,21 +67,24 @@ pub fn between(
     let Some(head) = view.read(&pair.head())? else {
         return Ok(Some(Vec::new()));
     };
-    let (first, includes_own) = match part {
-        Part::Latest => {
-            let skipped = head
-                .messages
-                .saturating_sub(u64::try_from(limit).unwrap_or(u64::MAX));
-            (skipped + 1, true)
-        }
-        Part::After { time, includes_own } => (first_after(view, pair, head, time)?, includes_own),
+    let ending_at = |last: u64| {
+        let skipped = last.saturating_sub(u64::try_from(limit).unwrap_or(u64::MAX));
+        (skipped + 1, last, true)
     };
-    if first > head.messages {
+    let (first, last, includes_own) = match part {
+        Part::Latest => ending_at(head.messages),
+        Part::Before(id) => ending_at(first_with(view, pair, head, |it, _| it >= id)? - 1),
+        Part::After { time, includes_own } => {
+            let first = first_with(view, pair, head, |_, created| created > time)?;
+            (first, head.messages, includes_own)
+        }
+    };
+    if first > last {
         return Ok(Some(Vec::new()));
     }
     let is_wanted = |message: &ChatMessage| includes_own || message.from != me;
-    if head.messages - first < FEW {
-        let numbers = first..=head.messages;
+    if last - first < FEW {
+        let numbers = first..=last;
         let stored = view.read_many(numbers.clone().map(|number| pair.message(number)))?;
         let few = numbers.zip(stored).map(|(number, message)| {
             let message = message.ok_or_else(|| pair.lacks(number))?;
@@ -91,6 +96,7 @@ pub fn between(
     let from = pair.message(first).encode();
     let stored = view.list_from::<key::MessageIn>((pair.low, pair.high), from);
     let wanted = stored
+        .take(usize::try_from(last - first + 1).unwrap_or(usize::MAX))
         .map(|entry| entry.map(|(_, message)| pair.face(message)))
         .filter(|entry| entry.as_ref().map_or(true, is_wanted))
         .take(limit);
@@ -185,24 +191,26 @@ impl UserPair {
     }
 }
 
-/// Returns the number of the first message that was created strictly after `time`.
+/// Returns the number of the first message whose id and time satisfy `is_late`, or the number after the last
+/// message. `is_late` must hold for all later messages, too.
 ///
-/// Times increase with the numbers. So the search steps back from the end, in steps that double,
+/// Ids and times increase with the numbers. So the search steps back from the end, in steps that double,
 /// and then halves the last step. A poll that finds nothing new reads only the head.
-fn first_after(
+fn first_with(
     view: &impl View,
     pair: UserPair,
     head: record::Conversation,
-    time: Timestamp,
+    is_late: impl Fn(MessageId, Timestamp) -> bool,
 ) -> Result<u64, Fault> {
     let is_after = |number: u64| -> Result<bool, Fault> {
         let message = view.read(&pair.message(number))?;
-        Ok(message.ok_or_else(|| pair.lacks(number))?.created > time)
+        let message = message.ok_or_else(|| pair.lacks(number))?;
+        Ok(is_late(message.id, message.created))
     };
-    if head.last_created <= time {
+    if !is_late(head.last, head.last_created) {
         return Ok(head.messages + 1);
     }
-    // Always: `after` is later than `time`, and `not_after` is not (or is 0, before the first).
+    // Always: `after` is late, and `not_after` is not (or is 0, before the first).
     let (mut not_after, mut after, mut stride) = (0, head.messages, 1);
     while after > stride {
         let number = after - stride;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
 use crate::error::{Fault, Rejection};
-use crate::id::UserId;
+use crate::id::{MessageId, UserId};
 use crate::key::{self, Newest};
 use crate::level;
 use crate::message;
@@ -130,21 +130,53 @@ pub fn friends(
     user: UserId,
     limit: usize,
 ) -> Result<Option<Vec<FriendItem>>, Fault> {
+    friends_after(view, viewer, user, None, limit)
+}
+
+/// Like [`friends`], but continues after the friend `after`, from the position that this friend has now or
+/// would have. If the two never had a [`friendship_place`], the list begins again.
+///
+/// # Errors
+/// [`Fault`] when this machine could not read its state.
+pub fn friends_after(
+    view: &impl View,
+    viewer: UserId,
+    user: UserId,
+    after: Option<UserId>,
+    limit: usize,
+) -> Result<Option<Vec<FriendItem>>, Fault> {
     if !user::exists(view, user)? {
         return Ok(None);
     }
+    // Messages decide the order only in the viewer's own list.
+    let last_message = |peer: UserId| -> Result<Option<MessageId>, Fault> {
+        if viewer != user {
+            return Ok(None);
+        }
+        let head = message::heads_of(view, user, &[peer])?.pop().flatten();
+        Ok(head.map(|head| head.last))
+    };
+    let before = after.map(last_message).transpose()?.flatten();
+    let silent_after = match after {
+        Some(friend) if before.is_none() => friendship_place(view, user, friend)?,
+        _ => None,
+    };
     let mut friends = Vec::new();
-    if viewer == user {
-        friends = friends_who_talk(view, user, limit)?;
+    if viewer == user && silent_after.is_none() {
+        friends = friends_who_talk(view, user, before, limit)?;
     }
     let talking: BTreeSet<_> = friends.iter().copied().collect();
-    let listed = view.list::<key::Friend>(user, None);
-    for entry in listed {
+    let silent_after = silent_after.map(|sequence| key::Friend {
+        user,
+        sequence: Newest(sequence),
+    });
+    for entry in view.list(user, silent_after.as_ref()) {
         if friends.len() >= limit {
             break;
         }
         let (_, friend) = entry?;
-        if !talking.contains(&friend) {
+        // `talking` lacks the friends of earlier pages.
+        if !talking.contains(&friend) && (after.is_none() || last_message(friend)?.is_none()) {
             friends.push(friend);
         }
     }
@@ -173,6 +205,20 @@ pub fn friends(
     Ok(Some(items.collect()))
 }
 
+/// Returns where a friendship stands in the lists of both users, or stood before it ended. `None` unless both
+/// follows have a [`place`].
+///
+/// # Errors
+/// [`Fault`] when this machine could not read its state.
+pub fn friendship_place(
+    view: &impl View,
+    one: UserId,
+    other: UserId,
+) -> Result<Option<u64>, Fault> {
+    let both = place(view, one, other)?.zip(place(view, other, one)?);
+    Ok(both.map(|(there, back)| there.max(back)))
+}
+
 /// Returns whether two users follow each other.
 pub(crate) fn are_friends(view: &impl View, one: UserId, other: UserId) -> Result<bool, Fault> {
     let there = key::Follows {
@@ -186,17 +232,23 @@ pub(crate) fn are_friends(view: &impl View, one: UserId, other: UserId) -> Resul
     Ok(view.read_many([there, back])?.iter().all(Option::is_some))
 }
 
-/// Returns the friends that `user` has a conversation with, latest message first.
-fn friends_who_talk(view: &impl View, user: UserId, limit: usize) -> Result<Vec<UserId>, Fault> {
+/// Returns the friends that `user` has a conversation with, latest message first. With `before`, only those
+/// whose latest message is older than that one.
+fn friends_who_talk(
+    view: &impl View,
+    user: UserId,
+    before: Option<MessageId>,
+    limit: usize,
+) -> Result<Vec<UserId>, Fault> {
     let listed = view.list::<key::Friend>(user, None);
     let few = listed
         .take(FRIENDS_SORTED_MAX + 1)
         .map(|entry| entry.map(|(_, friend)| friend));
     let few = few.collect::<Result<Vec<_>, _>>()?;
     if few.len() > FRIENDS_SORTED_MAX {
-        return friends_in_inbox(view, user, limit);
+        return friends_in_inbox(view, user, before, limit);
     }
-    friends_by_head(view, user, &few, limit)
+    friends_by_head(view, user, &few, before, limit)
 }
 
 /// Returns those of `friends` with a conversation, latest message first.
@@ -204,12 +256,14 @@ fn friends_by_head(
     view: &impl View,
     user: UserId,
     friends: &[UserId],
+    before: Option<MessageId>,
     limit: usize,
 ) -> Result<Vec<UserId>, Fault> {
     let heads = message::heads_of(view, user, friends)?;
     let both = friends.iter().zip(heads);
     let mut talking: Vec<_> = both
         .filter_map(|(&friend, head)| Some((head?.last, friend)))
+        .filter(|(last, _)| before.is_none_or(|before| *last < before))
         .collect();
     talking.sort_unstable_by(|one, other| other.cmp(one));
     talking.truncate(limit);
@@ -217,9 +271,18 @@ fn friends_by_head(
 }
 
 /// Returns the friends in the inbox of `user`, latest message first.
-fn friends_in_inbox(view: &impl View, user: UserId, limit: usize) -> Result<Vec<UserId>, Fault> {
+fn friends_in_inbox(
+    view: &impl View,
+    user: UserId,
+    before: Option<MessageId>,
+    limit: usize,
+) -> Result<Vec<UserId>, Fault> {
     let mut friends = Vec::new();
-    let mut inbox = view.list::<key::Inbox>(user, None);
+    let after = before.map(|last| key::Inbox {
+        user,
+        last: Newest(last),
+    });
+    let mut inbox = view.list(user, after.as_ref());
     while friends.len() < limit {
         let some = inbox
             .by_ref()
@@ -351,7 +414,6 @@ impl Unfollow {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::MessageId;
     use crate::memory::Memory;
     use crate::overlay::Overlay;
     use crate::record::Conversation;
@@ -394,12 +456,15 @@ mod tests {
     fn few_friends_are_in_the_order_of_the_inbox() {
         let me = UserId(5_000);
         let (town, friends) = town(me);
-        for limit in [0, 1, 7, 66, 67, 500] {
-            let sorted = friends_by_head(&town, me, &friends, limit).unwrap();
-            assert_eq!(sorted, friends_in_inbox(&town, me, limit).unwrap());
-            assert_eq!(sorted, friends_who_talk(&town, me, limit).unwrap());
+        // The second one is the latest message with a friend.
+        for before in [None, Some(MessageId(1_000_003 * 2 % 1_009))] {
+            for limit in [0, 1, 7, 66, 67, 500] {
+                let sorted = friends_by_head(&town, me, &friends, before, limit).unwrap();
+                assert_eq!(sorted, friends_in_inbox(&town, me, before, limit).unwrap());
+                assert_eq!(sorted, friends_who_talk(&town, me, before, limit).unwrap());
+            }
         }
-        let all = friends_by_head(&town, me, &friends, 500).unwrap();
+        let all = friends_by_head(&town, me, &friends, None, 500).unwrap();
         assert!(all.len() > 60 && all.len() < friends.len());
     }
 }
