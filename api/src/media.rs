@@ -4,6 +4,7 @@
 //! The crate with the same name looks into video files; only `picture` calls it.
 pub(crate) mod blob_key;
 pub(crate) mod files;
+pub(crate) mod outage;
 pub(crate) mod picture;
 pub(crate) mod player;
 pub(crate) mod range;

@@ -19,7 +19,7 @@ pub fn describe() {
         "yin_http_requests_total",
         Unit::Count,
         "Answered requests, by route, method and HTTP status: a rising share of 5xx means trouble \
-         in this node or in the cluster"
+         in this node or in the cluster. A response that broke off counts as 503"
     );
     describe_histogram!(
         "yin_http_request_seconds",
@@ -79,8 +79,8 @@ pub fn describe() {
     describe_gauge!(
         "yin_https_certificate_expires_seconds",
         Unit::Seconds,
-        "Unix time at which the certificate that clients get ends (https.certificate_file): a replaced file is \
-         used within seconds"
+        "Unix time at which the first certificate expires in the chain that clients get \
+         (https.certificate_file): a replaced file is used within seconds"
     );
     begin();
 }

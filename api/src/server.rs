@@ -13,4 +13,5 @@ pub(crate) mod recent_requests;
 pub(crate) mod routes;
 pub(crate) mod serve;
 pub(crate) mod starting;
+pub(crate) mod streamed;
 pub(crate) mod waits;

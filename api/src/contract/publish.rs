@@ -1,4 +1,5 @@
 //! `/douyin/publish/…`: uploads, and videos by author.
+use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
@@ -16,8 +17,10 @@ use tokio::time;
 
 use crate::answer::error::{ApiError, Code, HandlerResult};
 use crate::contract::list::{self, Listing, Page};
+use crate::media::outage::RESTART_MAX;
 use crate::media::upload::{ReceivedVideo, StoredVideo, Tee};
 use crate::media::upload_body::{MinimumSpeed, UploadBody, UploadBodyError};
+use crate::request::address::ConnectionInfo;
 use crate::request::body::{declared, too_large};
 use crate::request::call::{Call, ClaimedIdentity, NoFields};
 use crate::request::fair_share::Share;
@@ -34,6 +37,7 @@ const TITLE_CHARACTERS_MAX: usize = 100;
 const FIELD_BYTES_MAX: usize = 4 << 10;
 /// What a form may have besides the bytes of its video.
 const FORM_BYTES_MAX: u64 = 1 << 20;
+const REPORT_EVERY: Duration = Duration::from_millis(500);
 
 /// `POST /douyin/publish/action/`: a form with `data`, `token` and `title` in any order.
 pub(crate) async fn action(State(app): State<App>, request: Request) -> HandlerResult {
@@ -69,6 +73,8 @@ pub(crate) async fn action(State(app): State<App>, request: Request) -> HandlerR
         video: None,
     };
     form.authenticate().await?;
+    let bucket_wait = Duration::from_millis(options.bucket_wait_ms);
+    app.bucket.check(bucket_wait.max(RESTART_MAX)).await?;
     let place = app.uploads.enter(form.call.origin.client).await?;
     let patience = Duration::from_millis(options.timeout_ms);
     let received = form.receive(Multipart::new(body, &boundary));
@@ -85,10 +91,27 @@ pub(crate) async fn action(State(app): State<App>, request: Request) -> HandlerR
         drop(place);
         answer
     });
-    finished.await.unwrap_or_else(|error| {
+    let finished = tokio::select! {
+        biased;
+        finished = finished => finished,
+        never = report_work(&app, head.extensions.get()) => match never {},
+    };
+    finished.unwrap_or_else(|error| {
         tracing::error!(%error, "an upload was given up");
         Err(Code::Internal.into())
     })
+}
+
+/// Keeps a shutdown from taking the connection for stalled while its video is stored, unless the bucket hangs.
+async fn report_work(app: &App, connection: Option<&ConnectionInfo>) -> Infallible {
+    loop {
+        time::sleep(REPORT_EVERY).await;
+        if let Some(connection) = connection
+            && app.bucket.silence() < REPORT_EVERY
+        {
+            connection.usage.note_work();
+        }
+    }
 }
 
 /// What has arrived of the form.

@@ -23,6 +23,7 @@ use storage::blob;
 use crate::answer::error::{ApiError, Code, HandlerResult};
 use crate::answer::repeats::is_new_cause;
 use crate::answer::wire;
+use crate::media::outage::RESTART_MAX;
 use crate::media::picture::Cover;
 use crate::media::range::RequestedBytes;
 use crate::request::address::Origin;
@@ -145,17 +146,13 @@ async fn serve(
     let mut response = head(requested, &etag, &blob.content_type, blob.bytes, FOR_EVER)?;
     let range = requested.range(blob.bytes);
     if !range.is_empty() && *method == Method::GET {
+        app.bucket.check(RESTART_MAX).await?;
         let blobs = &app.parts.blobs;
         let stream = app.players.play(permit.client, blobs, &blob.key, range);
         let stream = permit.trace.time_bucket("bucket read", stream).await;
         let bytes = blob.bytes;
         let stream = stream.inspect_err(|error| log_if_missing(error, bytes))?;
-        let stream = stream.inspect_err(move |error| {
-            log_if_missing(error, bytes);
-            if is_new_cause("broken off") {
-                tracing::warn!(%error, "a blob broke off while it was sent");
-            }
-        });
+        let stream = stream.inspect_err(move |error| log_if_missing(error, bytes));
         *response.body_mut() = Body::from_stream(stream);
     }
     Ok(response)

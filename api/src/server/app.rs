@@ -26,6 +26,7 @@ use crate::contract::list::LongLists;
 use crate::contract::long_poll::LongPolls;
 use crate::contract::seconds::LeaderTime;
 use crate::edge::Edge;
+use crate::media::outage::BucketWatch;
 use crate::media::picture::Pictures;
 use crate::media::player::Players;
 use crate::media::upload::Uploads;
@@ -149,6 +150,7 @@ pub(crate) struct AppState {
     pub(crate) drain: Drain,
     pub(crate) pictures: Pictures,
     pub(crate) players: Players,
+    pub(crate) bucket: BucketWatch,
     pub(crate) uploads: Uploads,
     pub(crate) newest_videos: NewestVideos,
     pub(crate) first_pages: FirstPages,
@@ -195,6 +197,7 @@ impl App {
                 Arc::clone(&parts.blocking),
             ),
             players: Players::default(),
+            bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
             uploads: Uploads::new(&options.upload, &parts.spool)?,
             newest_videos: NewestVideos::default(),
             first_pages: FirstPages::default(),

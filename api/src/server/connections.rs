@@ -25,6 +25,11 @@ use crate::request::refusals::{CONNECTIONS, Refusals};
 const CLOSED_SHARE: usize = 32;
 /// How often it is logged that connections are closed.
 const WARN_EVERY: Duration = Duration::from_secs(60);
+/// A connection that moves fewer than [`PROGRESS_BYTES_MIN`] in this time is stalled. With the handover of
+/// leadership (5 s at most), a shutdown then takes less than the 10 s that Docker allows.
+const STALL_MAX: Duration = Duration::from_secs(4);
+/// More than pings or a trickle amount to, and less than the slowest mobile network carries.
+const PROGRESS_BYTES_MIN: u64 = 4 << 10;
 
 /// How many connections a server may have.
 #[derive(Clone, Debug)]
@@ -87,6 +92,8 @@ pub(crate) struct Usage {
     requests: AtomicU32,
     /// Those of them that are answered with a video.
     videos: AtomicU32,
+    /// Bytes received and sent, plus the work noted on its behalf.
+    progress: AtomicU64,
 }
 
 /// A request in flight on a connection.
@@ -290,6 +297,7 @@ impl Usage {
             was_asked: AtomicBool::new(false),
             requests: AtomicU32::new(0),
             videos: AtomicU32::new(0),
+            progress: AtomicU64::new(0),
         };
         usage.note();
         usage
@@ -334,11 +342,36 @@ impl Usage {
     }
 
     /// May it be closed at a stop? Yes with only videos in flight: players fetch the rest elsewhere. With
-    /// nothing in flight, the last request must be `rest` ago, since its answer may still be on its way.
-    pub(crate) fn can_be_cut(&self, rest: Duration) -> bool {
+    /// nothing in flight, its last answer may still be on its way.
+    pub(crate) fn can_be_cut(&self) -> bool {
         let videos = self.videos.load(Ordering::Relaxed);
-        let is_done = || !self.was_asked() || self.idle() >= rest;
-        self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || is_done())
+        self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || !self.was_asked())
+    }
+
+    /// These bytes were received or sent.
+    pub(crate) fn note_bytes(&self, bytes: &[u8]) {
+        self.progress
+            .fetch_add(bytes.len() as u64, Ordering::Relaxed);
+    }
+
+    /// The node is working on a request, although no bytes move.
+    pub(crate) fn note_work(&self) {
+        self.progress
+            .fetch_add(PROGRESS_BYTES_MIN, Ordering::Relaxed);
+    }
+
+    /// Returns when the connection has made no progress for [`STALL_MAX`], counted from this call on.
+    pub(crate) async fn stalls(&self) {
+        const CHECKS: u32 = 8;
+        let (mut mark, mut failed) = (self.progress.load(Ordering::Relaxed), 0);
+        while failed < CHECKS {
+            tokio::time::sleep(STALL_MAX / CHECKS).await;
+            let progress = self.progress.load(Ordering::Relaxed);
+            failed += 1;
+            if progress - mark >= PROGRESS_BYTES_MIN {
+                (mark, failed) = (progress, 0);
+            }
+        }
     }
 
     /// A request begins, for a video or anything else.
@@ -497,16 +530,17 @@ mod tests {
     fn videos_alone_can_be_cut() {
         let slots = slots(2);
         let slot = slots.try_take(None).unwrap();
-        let long = Duration::from_secs(3_600);
-        let can_be_cut = |rest| slot.usage.can_be_cut(rest);
-        assert!(can_be_cut(long), "nothing was asked");
+        let can_be_cut = || slot.usage.can_be_cut();
+        assert!(can_be_cut(), "nothing was asked");
         slot.usage.asked();
-        assert!(can_be_cut(Duration::ZERO) && !can_be_cut(long));
+        assert!(!can_be_cut(), "its response may be on its way");
         let playing = slot.usage.enter(true);
-        assert!(can_be_cut(long));
+        assert!(can_be_cut());
         let upload = slot.usage.enter(false);
-        assert!(!can_be_cut(Duration::ZERO));
-        drop((playing, upload));
-        assert!(can_be_cut(Duration::ZERO));
+        assert!(!can_be_cut());
+        drop(upload);
+        assert!(can_be_cut());
+        drop(playing);
+        assert!(!can_be_cut());
     }
 }

@@ -114,4 +114,10 @@ impl Tuner {
     pub fn measure_waits(&self) -> impl Future<Output = ()> + Send + use<> {
         self.0.waits.measure()
     }
+
+    /// Probes the bucket every few seconds, until the API is gone. Without it, requests wait for the bucket
+    /// however long it has been down.
+    pub fn watch_bucket(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.0.bucket.clone().run()
+    }
 }

@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::{MatchedPath, Request};
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt as _;
@@ -32,6 +32,7 @@ use crate::seam;
 use crate::server::app::App;
 use crate::server::cors;
 use crate::server::routes::HttpRoute;
+use crate::server::streamed::{StreamedBody, StreamedRequest};
 use crate::traces::{self, FinishedRequest};
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");
@@ -95,7 +96,21 @@ where
             let steps = info.trace.steps();
             info.fill_blanks(&mut response);
             info.add_headers(&app, &mut response, steps);
-            info.count_and_log(&app, &response, steps);
+            // A body of unknown size is still being made, and can fail.
+            let is_streamed =
+                response.status().is_success() && response.body().size_hint().exact().is_none();
+            let streamed = info.route.filter(|_| is_streamed);
+            info.count_and_log(&app, &response, steps, streamed.is_some());
+            if let Some(route) = streamed {
+                let request = StreamedRequest {
+                    app,
+                    route,
+                    method: method(&info.method),
+                    status: response.status().as_u16(),
+                    id: info.id,
+                };
+                response = response.map(|body| Body::new(StreamedBody::new(body, request)));
+            }
             // The request is in flight until the last byte of its answer is sent.
             Ok(response.map(|body| Body::new(GuardedBody::new(body, (in_flight, in_use)))))
         })
@@ -251,8 +266,8 @@ impl RequestInfo {
 
     /// Counts the request, and logs it if it failed or was slow, once a minute for each route and code.
     /// Others are logged only with `access=debug`, since a line costs about a tenth of a like. A line has
-    /// no parameters, and of the address only the subnet.
-    fn count_and_log(&self, app: &App, response: &Response, steps: TracedSteps) {
+    /// no parameters, and of the address only the subnet. A streamed response is counted at its end instead.
+    fn count_and_log(&self, app: &App, response: &Response, steps: TracedSteps, is_streamed: bool) {
         let trace = &self.trace;
         let took = trace.began().elapsed();
         let elapsed = took.saturating_sub(steps.waited);
@@ -261,11 +276,13 @@ impl RequestInfo {
         let code = error.map_or(0, |error| error.code.number());
         let route = self.route.map_or("unknown", |route| route.path);
         let meter = app.meters.of(route, method(&self.method), status);
-        meter.requests.increment(1);
         meter.seconds.record(elapsed);
-        let is_own_fault = traces::is_own_fault(status, code);
-        app.recent_requests
-            .count(app.parts.clock.now(), is_own_fault);
+        if !is_streamed {
+            meter.requests.increment(1);
+            let is_own_fault = traces::is_own_fault(status, code);
+            app.recent_requests
+                .count(app.parts.clock.now(), is_own_fault);
+        }
         if code != 0 {
             metrics::counter!(
                 "yin_http_failures_total", "route" => route, "code" => code.to_string()

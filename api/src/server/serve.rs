@@ -18,10 +18,12 @@ use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time;
+use tokio_util::io::{InspectReader, InspectWriter};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tower::{Service, ServiceExt, service_fn};
 
+use crate::answer::repeats::is_new_cause;
 use crate::edge::handshake;
 use crate::options::{InvalidSetting, Options};
 use crate::request::address::{ConnectionInfo, Networks};
@@ -37,8 +39,6 @@ const FIRST_REQUEST_WITHIN: Duration = Duration::from_secs(15);
 /// Videos that are still being sent this long after the stop are cut off. Players fetch the rest from another
 /// node.
 const VIDEO_GRACE: Duration = Duration::from_secs(3);
-/// An answer may still be on its way for this long after its request has ended.
-const ANSWER_GRACE: Duration = Duration::from_secs(15);
 /// About how much of an answer one connection buffers when its client does not read it. Also the longest head
 /// of a request.
 const BUFFER_BYTES: usize = 12 << 10;
@@ -118,7 +118,8 @@ impl Bounds {
 }
 
 /// Serves `router` on `listener` until `shutdown` is done; then takes no more connections, finishes
-/// the requests in flight and returns, after `bounds.grace` at the latest.
+/// the requests in flight and returns, after `bounds.grace` at the latest. Stalled connections are closed
+/// after a few seconds.
 ///
 /// # Errors
 /// When the listener is broken.
@@ -278,6 +279,9 @@ async fn answer(
 ) -> Result<(), BoxError> {
     let usage = Arc::clone(&peer.usage);
     let service = TowerToHyperService::new(with_peer(router, peer));
+    let (reads, writes) = (Arc::clone(&usage), Arc::clone(&usage));
+    let stream = InspectReader::new(stream, move |bytes: &[u8]| reads.note_bytes(bytes));
+    let stream = InspectWriter::new(stream, move |bytes: &[u8]| writes.note_bytes(bytes));
     let connection = server.serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
     tokio::select! {
@@ -289,7 +293,14 @@ async fn answer(
     connection.as_mut().graceful_shutdown();
     let cut_off = async {
         stop.cancelled().await;
-        has_only_videos(&usage).await;
+        tokio::select! {
+            () = has_only_videos(&usage) => {}
+            () = usage.stalls() => {
+                if is_new_cause("stalled at the stop") {
+                    tracing::info!("stalled connections are closed, because this node stops");
+                }
+            }
+        }
     };
     tokio::select! {
         ended = connection => ended,
@@ -319,7 +330,7 @@ async fn stays_idle(usage: &Usage, idle_max: Duration) {
 /// Returns some time after the stop, as soon as only videos are in flight.
 async fn has_only_videos(usage: &Usage) {
     time::sleep(VIDEO_GRACE).await;
-    while !usage.can_be_cut(ANSWER_GRACE) {
+    while !usage.can_be_cut() {
         time::sleep(VIDEO_GRACE / 10).await;
     }
 }

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use crate::support::clip::H264;
 use crate::support::node::{CONNECTIONS_MAX, Cluster, WITHIN, options};
 
-/// The stop comes during an upload, which is then finished and answered.
+/// The stop comes during an upload. It is slow but not stalled, so it is finished and answered.
 #[tokio::test]
 async fn a_stop_finishes_what_is_in_flight() {
     let mut cluster = Cluster::one().await;
@@ -27,7 +27,7 @@ async fn a_stop_finishes_what_is_in_flight() {
         );
     let uploading = client.clone();
     let upload = tokio::spawn(async move { uploading.upload(form).await });
-    let (first, rest) = H264.split_at(H264.len() / 2);
+    let (first, rest) = H264.split_at(100);
     chunks.send(Ok(first.to_vec())).await.unwrap();
     while cluster.first().load.in_flight() == 0 {
         tokio::task::yield_now().await;
@@ -42,7 +42,11 @@ async fn a_stop_finishes_what_is_in_flight() {
     };
     tokio::time::timeout(WITHIN, refused).await.unwrap();
     assert!(!server.is_finished());
-    chunks.send(Ok(rest.to_vec())).await.unwrap();
+    // The pauses are the speed of the line: this takes longer than a stalled connection may.
+    for piece in rest.chunks(rest.len().div_ceil(50)) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        chunks.send(Ok(piece.to_vec())).await.unwrap();
+    }
     drop(chunks);
     upload.await.unwrap().ok();
     tokio::time::timeout(WITHIN, server)

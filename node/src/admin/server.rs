@@ -331,8 +331,16 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         listener,
         router.into_make_service_with_connect_info::<SocketUser>(),
     )
-    .with_graceful_shutdown(stop.cancelled_owned())
-    .await;
+    .with_graceful_shutdown(stop.clone().cancelled_owned());
+    // A client that sends half a request, or does not read its response, must not delay the shutdown.
+    let cut_off = async {
+        stop.cancelled().await;
+        tokio::time::sleep(GRACE + GRACE / 4).await;
+    };
+    let served = tokio::select! {
+        served = served => served,
+        () = cut_off => Ok(()),
+    };
     if let Err(error) = served {
         tracing::error!(%error, "the admin socket is gone: `yin status` and others cannot ask this node");
     }

@@ -97,8 +97,9 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
     let health = tuner.health();
     // Until it has read them, clients are not sent here.
     health.set_settings_revision(None);
-    // It ends with the API.
+    // They end with the API.
     tokio::spawn(tuner.measure_waits());
+    tokio::spawn(tuner.watch_bucket());
     Ok(HttpApi {
         router,
         load,

@@ -2,13 +2,13 @@
 //! that they do not fill.
 use std::time::{Duration, Instant};
 
-use harness::client::{answered, clip};
+use harness::client::{Login, Outcome, answered, clip};
 use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
 use reqwest::Method;
 use tests::cluster::Cluster;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 
 /// Every open app polls each second, also when its token has expired.
 #[tokio::test]
@@ -173,7 +173,8 @@ async fn a_long_poll_does_not_outlast_its_client() {
     }
 }
 
-/// Browsers take a 503 as final, but wait for bytes. The node has those of an upload on its disk.
+/// Browsers take a 503 as final, but wait for bytes. The node has those of an upload on its disk. Only a longer
+/// outage fails requests.
 #[tokio::test]
 async fn a_bucket_that_restarts_costs_no_upload_and_no_player() {
     let mut cluster = Cluster::start(1).await;
@@ -194,4 +195,88 @@ async fn a_bucket_that_restarts_costs_no_upload_and_no_player() {
     assert!(playing.bytes().await.expect("the rest") == whole);
     let published = answered("publish", upload.await.expect("no panic"));
     assert_eq!(published["status_code"], 0, "{published}");
+    an_outage_fails_requests_at_once(&mut cluster, &login, url).await;
+}
+
+/// Docker kills a container 10 s after SIGTERM.
+#[tokio::test]
+async fn stalled_clients_do_not_delay_a_shutdown() {
+    let mut cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    let token = node.client().register("oscar").await.token;
+    let upload = format!(
+        "POST /douyin/publish/action/?token={token} HTTP/1.1\r\nHost: x\r\nContent-Length: 9999\r\n\
+         Content-Type: multipart/form-data; boundary=b\r\n\r\n--b\r\n"
+    );
+    let form = "POST /douyin/user/login/ HTTP/1.1\r\nHost: x\r\nContent-Length: 99\r\n\
+                Content-Type: application/x-www-form-urlencoded\r\n\r\nuser";
+    let unread = "GET / HTTP/1.1\r\nHost: x\r\n\r\n".repeat(2_000);
+    let mut stalled = Vec::new();
+    for sent in [form, &unread, &upload, &upload] {
+        let mut stream = TcpStream::connect(node.http).await.expect("a connection");
+        stream.write_all(sent.as_bytes()).await.expect("it is sent");
+        stalled.push(stream);
+    }
+    let mut operator = UnixStream::connect(node.data.join("admin.sock"))
+        .await
+        .expect("the socket");
+    operator
+        .write_all(b"GET /status HT")
+        .await
+        .expect("it is sent");
+    // Connections are accepted in order.
+    node.ready().await;
+    node.told_operators("metrics").await;
+    let mut trickling = stalled.pop().expect("an upload");
+    let trickle = tokio::spawn(async move {
+        while trickling.write_all(b"x").await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+    });
+    let began = Instant::now();
+    cluster.stop(0).await;
+    assert!(
+        began.elapsed() < Duration::from_secs(10),
+        "{:?}",
+        began.elapsed()
+    );
+    trickle.abort();
+}
+
+async fn an_outage_fails_requests_at_once(cluster: &mut Cluster, author: &Login, url: &str) {
+    let count = async |node: &Node, series: &str| {
+        let metrics = node.told_operators("metrics").await;
+        let series = series.replace("ROUTE", r#"route="/media/{kind}/{file}""#);
+        let value = metrics.lines().find_map(|line| line.strip_prefix(&series));
+        value.expect("the series").trim().to_owned()
+    };
+    let successes = r#"yin_http_requests_total{ROUTE,method="GET",status="200"}"#;
+    let failures = r#"yin_http_failures_total{ROUTE,code="5005"}"#;
+    let get = async || reqwest::get(url).await.expect("the response begins");
+    cluster.s3.kill();
+    let node = &cluster.nodes[0];
+    let broken = get().await;
+    assert_eq!(broken.status(), 200);
+    assert!(broken.bytes().await.is_err());
+    assert_eq!(count(node, failures).await, "1");
+    assert_eq!(count(node, successes).await, "2");
+    node.says("a response broke off").await;
+
+    let began = Instant::now();
+    let rejected = get().await;
+    assert_eq!(rejected.status(), 503);
+    assert!(rejected.headers().contains_key("retry-after"));
+    let published = node.client().publish(author, "nowhere", clip()).await;
+    assert!(
+        matches!(&published, Outcome::NotApplied(why) if why.contains("5005")),
+        "{published:?}"
+    );
+    assert!(began.elapsed() < Duration::from_secs(5));
+
+    cluster.start_s3().await;
+    // The breaker may stay open for 3 s.
+    wait::until("the video", Duration::from_secs(10), || async {
+        get().await.error_for_status().ok()?.bytes().await.ok()
+    })
+    .await;
 }
