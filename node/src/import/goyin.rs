@@ -54,6 +54,14 @@ pub(crate) struct GoyinVideo {
     pub(crate) published: Timestamp,
 }
 
+impl GoyinVideo {
+    /// Returns what an operator needs to find the video in GoYin.
+    pub(crate) fn name(&self) -> String {
+        let name = video_name(Some(self.old), Some(self.author), &self.title);
+        format!("{name}, file {}", self.file)
+    }
+}
+
 /// The rows of one pair of user and video.
 #[derive(Default)]
 struct GoyinLike {
@@ -72,6 +80,8 @@ pub(crate) struct Ordered<T> {
 pub(crate) struct GoyinData {
     users: BTreeMap<u64, GoyinUser>,
     videos: BTreeMap<u64, GoyinVideo>,
+    /// Name and reason of the videos that cannot be used, by id, unless another source has a usable record.
+    unusable_videos: BTreeMap<u64, (String, &'static str)>,
     comments: Vec<OldComment>,
     messages: Vec<OldMessage>,
     likes: BTreeMap<(u64, u64), GoyinLike>,
@@ -103,6 +113,7 @@ impl Default for GoyinData {
         Self {
             users: BTreeMap::new(),
             videos: BTreeMap::new(),
+            unusable_videos: BTreeMap::new(),
             comments: Vec::new(),
             messages: Vec::new(),
             likes: BTreeMap::new(),
@@ -146,7 +157,11 @@ impl GoyinData {
                 RedisValue::Text(text) if key.starts_with("video:") => {
                     match serde_json::from_slice::<RedisVideo>(&text) {
                         Ok(video) => self.add_redis_video(video),
-                        Err(_) => self.refuse("videos", "its record in Redis cannot be read"),
+                        Err(_) => {
+                            let id = key.trim_start_matches("video:").parse().ok();
+                            let name = format!("the video under the key {key:?}");
+                            self.refuse_video(id, name, "its record in Redis cannot be read");
+                        }
                     }
                 }
                 RedisValue::Text(_) | RedisValue::Other => {}
@@ -179,6 +194,11 @@ impl GoyinData {
 
     pub(crate) fn videos(&mut self) -> Ordered<GoyinVideo> {
         let videos = std::mem::take(&mut self.videos);
+        for (id, (name, why)) in std::mem::take(&mut self.unusable_videos) {
+            if !videos.contains_key(&id) {
+                self.tally("videos").refuse_named(&name, why);
+            }
+        }
         let mut rows: Vec<_> = videos.into_values().collect();
         rows.sort_by_key(|video| (video.published, video.old));
         self.ordered("videos", rows)
@@ -258,9 +278,20 @@ impl GoyinData {
         Ordered { rows, tally }
     }
 
-    fn refuse(&mut self, noun: &'static str, why: &str) {
+    fn tally(&mut self, noun: &'static str) -> &mut ImportTally {
         let tally = self.tallies.entry(noun);
-        tally.or_insert_with(|| ImportTally::of(noun)).refuse(why);
+        tally.or_insert_with(|| ImportTally::of(noun))
+    }
+
+    fn refuse(&mut self, noun: &'static str, why: &str) {
+        self.tally(noun).refuse(why);
+    }
+
+    fn refuse_video(&mut self, id: Option<u64>, name: String, why: &'static str) {
+        match id {
+            Some(id) => drop(self.unusable_videos.insert(id, (name, why))),
+            None => self.tally("videos").refuse_named(&name, why),
+        }
     }
 
     fn add_user(&mut self, mut row: DumpedRow<'_>) -> Result<()> {
@@ -281,7 +312,8 @@ impl GoyinData {
     fn add_video(&mut self, mut row: DumpedRow<'_>) -> Result<()> {
         let ids = (row.number("id")?, row.number("author_id")?);
         let (Some(id), Some(author_id)) = ids else {
-            self.refuse("videos", NO_ID);
+            let name = video_name(ids.0, ids.1, &row.text("title")?);
+            self.refuse_video(ids.0, name, NO_ID);
             return Ok(());
         };
         self.add_redis_video(RedisVideo {
@@ -301,7 +333,8 @@ impl GoyinData {
             return;
         }
         let Some(file) = file_key(&[video.play_url, video.cover_url]) else {
-            self.refuse("videos", "neither URL leads to a video");
+            let name = video_name(Some(video.id), Some(video.author_id), &video.title);
+            self.refuse_video(Some(video.id), name, "neither URL leads to a video");
             return;
         };
         let (by_id, stored) = (time_in_id(video.id), milliseconds(video.create_time));
@@ -404,6 +437,11 @@ impl GoyinData {
             }
         }
     }
+}
+
+fn video_name(id: Option<u64>, author: Option<u64>, title: &str) -> String {
+    let [id, author] = [id, author].map(|id| id.map_or("?".to_owned(), |id| id.to_string()));
+    format!("video {id} {title:?} of user {author}")
 }
 
 fn time_in_id(id: u64) -> u64 {

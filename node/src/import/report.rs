@@ -26,6 +26,8 @@ pub(crate) struct ImportTally {
     known: u64,
     /// Left out, by reason.
     refused: BTreeMap<String, u64>,
+    /// Each video that was left out, with the reason. Other nouns are only counted.
+    left_out: Vec<String>,
     /// Those of `taken` that have a later date here.
     late: u64,
 }
@@ -55,7 +57,11 @@ impl ImportReport {
                 rows.push(["", "", "", "", "", &reason].map(str::to_owned));
             }
         }
-        let mut text = table(rows);
+        // Above the table, because there may be thousands.
+        let left_out = self.tallies.iter().flat_map(|tally| &tally.left_out);
+        let mut lines: Vec<String> = left_out.map(|it| format!("left out: {it}")).collect();
+        lines.push(table(rows));
+        let mut text = lines.join("\n");
         for tally in self.tallies.iter().filter(|tally| tally.late > 0) {
             text.push_str(&format!(
                 "\nnote: {} {} have a later date than in GoYin, because newer ones were here already",
@@ -91,6 +97,12 @@ impl ImportTally {
     pub(crate) fn refuse(&mut self, why: &str) {
         self.read += 1;
         *self.refused.entry(why.to_owned()).or_default() += 1;
+    }
+
+    /// Counts a record that is left out, and lists it under its `name`.
+    pub(crate) fn refuse_named(&mut self, name: &str, why: &str) {
+        self.refuse(why);
+        self.left_out.push(format!("{name}: {why}"));
     }
 
     pub(crate) fn add(&mut self, result: &ImportResult) {

@@ -10,9 +10,11 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use model::error::Rejection;
 use model::import::{ImportResult, OldNoun, OldRecord, OldUser, OldVideo};
 use model::text::is_visible;
+use model::user::fold_name;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
+use unicode_normalization::UnicodeNormalization as _;
 
 use crate::admin::client;
 use crate::admin::imports::{DigestsRequest, KnownRequest, VideoAnswer};
@@ -135,6 +137,15 @@ impl Transfer<'_> {
                         user.old, user.name
                     ));
                 }
+                if let Some(plain) = without_accents(&name)
+                    && result == ImportResult::Taken
+                {
+                    report.note(format!(
+                        "GoYin's user {} must log in as {:?} here, with the accents. MySQL ignored them, \
+                         and also accepted {plain:?}",
+                        user.old, user.name
+                    ));
+                }
                 tally.add(&result);
             }
             users = taken;
@@ -159,17 +170,24 @@ impl Transfer<'_> {
                 .unknown(OldNoun::Video, videos, |video| video.old, &mut tally)
                 .await?;
             let new = self.with_author(new, &mut tally).await?;
+            let names: Vec<String> = new.iter().map(GoyinVideo::name).collect();
             let stored = stream::iter(new).map(|video| self.store(video));
             let stored: Vec<_> = stored.buffered(VIDEOS_PARALLEL).try_collect().await?;
-            let mut records = Vec::new();
-            for video in stored {
+            let (mut records, mut sent) = (Vec::new(), Vec::new());
+            for (name, video) in names.into_iter().zip(stored) {
                 match video {
-                    Ok(video) => records.push(OldRecord::Video(video)),
-                    Err(why) => tally.refuse(&why),
+                    Ok(video) => {
+                        records.push(OldRecord::Video(video));
+                        sent.push(name);
+                    }
+                    Err(why) => tally.refuse_named(&name, &why),
                 }
             }
-            for result in self.send(&records).await? {
-                tally.add(&result);
+            for (name, result) in sent.iter().zip(self.send(&records).await?) {
+                match result {
+                    ImportResult::Refused(why) => tally.refuse_named(name, &why.to_string()),
+                    result => tally.add(&result),
+                }
             }
             progress.add(count);
         }
@@ -188,7 +206,7 @@ impl Transfer<'_> {
             if is_known {
                 rest.push(video);
             } else {
-                tally.add(&ImportResult::Refused(Rejection::UserNotFound));
+                tally.refuse_named(&video.name(), &Rejection::UserNotFound.to_string());
             }
         }
         Ok(rest)
@@ -284,6 +302,31 @@ fn usable_name(name: &str) -> String {
     "user".to_owned()
 }
 
+/// Returns a spelling without accents that logged in at GoYin, but does not here; `None` if there is none.
+///
+/// MySQL's default collation (`utf8mb4_0900_ai_ci`) ignores case and accents. yin ignores only case.
+fn without_accents(name: &str) -> Option<String> {
+    // Latin, Greek and Cyrillic accents, Hebrew and Arabic vowel points, and the voicing marks of kana.
+    let is_accent = |letter: &char| matches!(letter, '\u{300}'..='\u{36f}' | '\u{5b0}'..='\u{5bc}' | '\u{64b}'..='\u{652}' | '\u{3099}'..='\u{309a}');
+    let folded = fold_name(name);
+    let mut plain = String::new();
+    for letter in folded.chars() {
+        match letter {
+            // The collation takes this as a letter of its own.
+            'й' => plain.push(letter),
+            // Unicode does not decompose these, but the collation does.
+            'æ' => plain.push_str("ae"),
+            'œ' => plain.push_str("oe"),
+            'ø' => plain.push('o'),
+            'đ' | 'ð' => plain.push('d'),
+            'ħ' => plain.push('h'),
+            'ł' => plain.push('l'),
+            _ => plain.extend(letter.nfd().filter(|part| !is_accent(part)).nfc()),
+        }
+    }
+    (plain != folded).then_some(plain)
+}
+
 /// Prints how far an import is: on a terminal in one line, otherwise now and then in a new one.
 struct ImportProgress {
     noun: &'static str,
@@ -337,7 +380,24 @@ impl Drop for ImportProgress {
 
 #[cfg(test)]
 mod tests {
-    use super::usable_name;
+    use super::{usable_name, without_accents};
+
+    #[test]
+    fn names_whose_accents_mysql_ignored_are_found() {
+        for (name, plain) in [
+            ("José", "jose"),
+            ("Jose\u{301}", "jose"),
+            ("Đặng", "dang"),
+            ("Søren", "soren"),
+            ("Алёна", "алена"),
+        ] {
+            assert_eq!(without_accents(name).as_deref(), Some(plain));
+        }
+        for name in ["Bob", "Straße", "ａｎｎ", "李雷", "민준", "Андрей", "किरण"]
+        {
+            assert_eq!(without_accents(name), None, "{name}");
+        }
+    }
 
     #[test]
     fn a_name_can_be_typed_at_a_login() {

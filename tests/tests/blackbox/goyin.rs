@@ -25,6 +25,11 @@ use crate::config::has_risen;
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/goyin");
 /// When the first video of the short test was published.
 const FIRST_VIDEO_MS: u64 = 1_692_523_210_000;
+/// A second dump: a name with an accent, and a video that cannot be found.
+const MORE_ROWS: &str = "INSERT INTO `user` (`id`,`username`,`password`) VALUES \
+    (1693191163474874368,'José','5ebe2294ecd0e0f08eab7690d2a6ee69');\n\
+    INSERT INTO `video` (`id`,`author_id`,`play_url`,`cover_url`,`title`,`create_time`) VALUES \
+    (1693191205417926656,1693191146697658368,'','','without URLs',1692523217);\n";
 
 /// Runs the import and returns its report.
 fn import(cluster: &Cluster, sources: &[&str]) -> Value {
@@ -105,11 +110,14 @@ async fn a_dump_is_imported_once_however_often_it_is_read() {
         format!("{FIXTURES}/dump.rdb"),
     );
     let videos = small_bucket(&cluster).await;
+    let more = cluster.dir.path().join("more.sql");
+    std::fs::write(&more, MORE_ROWS).expect("written");
     let sources = ["--mysql", &mysql, "--redis", &redis, "--videos", &videos];
+    let sources = [&sources[..], &["--mysql", path(&more)]].concat();
     let report = import(&cluster, &[&sources[..], &["--try-login", "ann"]].concat());
     let expected = [
-        ("users", [4, 4, 0, 0]),
-        ("videos", [6, 3, 0, 3]),
+        ("users", [5, 5, 0, 0]),
+        ("videos", [7, 3, 0, 4]),
         ("comments", [4, 2, 0, 2]),
         ("likes", [7, 3, 0, 4]),
         ("follows", [5, 3, 0, 2]),
@@ -120,6 +128,19 @@ async fn a_dump_is_imported_once_however_often_it_is_read() {
     assert_eq!(report["tallies"][1]["refused"]["its file is missing"], 1);
     let notes = report["notes"].to_string();
     assert!(notes.contains("ann-2"), "{notes}");
+    assert!(notes.contains("José") && notes.contains("jose"), "{notes}");
+    let left_out = report["tallies"][1]["left_out"].as_array();
+    let left_out = left_out.expect("a list of videos");
+    for (title, why) in [
+        ("without an author", "no such user"),
+        ("without a file", "14.mp4: its file is missing"),
+        ("no video", "15.mp4: "),
+        ("without URLs", "neither URL"),
+    ] {
+        let mut lines = left_out.iter().filter_map(Value::as_str);
+        let is_named = lines.any(|line| line.contains(title) && line.contains(why));
+        assert!(is_named, "{title}: {left_out:?}");
+    }
 
     let again = import(&cluster, &sources);
     let known = expected.map(|(noun, [read, taken, _, refused])| (noun, [read, 0, taken, refused]));
