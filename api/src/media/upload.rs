@@ -83,6 +83,8 @@ impl Uploads {
 
 /// A video on its way to the spool, and to the bucket too if its sender is known.
 pub(crate) struct Tee {
+    /// The limit when the upload began. A later change of the setting does not abort it.
+    bytes_max: u64,
     app: App,
     file: SpoolWriter,
     /// Disk space of an unknown sender.
@@ -111,6 +113,7 @@ impl Tee {
             share: app.uploads.unproven.share(client),
             head: BytesMut::new(),
             kind: None,
+            bytes_max: app.options().upload.bytes_max,
             is_proven,
             unfinished: None,
             app: app.clone(),
@@ -119,10 +122,9 @@ impl Tee {
 
     /// Takes the next bytes.
     pub(crate) async fn write(&mut self, chunk: Bytes) -> Result<(), ApiError> {
-        let bytes_max = self.app.options().upload.bytes_max;
         let size = chunk.len() as u64;
-        if self.file.bytes() + size > bytes_max {
-            return Err(too_large(bytes_max));
+        if self.file.bytes() + size > self.bytes_max {
+            return Err(too_large(self.bytes_max));
         }
         if !self.is_proven && !self.share.grow(size) {
             return Err(ApiError::from(Code::Overloaded).by(UPLOADS));
