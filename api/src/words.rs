@@ -16,6 +16,7 @@
 //!
 //! The node that gets a request decides. The command has the text as all nodes store it.
 mod folded;
+mod review;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,6 +27,7 @@ use std::ops::Range;
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
 
 use self::folded::FoldedText;
+pub use self::review::{WordReview, file_checksum};
 use crate::options::WordOptions;
 
 /// The largest file with words: about a million.

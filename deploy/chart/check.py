@@ -161,6 +161,7 @@ def check_sets(objects):
         require(environment["YIN_MAY_VOTE"] == str(is_voter).lower(), f"{name}: wrong YIN_MAY_VOTE")
         require(is_voter == bool(spec.get("volumeClaimTemplates")), f"{name}: only voters keep their disks")
         hook = pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
+        require("YIN_DRAIN_FORCE=true" in hook, f"{name}: a stopping pod drains even if that costs the majority")
         require(is_voter != ("--retire" in hook), f"{name}: only learners leave the cluster when they stop")
         require(not (is_voter and name in scaled), f"{name}: voters must not scale")
         volumes = {volume["name"] for volume in pod["volumes"]}

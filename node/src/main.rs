@@ -28,9 +28,9 @@ use clap::Parser as _;
 use serde::Serialize;
 
 use crate::admin::blobs::{self, BlobsShape};
-use crate::admin::shapes::{MemberShape, StatusShape, TransferRequest, VerifyShape};
+use crate::admin::shapes::{MemberShape, StatusShape, VerifyShape};
 use crate::admin::{
-    client, clocks, cluster_config, drain, limits, retire, revoke, show, table, tokens,
+    client, clocks, cluster_config, drain, limits, retire, revoke, show, table, tokens, transfer,
 };
 use crate::backup::restore;
 use crate::config::cli::{
@@ -50,7 +50,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// How long the process waits at its end until its last log lines were read.
 const LAST_LINES: Duration = Duration::from_secs(1);
-/// The exit code of `yin status` when something needs an operator. 1 is for all errors, and 2 for a wrong
+/// The exit code of `yin status` and `yin revoke` when something needs an operator. 1 is for all errors, and 2 for a wrong
 /// command line.
 const NOT_WELL: u8 = 3;
 
@@ -177,22 +177,23 @@ async fn run(command: CliCommand) -> Result<Next> {
             }
         }
         CliCommand::Show(command) => show::run(command).await?,
-        CliCommand::Bucket(BucketCommand::Claim { admin, old_names }) => {
-            client::request::<_, ()>(&admin.data, "/bucket/claim", Some(&old_names)).await?;
+        CliCommand::Bucket(BucketCommand::Claim {
+            admin,
+            old_names,
+            force,
+        }) => {
+            let path = format!("/bucket/claim?force={force}");
+            client::request::<_, ()>(&admin.data, &path, Some(&old_names)).await?;
             print(&admin, &(), |()| blobs::claimed(old_names))?;
         }
-        CliCommand::Transfer(flags) => {
-            let body = TransferRequest { to: flags.to };
-            let leader: Option<u64> =
-                client::request(&flags.admin.data, "/transfer", Some(&body)).await?;
-            print(&flags.admin, &leader, |leader| match leader {
-                Some(leader) => format!("node {leader} leads"),
-                None => "leadership is on its way".to_owned(),
-            })?;
-        }
+        CliCommand::Transfer(flags) => transfer::run(&flags).await?,
         CliCommand::Drain(flags) => drain::run(&flags).await?,
         CliCommand::Retire(flags) => retire::run(&flags).await?,
-        CliCommand::Revoke(flags) => revoke::run(&flags).await?,
+        CliCommand::Revoke(flags) => {
+            if !revoke::run(&flags).await? {
+                return Ok(Next::Exit(ExitCode::from(NOT_WELL)));
+            }
+        }
         CliCommand::Limits(args) => limits::run(&args).await?,
         CliCommand::Config(command) => cluster_config::run(&command).await?,
         CliCommand::Recover(flags) => recover::run(&flags).await?,

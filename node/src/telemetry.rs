@@ -35,6 +35,8 @@ const USUAL_FILTER: &str = "info";
 const QUIET_LIBRARIES: &str = "openraft=error,chitchat=warn,object_store=warn,s3s=warn,s3s_fs=warn";
 /// What is logged whatever `YIN_LOG` says: what operators did, and why a process ended.
 const ALWAYS: [&str; 3] = ["audit=info", "fatal=error", "panic=error"];
+/// The targets that are not the path of a module.
+const NAMED_TARGETS: [&str; 4] = ["access", "audit", "fatal", "panic"];
 
 /// How long a thread that panicked waits until its line was read.
 const PANIC_WITHIN: Duration = Duration::from_millis(100);
@@ -140,6 +142,41 @@ pub(crate) fn filter_in_use() -> String {
     let controls = CONTROLS.get();
     let filter = controls.map(|it| it.filter.with_current(ToString::to_string));
     filter.and_then(Result::ok).unwrap_or_default()
+}
+
+/// Says why the filter `text`, or a part of it, is not in use; `None` if all of it is.
+pub(crate) fn why_not_in_use(text: &str) -> Option<String> {
+    for rule in text.split(',').map(str::trim).filter(|it| it.contains('=')) {
+        let target = rule.split(['=', '[']).next().unwrap_or_default();
+        let is_same = |always: &&str| always.split('=').next() == Some(target);
+        if let Some(always) = ALWAYS.into_iter().find(is_same)
+            && !always.eq_ignore_ascii_case(rule)
+        {
+            return Some(format!("{rule} has no effect: {always} always applies"));
+        }
+        if !may_be_target(target) {
+            return Some(format!(
+                "{rule} has no effect: nothing logs under that name. Try access, api, raft, storage or yin"
+            ));
+        }
+    }
+    let wanted = with_necessary(parse_filter(text).ok()?).to_string();
+    (wanted != filter_in_use())
+        .then(|| "`yin log-level` overrides it: run `yin log-level --reset` there".to_owned())
+}
+
+/// Returns whether any line can have a target that begins with `prefix`. A target is one of [`NAMED_TARGETS`],
+/// or the path of a module in one of the packages of this build.
+fn may_be_target(prefix: &str) -> bool {
+    let lock = include_str!("../../Cargo.lock").lines();
+    let packages = lock.filter_map(|line| line.strip_prefix("name = \"")?.strip_suffix('"'));
+    // This package logs under the name of its binary.
+    let packages = packages.filter(|name| *name != env!("CARGO_PKG_NAME"));
+    let mut roots = packages
+        .chain([env!("CARGO_CRATE_NAME")])
+        .chain(NAMED_TARGETS);
+    let start = prefix.split("::").next().unwrap_or_default();
+    roots.any(|root| root.replace('-', "_").starts_with(start))
 }
 
 fn with_necessary(filter: EnvFilter) -> EnvFilter {

@@ -183,8 +183,11 @@ spec:
         preStop:
           exec:
             # A voter stays a member. A learner leaves, since its data ends with the pod. If the drain hangs, SIGTERM
-            # comes in time.
+            # comes in time. The pod stops in any case, so the drain is forced; the disruption budget protects the
+            # majority. Older images would reject --force, and ignore the variable.
             command:
+              - env
+              - YIN_DRAIN_FORCE=true
               - timeout
               - {{ add $drain 45 | quote }}
               - yin

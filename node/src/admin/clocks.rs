@@ -3,15 +3,16 @@ use std::time::Duration;
 
 use anyhow::Result;
 use axum::Json;
+use axum::http::StatusCode;
 use axum::response::Response;
 use raft::interface::Consistency;
-use raft::member_survey::Survey;
+use raft::member_survey::{MemberReport, Survey};
 use raft::options::Timing;
 use raft::wrong_clock::LAG_MS_MAX;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::client;
-use crate::admin::server::{AdminContext, ReadyNode, unavailable};
+use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
 use crate::config::cli::ClockArgs;
 
 const WITHIN: Duration = Duration::from_secs(10);
@@ -53,12 +54,39 @@ pub(crate) async fn show(ReadyNode(admin): ReadyNode) -> Json<ClocksShape> {
 }
 
 pub(crate) async fn accept(ReadyNode(admin): ReadyNode) -> Result<Json<AcceptedShape>, Response> {
+    check(&admin.replica.survey()).map_err(|why| failure(StatusCode::CONFLICT, why))?;
     let before = log_time_ms(&admin, Consistency::Local).await?;
     admin.replica.accept_clocks().await.map_err(unavailable)?;
     let after = log_time_ms(&admin, Consistency::Linearizable).await?;
     Ok(Json(AcceptedShape {
         leapt_ms: after.saturating_sub(before),
     }))
+}
+
+/// Checks that accepting the clocks can help. The cluster's time never moves back, so a wrong jump is permanent.
+fn check(survey: &Survey) -> Result<(), String> {
+    let ahead_ms = survey.ahead_of_log_ms.unwrap_or_default();
+    if ahead_ms.unsigned_abs() <= LAG_MS_MAX {
+        return Ok(());
+    }
+    if ahead_ms < 0 {
+        return Err(format!(
+            "the clocks are {} the cluster's own time, which cannot move back: correct them if they are \
+             wrong. Otherwise it waits for them, and until then no login expires",
+            beside(ahead_ms)
+        ));
+    }
+    // This member's clock would be far behind the cluster's time afterwards, and it may be the right one.
+    let is_behind = |it: &MemberReport| it.off_ms < 0 && it.off_ms.unsigned_abs() > LAG_MS_MAX;
+    match survey.members.iter().find(|(_, it)| is_behind(it)) {
+        None => Ok(()),
+        Some((node, member)) => Err(format!(
+            "the clocks disagree: that of node {node} is {} the others. A jump of {} cannot be undone, and \
+             expires logins and join tokens: set all clocks right first",
+            beside(member.off_ms),
+            span(ahead_ms.unsigned_abs())
+        )),
+    }
 }
 
 async fn log_time_ms(admin: &AdminContext, consistency: Consistency) -> Result<u64, Response> {
@@ -168,7 +196,6 @@ fn span(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use model::id::NodeId;
-    use raft::member_survey::MemberReport;
 
     use super::*;
 
@@ -199,6 +226,16 @@ mod tests {
             "{far:?}"
         );
         assert!(far[0].contains("yin clock --accept"), "{far:?}");
+    }
+
+    #[test]
+    fn clocks_are_accepted_only_if_they_agree_and_are_ahead() {
+        let month = 2_600_000_000;
+        assert_eq!(check(&survey(&[0, 40, -4_900], month)), Ok(()));
+        let behind = check(&survey(&[0], -month)).unwrap_err();
+        assert!(behind.contains("cannot move back"), "{behind}");
+        let split = check(&survey(&[0, 0, -month], month)).unwrap_err();
+        assert!(split.contains("node 3 is 30 d 2 h behind"), "{split}");
     }
 
     #[test]

@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail};
 use model::setting;
 
 use crate::admin::client;
+use crate::admin::config_changes::{self, Differences, differences};
 use crate::admin::settings::{
     ChangeRequest, EditShape, HistoryRequest, NodeSettingsShape, RevisionShape, SettingOrigin,
     SettingShape, SettingsShape, SpreadShape,
@@ -118,56 +119,46 @@ async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditShape>) -> 
 }
 
 async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Result<()> {
-    let to = match to {
-        Some(to) => to,
-        None => before_latest(&admin.data).await?,
-    };
     let now = settings(&admin.data).await?.revision;
-    let (old, new) = (
-        as_of(&admin.data, now).await?,
-        as_of(&admin.data, to).await?,
-    );
+    let old = as_of(&admin.data, now).await?;
     let status: StatusShape = client::request(&admin.data, "/status", None::<&()>).await?;
     let members: BTreeSet<u64> = status.voters.into_iter().chain(status.learners).collect();
-    // All of them: a value for all nodes would end one that a single node had at that revision, too.
-    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-    let edits = names.into_iter().map(|name| {
-        // A node that has left since needs no value of its own.
-        let node = setting::split_node(name).1;
-        let is_needed = node.is_none_or(|node| members.contains(&node.0));
-        let value = new.get(name).filter(|_| is_needed);
-        EditShape {
-            name: name.clone(),
-            value: value.cloned().unwrap_or_default(),
-            seen: None,
-        }
-    });
-    let edits = edits.collect();
-    let reason = match note.reason.as_str() {
-        "" => format!("rollback to revision {to}"),
-        reason => reason.to_owned(),
-    };
-    let author = note.author.clone();
-    let note = ChangeNote { reason, author };
-    change(admin, &note, edits).await
-}
-
-/// Returns the revision before the latest change. A change of several settings has several revisions.
-async fn before_latest(data: &Path) -> Result<u64> {
     let asked = HistoryRequest {
         limit: ONE_CHANGE_MAX,
         ..HistoryRequest::default()
     };
-    let changes = history(data, &asked).await?;
-    let Some(latest) = changes.first() else {
-        bail!("no setting was ever changed");
+    let targets = match to {
+        Some(to) => vec![to],
+        None => config_changes::rollback_targets(&history(&admin.data, &asked).await?),
     };
-    let is_same = |change: &&RevisionShape| {
-        (change.changed_ms, &change.author, &change.reason)
-            == (latest.changed_ms, &latest.author, &latest.reason)
-    };
-    let first = changes.iter().take_while(is_same).last();
-    Ok(first.map_or(latest.revision, |first| first.revision) - 1)
+    for target in targets {
+        let mut new = as_of(&admin.data, target).await?;
+        // A node that has left since needs no value of its own.
+        new.retain(|name, _| {
+            let node = setting::split_node(name).1;
+            node.is_none_or(|node| members.contains(&node.0))
+        });
+        // Such a rollback would leave no trace in the history, and the next one would stop here again.
+        if to.is_none() && new == old {
+            continue;
+        }
+        // All of them: a value for all nodes would end one that a single node had at that revision, too.
+        let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+        let edits = names.into_iter().map(|name| EditShape {
+            name: name.clone(),
+            value: new.get(name).cloned().unwrap_or_default(),
+            seen: None,
+        });
+        let note = ChangeNote {
+            reason: config_changes::rollback_reason(target, &note.reason),
+            author: note.author.clone(),
+        };
+        return change(admin, &note, edits.collect()).await;
+    }
+    bail!(
+        "no change is left to roll back. To return to any revision in `yin config history`, run \
+         `yin config rollback REVISION`"
+    )
 }
 
 async fn watch(admin: &AdminArgs) -> Result<()> {
@@ -355,33 +346,32 @@ fn revisions(changes: &[RevisionShape]) -> String {
 fn revision(change: &RevisionShape) -> [String; 5] {
     let time = i64::try_from(change.changed_ms).ok();
     let time = time.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-    let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "default".to_owned());
     [
         change.revision.to_string(),
         time.map_or_else(|| "-".to_owned(), |time| format!("{time:.0}")),
         change.author.clone(),
-        format!(
-            "{}: {} -> {}",
-            change.name,
-            value(&change.old),
-            value(&change.new)
-        ),
+        old_and_new(&change.name, change.old.as_deref(), change.new.as_deref()),
         change.reason.clone(),
     ]
 }
 
-/// By name: the value before and after; `None` is the default.
-type Differences = BTreeMap<String, [Option<String>; 2]>;
+fn old_and_new(name: &str, old: Option<&str>, new: Option<&str>) -> String {
+    let [old, new] = [old, new].map(|value| value.unwrap_or("default"));
+    format!("{name}: {old} -> {new}")
+}
 
-fn differences(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Differences {
-    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-    let pairs = names.into_iter().map(|name| {
-        (
-            name.clone(),
-            [old, new].map(|values| values.get(name).cloned()),
-        )
-    });
-    pairs.filter(|(_, [old, new])| old != new).collect()
+/// Lists what a command changed, each with its consequences.
+fn changed(changes: &Differences) -> String {
+    if changes.is_empty() {
+        return "no value changed".to_owned();
+    }
+    let mut lines = Vec::new();
+    for (name, [old, new]) in changes {
+        lines.push(old_and_new(name, old.as_deref(), new.as_deref()));
+        let consequence = config_changes::consequence(name, new.as_deref());
+        lines.extend(consequence.map(|text| format!("note: {text}")));
+    }
+    lines.join("\n")
 }
 
 fn difference_table(differences: &Differences) -> String {
@@ -421,7 +411,7 @@ fn each_node(spread: &SpreadShape) -> String {
     text
 }
 
-/// Says whether all nodes use a change, and names those that do not.
+/// Says what changed and whether all nodes use it, and names those that do not.
 fn nodes(spread: &SpreadShape) -> String {
     let late = spread.nodes.iter().filter(|node| !node.is_current);
     let mut lines = match late.clone().count() {
@@ -432,21 +422,16 @@ fn nodes(spread: &SpreadShape) -> String {
             spread.revision
         )],
     };
+    if let Some(changes) = &spread.changes {
+        lines.insert(0, changed(changes));
+    }
     lines.extend(late.map(|node| format!("node {}: {}", node.node, why_late(node))));
     lines.extend(problems(spread));
     lines.join("\n")
 }
 
 fn problems(spread: &SpreadShape) -> impl Iterator<Item = String> {
-    spread.nodes.iter().flat_map(|node| {
-        let problems = node.problems.iter();
-        problems.map(move |(name, why)| {
-            format!(
-                "warning: node {} cannot use the value of {name}: {why}",
-                node.node
-            )
-        })
-    })
+    spread.warnings.iter().map(|it| format!("warning: {it}"))
 }
 
 fn why_late(node: &NodeSettingsShape) -> String {
@@ -543,6 +528,8 @@ mod tests {
                 node(2, Some(3), None),
                 node(3, None, Some("gone")),
             ],
+            changes: None,
+            warnings: Vec::new(),
         };
         assert_eq!(
             nodes(&spread),

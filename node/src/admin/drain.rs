@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use axum::Json;
-use axum::extract::Query;
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::cluster::RetireNode;
@@ -13,7 +13,8 @@ use model::id::NodeId;
 use raft::replica::Replica;
 use serde::Deserialize;
 
-use crate::admin::server::{self, ReadyNode, failure};
+use crate::admin::checkup::Availability;
+use crate::admin::server::{self, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::shapes::StatusShape;
 use crate::admin::{client, socket};
 use crate::config::cli::DrainArgs;
@@ -22,6 +23,7 @@ use crate::config::cli::DrainArgs;
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 /// How long a node may take to finish its requests and hand over leadership.
 const ENDS_WITHIN: Duration = Duration::from_secs(60);
+const FORCE: &str = "To stop this node anyway, use --force";
 
 /// How an operator wants a node to stop.
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,26 +39,58 @@ pub(crate) struct Departure {
 #[serde(default)]
 pub(crate) struct DrainQuery {
     retire: bool,
+    force: bool,
 }
 
 pub(crate) async fn begin(
+    State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
-    Query(DrainQuery { retire }): Query<DrainQuery>,
+    Query(DrainQuery { retire, force }): Query<DrainQuery>,
     Json(wait_s): Json<u64>,
 ) -> Result<Json<()>, Response> {
     let me = admin.me;
     if retire && admin.replica.status().voters.contains(&me) {
         let why = format!(
-            "node {me} votes: drain it without --retire. Then `yin retire {me}` at another node checks that \
-             the others keep a majority"
+            "node {me} votes: use `yin retire {me}`, which checks that the others keep a majority, or drain \
+             it without --retire"
         );
         return Err(failure(StatusCode::CONFLICT, why));
+    }
+    // Of two nodes that are drained concurrently, at least one sees that the other is leaving.
+    let _checking = state.drain_check.write().await;
+    if !force {
+        let members = Availability::now(&state, &admin).await;
+        let members = members.map_err(|error| unavailable(format!("{error:#}. {FORCE}")))?;
+        check(&members, me, retire)
+            .map_err(|why| failure(StatusCode::CONFLICT, format!("{why}. {FORCE}")))?;
     }
     admin.leave.send_replace(Some(Departure {
         wait: Duration::from_secs(wait_s),
         is_for_good: retire,
     }));
     Ok(Json(()))
+}
+
+/// Checks that the cluster accepts writes without node `me`. The only voter may always stop: no other node
+/// could take over.
+fn check(members: &Availability, me: NodeId, retire: bool) -> Result<(), String> {
+    let voters = &members.standing.voters;
+    let is_needed = voters.contains(&me) && voters.len() > 1;
+    match members.check_majority(voters, me) {
+        Err(missing) if retire => Err(format!(
+            "node {me} could not retire, because no majority of the voters is available ({missing}): \
+             restore the majority first"
+        )),
+        Err(missing) if is_needed && missing.is_empty() => Err(format!(
+            "without node {me} no majority of the two voters would be left, and writes would stop: add a \
+             third node first, or remove this one for good with `yin retire {me}`"
+        )),
+        Err(missing) if is_needed => Err(format!(
+            "without node {me} no majority of the voters would be available, and writes would stop \
+             ({missing}): first bring the others back, or retire those that are gone for good"
+        )),
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Takes this node out of the cluster, if the `departure` is for good. Call it after the last request of a client.
@@ -78,16 +112,21 @@ pub(crate) async fn finish(departure: Option<Departure>, replica: &Replica, me: 
 /// Drains the node, prints the progress, and returns when the node accepts no more connections.
 ///
 /// # Errors
-/// When no node is running there, or it does not end.
+/// When no node is running there, the cluster needs it for a majority, or it does not end.
 pub(crate) async fn run(flags: &DrainArgs) -> Result<()> {
     let data = &flags.admin.data;
     let before: StatusShape = client::request::<(), _>(data, "/status", None).await?;
-    let path = format!("/drain?retire={}", flags.retire);
+    let path = format!("/drain?retire={}&force={}", flags.retire, flags.force);
     client::request::<_, ()>(data, &path, Some(&flags.wait_s)).await?;
     eprintln!(
         "node {} is not ready any more; balancers have {} s to notice",
         before.node, flags.wait_s
     );
+    if before.voters == [before.node] {
+        eprintln!(
+            "note: it is the only voter, so the cluster accepts no writes until it starts again"
+        );
+    }
     let ended = async {
         // A node that is only slow still accepts connections.
         while socket::connect(data).await.is_ok() {
@@ -103,4 +142,25 @@ pub(crate) async fn run(flags: &DrainArgs) -> Result<()> {
         );
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drain_that_would_stop_writes_is_rejected() {
+        let drain = |voters: &[u64], alive: &[u64], me, retire| {
+            let checked = check(&Availability::of(voters, &[9], alive), NodeId(me), retire);
+            checked.err().unwrap_or_default()
+        };
+        assert_eq!(drain(&[1], &[1, 9], 1, false), "");
+        assert_eq!(drain(&[1, 2, 3], &[1, 2, 3], 1, false), "");
+        assert_eq!(drain(&[1, 2, 3, 4, 5], &[1, 2, 3, 4], 1, false), "");
+        assert!(drain(&[1, 2, 3], &[1, 2, 9], 1, false).contains("node 3 does not respond"));
+        assert!(drain(&[1, 2], &[1, 2], 1, false).contains("add a third node"));
+        assert_eq!(drain(&[1, 2, 3], &[1, 9], 9, false), "");
+        assert!(drain(&[1, 2, 3], &[1, 9], 9, true).contains("could not retire"));
+        assert_eq!(drain(&[1, 2, 3], &[1, 2, 9], 9, true), "");
+    }
 }

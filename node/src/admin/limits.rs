@@ -13,6 +13,7 @@ use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
 use crate::admin::{client, table};
 use crate::config::cli::LimitsArgs;
 use crate::config::cluster_options::{self, OwnLimits};
+use crate::config::cluster_settings::SETTINGS;
 
 /// The most rows in an answer.
 const CLIENTS: usize = 10;
@@ -35,7 +36,12 @@ pub(crate) async fn tighten(
     let limited = admin.settings.limit_this_node(&limits).await;
     limited.map_err(|error| unavailable(format!("{error:#}")))?;
     tracing::info!(target: "audit", ?limits, "an operator limited this node");
-    Ok(Json(limits))
+    // Where the cluster's limit is stricter, that one holds.
+    let used = admin.settings.used();
+    let rows = SETTINGS.iter();
+    let rows = rows.filter(|row| limits.contains_key(row.spec.name));
+    let in_force = rows.map(|row| (row.spec.name.to_owned(), used.value(row)));
+    Ok(Json(in_force.collect()))
 }
 
 /// # Errors
@@ -49,7 +55,16 @@ pub(crate) async fn run(args: &LimitsArgs) -> Result<()> {
             Ok((name.to_owned(), limit.to_owned()))
         });
         let asked = asked.collect::<Result<OwnLimits>>()?;
+        let asked = cluster_options::check_own_limits(asked).map_err(anyhow::Error::msg)?;
         let limits: OwnLimits = client::request(data, "/limits", Some(&asked)).await?;
+        for (name, limit) in &asked {
+            if let Some(used) = limits.get(name).filter(|used| *used != limit) {
+                eprintln!(
+                    "warning: {name} is {used}, not {limit}: --set can only make a limit stricter. To raise \
+                     it, use `yin config set`"
+                );
+            }
+        }
         return crate::print(&args.admin, &limits, own_limits);
     }
     let clients: Vec<RefusedClient> = client::request(data, "/limits", None::<&()>).await?;

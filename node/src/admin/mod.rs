@@ -5,13 +5,16 @@
 //! parts to clients with its token.
 pub(crate) mod backups;
 pub(crate) mod blobs;
+pub(crate) mod checkup;
 pub(crate) mod client;
 pub(crate) mod clocks;
 pub(crate) mod cluster_config;
+pub(crate) mod config_changes;
 pub(crate) mod drain;
 pub(crate) mod gauges;
 pub(crate) mod health;
 pub(crate) mod imports;
+pub(crate) mod ineffective;
 pub(crate) mod limits;
 pub(crate) mod logs;
 pub(crate) mod page;
@@ -28,11 +31,13 @@ pub(crate) mod table;
 pub(crate) mod tokens;
 pub(crate) mod traces;
 pub(crate) mod traffic;
+pub(crate) mod transfer;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::admin::ineffective::NodeLimits;
 use crate::admin::port::OperatorPort;
 use crate::admin::server::AdminState;
 use crate::config::settings::Config;
@@ -50,7 +55,11 @@ pub(crate) async fn open(
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) -> AdminState {
-    let state = AdminState::new(startup.progress(), metrics, &config.api.time_zone);
+    let limits = NodeLimits {
+        connections: startup.connections_max,
+        heartbeat_ms: config.timing().heartbeat_ms,
+    };
+    let state = AdminState::new(startup.progress(), metrics, &config.api.time_zone, limits);
     match socket::bind(&config.data, config.admin.socket.as_deref()) {
         Ok(socket) => {
             tasks.spawn(server::serve(socket, state.clone(), stop.clone()));

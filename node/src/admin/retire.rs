@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use axum::Json;
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::cluster::RetireNode;
@@ -11,7 +12,8 @@ use model::id::NodeId;
 use raft::plan::{self, Standing, Step};
 use serde::{Deserialize, Serialize};
 
-use crate::admin::server::{ReadyNode, failure, unavailable};
+use crate::admin::checkup::Availability;
+use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
 use crate::admin::shapes::StatusShape;
 use crate::admin::{client, socket};
 use crate::config::cli::{AdminArgs, RetireArgs};
@@ -64,35 +66,55 @@ impl QuorumShape {
     }
 }
 
-/// Returns the state of the cluster after the membership plan has done everything that follows from
-/// retiring `node`. Nothing follows if it was retired before and is gone.
+/// Checks that `node` can be retired or revoked now, and that the cluster accepts writes afterwards.
 ///
 /// # Errors
 /// Why the node cannot leave now, and what would help.
-fn without(mut standing: Standing, node: NodeId) -> Result<Standing, String> {
-    if !standing.voters.contains(&node) && !standing.learners.contains(&node) {
-        if standing.retired.contains(&node) {
-            return Ok(standing);
-        }
+pub(crate) fn check(members: &Availability, node: NodeId) -> Result<(), String> {
+    let standing = &members.standing;
+    // This has every node that was ever admitted. One that was dropped for its silence may still come back.
+    if !standing.zones.contains_key(&node) {
         return Err(format!(
-            "node {node} is no member: `yin status` lists those that are"
+            "node {node} is no member, and never was: `yin status` lists those that are"
         ));
     }
-    standing.retired.insert(node);
-    let stay = standing.staying();
+    if !standing.can_decide(&standing.voters) {
+        return Err(format!(
+            "node {node} cannot be removed while no majority of the voters responds: start them again, or, \
+             if they are gone for good, see `yin recover`"
+        ));
+    }
+    let mut stay = standing.staying();
+    if !stay.remove(&node) {
+        return Ok(());
+    }
     if stay.is_empty() {
         return Err(format!(
-            "node {node} is the only voter: add another node first"
+            "node {node} is the only voter: first add a node that may vote, with `cluster.voters` at 3 or 5"
         ));
     }
-    if !standing.can_decide(&stay) {
+    members.check_majority(&stay, node).map_err(|missing| {
         let dead = stay.difference(&standing.alive).map(NodeId::to_string);
-        let dead = dead.collect::<Vec<_>>().join(", ");
-        return Err(format!(
-            "without node {node} no majority of the voters would live, and writes would stop: first \
-             start node {dead} again, or retire it if it is gone for good"
-        ));
-    }
+        let remedy = match dead.collect::<Vec<_>>().join(", ").as_str() {
+            "" => "try again when all voters are ready".to_owned(),
+            dead => format!("first start node {dead} again, or retire it if it is gone for good"),
+        };
+        format!(
+            "without node {node} no majority of the voters would be available, and writes would stop \
+             ({missing}): {remedy}"
+        )
+    })
+}
+
+/// Returns the state of the cluster after the membership plan has done everything that follows from
+/// retiring `node`.
+///
+/// # Errors
+/// See [`check`].
+fn without(members: Availability, node: NodeId) -> Result<Standing, String> {
+    check(&members, node)?;
+    let mut standing = members.standing;
+    standing.retired.insert(node);
     for _ in 0..STEPS_MAX {
         match plan::next(&standing) {
             None => break,
@@ -112,14 +134,16 @@ fn without(mut standing: Standing, node: NodeId) -> Result<Standing, String> {
 }
 
 pub(crate) async fn retire(
+    State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
     Json(request): Json<RetireRequest>,
 ) -> Result<Json<RetireShape>, Response> {
     let node = NodeId(request.node);
-    let standing = admin.observer.standing().await.map_err(unavailable)?;
-    let before = QuorumShape::of(&standing);
-    let is_repeated = standing.retired.contains(&node);
-    let after = without(standing, node).map_err(|why| failure(StatusCode::CONFLICT, why))?;
+    let members = Availability::now(&state, &admin).await;
+    let members = members.map_err(unavailable)?;
+    let before = QuorumShape::of(&members.standing);
+    let is_repeated = members.standing.retired.contains(&node);
+    let after = without(members, node).map_err(|why| failure(StatusCode::CONFLICT, why))?;
     let after = QuorumShape::of(&after);
     if !request.is_dry_run && !is_repeated {
         let retiring = Operation::RetireNode(RetireNode { node });
@@ -219,14 +243,8 @@ mod tests {
         ids.iter().copied().map(NodeId).collect()
     }
 
-    fn standing(voters: &[u64], learners: &[u64], alive: &[u64]) -> Standing {
-        Standing {
-            voters: ids(voters),
-            learners: ids(learners),
-            alive: ids(alive),
-            voters_wanted: 3,
-            ..Standing::default()
-        }
+    fn standing(voters: &[u64], learners: &[u64], alive: &[u64]) -> Availability {
+        Availability::of(voters, learners, alive)
     }
 
     #[test]
@@ -240,13 +258,16 @@ mod tests {
     #[test]
     fn a_node_that_was_retired_can_be_retired_again() {
         let mut leaving = standing(&[1, 2, 3], &[], &[1, 2, 3]);
-        leaving.retired = ids(&[3]);
+        leaving.standing.retired = ids(&[3]);
         let after = without(leaving, NodeId(3)).unwrap();
         assert_eq!(after.voters, ids(&[1, 2]));
         let mut gone = standing(&[1, 2], &[], &[1, 2]);
         let unknown = without(gone.clone(), NodeId(3)).unwrap_err();
         assert!(unknown.contains("no member"), "{unknown}");
-        gone.retired = ids(&[3]);
+        gone.standing.zones.insert(NodeId(3), String::new());
+        let forgotten = without(gone.clone(), NodeId(3)).unwrap();
+        assert_eq!(forgotten.retired, ids(&[3]), "it could have come back");
+        gone.standing.retired = ids(&[3]);
         let after = without(gone, NodeId(3)).unwrap();
         assert_eq!(after.voters, ids(&[1, 2]));
     }
@@ -257,5 +278,12 @@ mod tests {
         assert!(dead.contains("start node 3 again"), "{dead}");
         let last = without(standing(&[1], &[], &[1]), NodeId(1)).unwrap_err();
         assert!(last.contains("only voter"), "{last}");
+        let stuck = without(standing(&[1, 2], &[], &[1]), NodeId(2)).unwrap_err();
+        assert!(stuck.contains("yin recover"), "{stuck}");
+        let mut draining = standing(&[1, 2, 3], &[], &[1, 2, 3]);
+        draining.unavailable.insert(NodeId(3), "is leaving");
+        assert!(without(draining.clone(), NodeId(3)).is_ok());
+        let why = without(draining, NodeId(2)).unwrap_err();
+        assert!(why.contains("node 3 is leaving"), "{why}");
     }
 }

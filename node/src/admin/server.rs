@@ -24,15 +24,16 @@ use raft::replica::Replica;
 use storage::breaker::CircuitBreaker;
 use storage::free_space::Reserve;
 use tokio::net::UnixListener;
-use tokio::sync::watch;
+use tokio::sync::{RwLock, watch};
 use tokio_util::sync::CancellationToken;
 use transport::network::{Network, PeerId};
 
+use crate::admin::ineffective::NodeLimits;
 use crate::admin::page::overview::PageState;
-use crate::admin::shapes::{DifferenceShape, ErrorShape, PageShape, TransferRequest, VerifyShape};
+use crate::admin::shapes::{DifferenceShape, ErrorShape, PageShape, VerifyShape};
 use crate::admin::{
     backups, blobs, clocks, drain, health, imports, limits, logs, page, retire, revoke, settings,
-    show, status, tokens, traces, traffic,
+    show, status, tokens, traces, traffic, transfer,
 };
 use crate::backup::job::Backups;
 use crate::data::bucket::MonitoredBucket;
@@ -189,6 +190,9 @@ pub(crate) struct AdminState {
     /// IANA name of the time zone in which operators read hours.
     pub(crate) time_zone: Arc<str>,
     pub(crate) page: Arc<PageState>,
+    pub(crate) node_limits: NodeLimits,
+    /// Locked for writing while `yin drain` checks the other voters. Meanwhile they see this node as leaving.
+    pub(crate) drain_check: Arc<RwLock<()>>,
     /// The address of the admin port and the file with its token, once it is open.
     port: Arc<OnceLock<(SocketAddr, PathBuf)>>,
 }
@@ -199,6 +203,7 @@ impl AdminState {
         startup_progress: watch::Receiver<String>,
         metrics: PrometheusHandle,
         time_zone: &str,
+        node_limits: NodeLimits,
     ) -> Self {
         Self {
             startup_progress,
@@ -207,6 +212,8 @@ impl AdminState {
             metrics,
             time_zone: time_zone.into(),
             page: Arc::default(),
+            node_limits,
+            drain_check: Arc::default(),
             port: Arc::default(),
         }
     }
@@ -310,7 +317,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/backups", get(backups::list))
         .route("/token", get(tokens::list).post(tokens::make))
         .route("/token/withdraw", post(tokens::withdraw))
-        .route("/transfer", post(transfer))
+        .route("/transfer", post(transfer::transfer))
         .route("/drain", post(drain::begin))
         .route("/retire", post(retire::retire))
         .route("/revoke", post(revoke::revoke))
@@ -380,16 +387,4 @@ async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyShape>, Respon
             })
             .collect(),
     }))
-}
-
-async fn transfer(
-    ReadyNode(admin): ReadyNode,
-    Json(request): Json<TransferRequest>,
-) -> Result<Json<Option<u64>>, Response> {
-    admin
-        .replica
-        .transfer_leader(Some(NodeId(request.to)))
-        .await
-        .map_err(unavailable)?;
-    Ok(Json(admin.replica.status().leader.map(|id| id.0)))
 }

@@ -3,6 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use axum::Json;
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::command::Operation;
@@ -13,7 +14,10 @@ use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
-use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
+use crate::admin::config_changes::Differences;
+use crate::admin::ineffective;
+use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure, unavailable};
+use crate::admin::status::if_readable;
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
 use crate::serve::settings::UsedSettings;
@@ -93,6 +97,12 @@ pub(crate) struct EditShape {
 pub(crate) struct SpreadShape {
     pub(crate) revision: u64,
     pub(crate) nodes: Vec<NodeSettingsShape>,
+    /// What the request changed. `None` if it was no change, or the node runs an older build.
+    #[serde(default)]
+    pub(crate) changes: Option<Differences>,
+    /// The values that have no effect on some node, as in `yin status`.
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The settings that one node uses.
@@ -209,6 +219,7 @@ fn canaries<'a>(
 }
 
 pub(crate) async fn change(
+    State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
     Json(request): Json<ChangeRequest>,
 ) -> Result<Json<SpreadShape>, Response> {
@@ -222,10 +233,18 @@ pub(crate) async fn change(
     let members = admin.replica.status().addresses.into_keys();
     let members: BTreeSet<NodeId> = members.collect();
     // A file with sensitive words is read for that.
+    let before = stored.clone();
     let checked = tokio::task::spawn_blocking(move || edits(&members, &asked, &stored));
     let checked = checked.await.map_err(unavailable)?;
     let edits = checked.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
     let names: Vec<String> = edits.iter().map(|edit| edit.name.clone()).collect();
+    let changes = edits.iter().map(|edit| {
+        let old = before.get(&edit.name).map(|it| it.value.clone());
+        let values = [old, Some(edit.value.clone())];
+        let values = values.map(|value| value.filter(|it| !it.is_empty()));
+        (edit.name.clone(), values)
+    });
+    let changes = changes.filter(|(_, [old, new])| old != new).collect();
     let changing = Operation::ChangeSettings(ChangeSettings {
         edits,
         author: author.clone(),
@@ -239,7 +258,7 @@ pub(crate) async fn change(
         settings = names.join(" "),
         "settings of the cluster were changed"
     );
-    spread(&admin).await
+    spread(&state, &admin, Some(changes)).await
 }
 
 /// Checks what an operator asks for. A value for all nodes ends those that one node tried before.
@@ -298,12 +317,19 @@ fn check_canary(members: &BTreeSet<NodeId>, setting: &str, node: NodeId) -> Resu
     Ok(())
 }
 
-pub(crate) async fn status(ReadyNode(admin): ReadyNode) -> Result<Json<SpreadShape>, Response> {
-    spread(&admin).await
+pub(crate) async fn status(
+    State(state): State<AdminState>,
+    ReadyNode(admin): ReadyNode,
+) -> Result<Json<SpreadShape>, Response> {
+    spread(&state, &admin, None).await
 }
 
 /// Asks all members which settings they use, and gives them some seconds for the latest ones.
-async fn spread(admin: &AdminContext) -> Result<Json<SpreadShape>, Response> {
+async fn spread(
+    state: &AdminState,
+    admin: &AdminContext,
+    changes: Option<Differences>,
+) -> Result<Json<SpreadShape>, Response> {
     let view = newest_view(admin).await?;
     let revision = setting::revision(&view).map_err(unavailable)?;
     let members = admin.members.borrow().clone();
@@ -329,7 +355,13 @@ async fn spread(admin: &AdminContext) -> Result<Json<SpreadShape>, Response> {
     let silent = silent.map(|node| without_answer(node, why.to_owned()));
     let mut nodes: Vec<NodeSettingsShape> = answers.chain(silent).collect();
     nodes.sort_by_key(|shape| shape.node);
-    Ok(Json(SpreadShape { revision, nodes }))
+    let warnings = if_readable(ineffective::warnings(state, admin)).await;
+    Ok(Json(SpreadShape {
+        revision,
+        nodes,
+        changes,
+        warnings,
+    }))
 }
 
 fn without_answer(node: NodeId, error: String) -> NodeSettingsShape {

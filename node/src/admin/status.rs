@@ -11,7 +11,7 @@ use transport::network::PeerId;
 
 use crate::admin::server::{AdminContext, AdminState, ReadyNode};
 use crate::admin::shapes::{MemberShape, StatusShape};
-use crate::admin::{backups, blobs, clocks};
+use crate::admin::{backups, blobs, clocks, ineffective};
 use crate::data::disk_space;
 use crate::serve::gossip_reporter::role_name;
 
@@ -96,6 +96,8 @@ pub(crate) async fn show(
     shape.warnings = warnings_of_cluster(&shape, &members);
     shape.warnings.extend(clocks::warnings(&survey));
     shape.warnings.extend(warnings_of_node(&admin));
+    let of_settings = if_readable(ineffective::warnings(&state, &admin)).await;
+    shape.warnings.extend(of_settings);
     Json(shape)
 }
 

@@ -1,7 +1,8 @@
 //! Makes, lists and withdraws join tokens.
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -49,7 +50,7 @@ pub(crate) struct TicketShape {
 }
 
 /// Returns the id of a token. It reveals nothing about the secret.
-fn id(token: &TokenHash) -> String {
+pub(crate) fn id(token: &TokenHash) -> String {
     let start = token.0.iter().take(6);
     start.map(|byte| format!("{byte:02x}")).collect()
 }
@@ -140,6 +141,13 @@ pub(crate) async fn run_make(flags: &TokenArgs) -> Result<()> {
         "on the new machine: YIN_TOKEN={} yin serve --config /etc/yin/yin.toml --join {}",
         token.token, token.join
     );
+    let address = token.join.parse::<SocketAddr>();
+    if address.is_ok_and(|address| address.ip().is_loopback()) {
+        eprintln!(
+            "note: other machines cannot reach this loopback address. For them, restart this node with \
+             another `cluster.listen`"
+        );
+    }
     Ok(())
 }
 
@@ -148,9 +156,17 @@ pub(crate) async fn run_make(flags: &TokenArgs) -> Result<()> {
 /// # Errors
 /// When the cluster refuses, or there is no such token.
 pub(crate) async fn run_list(flags: &TokensArgs) -> Result<()> {
+    // One mistyped id must not leave the tokens after it valid.
+    let mut failures = Vec::new();
     for id in &flags.withdraw {
-        client::request::<_, ()>(&flags.admin.data, "/token/withdraw", Some(id)).await?;
+        match client::request::<_, ()>(&flags.admin.data, "/token/withdraw", Some(id)).await {
+            Ok(()) => eprintln!(
+                "note: a token was withdrawn. Nodes that joined with it remain members: check `yin members`"
+            ),
+            Err(error) => failures.push(format!("{id} was not withdrawn: {error:#}")),
+        }
     }
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
     let tokens: Vec<TicketShape> =
         client::request(&flags.admin.data, "/token", None::<&()>).await?;
     crate::print(&flags.admin, &tokens, |tokens| {

@@ -51,13 +51,15 @@ pub(crate) enum CliCommand {
     /// Commands for the bucket that holds the videos.
     #[command(subcommand)]
     Bucket(BucketCommand),
-    /// Hands leadership to another voter.
+    /// Hands leadership to another voter, after checking that it can take over.
     Transfer(TransferArgs),
     /// Stops this node without failed requests: it reports "not ready", hands over leadership, then ends.
+    /// Fails if the other voters would have no majority.
     Drain(DrainArgs),
     /// Removes a node from the cluster for good.
     Retire(RetireArgs),
-    /// Shuts out a node at once, because its key or disk may be stolen: every node refuses its certificate.
+    /// Shuts out a node at once, because its key or disk may be stolen: every node rejects its certificate.
+    /// Withdraws all join tokens and prints what is left to do; exit 3 if the machine may still get in.
     Revoke(RevokeArgs),
     /// Makes a backup of the running cluster, without stopping writes; `yin backup list` shows all.
     Backup(BackupArgs),
@@ -94,10 +96,10 @@ pub(crate) struct InitArgs {
     #[arg(long, default_value = "")]
     pub(crate) zone: String,
     /// How many nodes the printed join token admits.
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) uses: u32,
     /// How long the printed join token is valid, counted from the first start.
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) ttl_hours: u32,
 }
 
@@ -275,6 +277,9 @@ pub(crate) enum BucketCommand {
         /// another cluster uses the bucket, it loses its old videos.
         #[arg(long)]
         old_names: bool,
+        /// Claims the bucket even if the copy used it in the last 20 minutes.
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -297,6 +302,9 @@ pub(crate) struct DrainArgs {
     /// After its last request, the node leaves the cluster for good. For nodes without a vote whose disk is deleted.
     #[arg(long)]
     pub(crate) retire: bool,
+    /// Stops the node even if the cluster then accepts no writes.
+    #[arg(long, env = "YIN_DRAIN_FORCE")]
+    pub(crate) force: bool,
 }
 
 #[derive(Debug, Args)]
@@ -316,6 +324,9 @@ pub(crate) struct RevokeArgs {
     pub(crate) admin: AdminArgs,
     /// The node's number, as `yin members` shows it.
     pub(crate) node: u64,
+    /// Leaves the join tokens valid. A machine that has one can join again as a new node.
+    #[arg(long)]
+    pub(crate) keep_tokens: bool,
 }
 
 #[derive(Debug, Args)]
@@ -334,7 +345,7 @@ pub(crate) struct ClockArgs {
     pub(crate) admin: AdminArgs,
     /// Confirms that the clocks are right. Then the cluster's own time, by which logins expire, jumps to the
     /// time of a majority. This is only needed for jumps of more than 7 days, or 30 minutes while there is a
-    /// leader.
+    /// leader. It cannot be undone, so it is rejected while the clocks disagree by more than an hour.
     #[arg(long)]
     pub(crate) accept: bool,
 }

@@ -3,6 +3,7 @@
 //! Where both have the same setting, the cluster's value wins, under the same name.
 use std::collections::BTreeMap;
 
+use api::words::WordReview;
 use model::error::Fault;
 use model::id::NodeId;
 use model::setting::{self, SettingKind};
@@ -39,6 +40,10 @@ pub(crate) struct ClusterOptions {
     pub(crate) problems: BTreeMap<String, String>,
     /// The stored file with sensitive words, if this node cannot read it.
     pub(crate) awaited_file: Option<String>,
+    /// The values of the cluster that this node accepted, by setting.
+    pub(crate) cluster_values: BTreeMap<&'static str, String>,
+    /// What was found in the sensitive words when they were read.
+    pub(crate) words: WordReview,
 }
 
 impl ClusterOptions {
@@ -53,6 +58,8 @@ impl ClusterOptions {
             own_limits: OwnLimits::new(),
             problems: BTreeMap::new(),
             awaited_file: None,
+            cluster_values: BTreeMap::new(),
+            words: WordReview::default(),
         }
     }
 
@@ -131,6 +138,7 @@ impl ClusterOptions {
         view: &impl View,
     ) -> Result<bool, Fault> {
         let Err(why) = self.set(row, value) else {
+            self.cluster_values.insert(row.spec.name, value.to_owned());
             return Ok(true);
         };
         self.problems.insert(name.to_owned(), why);
@@ -236,7 +244,7 @@ fn path(row: &SettingRow) -> &'static str {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use model::command::{Command, Operation, Reply, RequestId};
     use model::level;
     use model::memory::Memory;
@@ -279,7 +287,7 @@ mod tests {
         memory
     }
 
-    fn read(values: &[(&str, &str)]) -> ClusterOptions {
+    pub(crate) fn read(values: &[(&str, &str)]) -> ClusterOptions {
         let own = api::Options::default();
         ClusterOptions::read(&own, NodeId(2), &state(values)).unwrap()
     }

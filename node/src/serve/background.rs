@@ -45,7 +45,7 @@ const STORAGE_METRICS_EVERY: Duration = Duration::from_secs(10);
 /// How often a node checks for its metrics whether it is ready.
 const READINESS_EVERY: Duration = Duration::from_secs(5);
 /// How often the leader looks for orphaned blobs.
-const SWEEP_BLOBS_EVERY: Duration = Duration::from_secs(600);
+pub(crate) const SWEEP_BLOBS_EVERY: Duration = Duration::from_secs(600);
 /// How often the leader deletes expired data.
 const SWEEP_EVERY: Duration = Duration::from_secs(30);
 /// Maximum number of records that one sweep removes, so that other writes never wait long for it.

@@ -20,9 +20,9 @@ use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
 use transport::network::{Handler, Network, Service};
 
-use crate::admin::drain;
 use crate::admin::page::part;
 use crate::admin::server::{AdminContext, AdminState};
+use crate::admin::{checkup, drain};
 use crate::backup::job::{BackupJob, Backups};
 use crate::config::cli::ServeArgs;
 use crate::config::settings::Config;
@@ -83,7 +83,7 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
     let mut tasks = NodeTasks::default();
     let NodeTasks { tracker, stop, .. } = &tasks;
     let admin_state = admin::open(&config, &directory, &startup, metrics, tracker, stop).await;
-    tasks.page_part = Some(part::service(&admin_state));
+    tasks.for_admin = vec![part::service(&admin_state), checkup::service(&admin_state)];
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
     startup.report("taking its place in the cluster");
     let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());
@@ -134,8 +134,8 @@ struct NodeTasks {
     /// Why the cluster does not accept this node at its address.
     misplaced: watch::Sender<Option<String>>,
     backups: Backups,
-    /// Tells other nodes what this one adds to the operators' page.
-    page_part: Option<(Service, Arc<dyn Handler>)>,
+    /// The services that report this node's state to other nodes, for their operators.
+    for_admin: Vec<(Service, Arc<dyn Handler>)>,
 }
 
 /// What the HTTP server needs.
@@ -211,7 +211,7 @@ impl RunningNode {
         };
         let services = ClusterServices::add(&mut handlers, config, &bucket, admission, &endpoint)?;
         handlers.requests.push(tasks.backups.service(&stores));
-        handlers.requests.extend(tasks.page_part.clone());
+        handlers.requests.extend(tasks.for_admin.clone());
         peers::set_first_access(&endpoint, &stores)?;
         network.serve(handlers);
         let gossip = start_gossip(config, &directory, network.clone()).await?;

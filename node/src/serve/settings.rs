@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use api::words::WordReview;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use model::id::NodeId;
@@ -159,6 +160,7 @@ impl ClusterSettings {
             // The words in use stay, even if their own file is gone, too.
             now.api.words.file.clone_from(&before.api.words.file);
         }
+        review_words(&before, &mut now).await?;
         self.bring_into_force(tuner, &before, &mut now).await;
         for (setting, why) in &now.problems {
             if before.problems.get(setting) != Some(why) {
@@ -242,7 +244,11 @@ impl ClusterSettings {
         join_all(asked).await
     }
 
-    async fn ask(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
+    /// Does the same for one node.
+    ///
+    /// # Errors
+    /// When it does not respond.
+    pub(crate) async fn ask(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
         let peer = PeerId(node.0);
         if peer == self.network.me() {
             return Ok(self.reached(revision, REACH_WITHIN).await);
@@ -253,6 +259,27 @@ impl ClusterSettings {
         let answer = self.network.request(peer, SETTINGS, body.into(), within);
         Ok(postcard::from_bytes(&answer.await?)?)
     }
+}
+
+/// Checks the sensitive words in `now`, if they changed. List and file are loaded together, so while the file
+/// cannot be read, both stay as they were `before`.
+async fn review_words(before: &ClusterOptions, now: &mut ClusterOptions) -> Result<()> {
+    let (old, new) = (&before.api.words, now.api.words.clone());
+    now.words = before.words.clone();
+    if before.revision.is_some() && (&old.list, &old.file) == (&new.list, &new.file) {
+        return Ok(());
+    }
+    match tokio::task::spawn_blocking(move || WordReview::new(&new)).await? {
+        Ok(review) => now.words = review,
+        Err(why) => {
+            now.problems.insert("api.words.list".to_owned(), why);
+            now.cluster_values.remove("api.words.list");
+            let file = std::mem::replace(&mut now.api.words.file, old.file.clone());
+            now.awaited_file = now.awaited_file.take().or(file);
+            now.api.words.list.clone_from(&old.list);
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether the file with sensitive words for which this node waits can be read now.

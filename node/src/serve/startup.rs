@@ -27,6 +27,8 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// A starting node.
 pub(crate) struct Startup {
+    /// The most client connections that the limit of open files allows.
+    pub(crate) connections_max: usize,
     progress: watch::Sender<String>,
     listener: TcpListener,
     answering: JoinHandle<std::io::Result<()>>,
@@ -54,6 +56,7 @@ impl Startup {
             api::Bounds::new(options, connections_max, GRACE)?.with_https(https),
         ));
         Ok(Self {
+            connections_max,
             progress: watch::channel("it has just begun".to_owned()).0,
             listener: TcpListener::from_std(listener).context("the HTTP listener")?,
             answering,

@@ -1,7 +1,7 @@
 //! `yin config` changes a setting on all nodes at once, and a node that was away has it when it is back.
 use std::time::{Duration, Instant};
 
-use harness::client::{Login, Outcome, answered};
+use harness::client::{Login, Outcome, answered, clip};
 use harness::cluster::{Node, command};
 use harness::process::{Process, path, yin};
 use harness::wait::{self, PATIENCE};
@@ -9,6 +9,10 @@ use model::level::LATEST;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 use tests::turns;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use crate::replacing::{is_warned, status_when, told};
 
 const ITEMS: &str = "api.list_items_max";
 const WRITES: &str = "api.limits.write_per_user";
@@ -196,6 +200,9 @@ async fn a_setting_holds_on_all_nodes_and_after_an_absence() {
     for node in &cluster.nodes {
         lists(node, &star, 2).await;
     }
+    let said = told(&cluster.nodes[1], &["config", "rollback"]);
+    assert!(said.contains(&format!("{ITEMS}: 2 -> default")), "{said}");
+    config(&cluster.nodes[1], &["rollback"]).expect_err("no change is left");
     config(&cluster.nodes[1], &["rollback", "0"]).expect("all is as at the start");
     for node in &cluster.nodes {
         lists(node, &star, 3).await;
@@ -222,7 +229,7 @@ fn value_and_origin(node: &Node) -> [Value; 2] {
 
 #[tokio::test]
 async fn a_value_is_tried_on_one_node_compared_watched_and_edited() {
-    let cluster = Cluster::start(2).await;
+    let mut cluster = Cluster::start(2).await;
     let [first, second] = cluster.nodes.as_slice() else {
         panic!("two nodes");
     };
@@ -263,6 +270,71 @@ async fn a_value_is_tried_on_one_node_compared_watched_and_edited() {
         (value_and_origin(first) == ["50", "cluster"]).then_some(())
     })
     .await;
+    values_without_effect_are_named_on_any_node(&mut cluster).await;
+}
+
+async fn values_without_effect_are_named_on_any_node(cluster: &mut Cluster) {
+    let file = cluster.dir.path().join("words.txt");
+    std::fs::write(&file, "spam").expect("written");
+    set_everywhere(&cluster.nodes[0], "api.words.file", path(&file)).await;
+    set_everywhere(&cluster.nodes[0], "log.filter", "info,access=warn").await;
+    let is_well = |it: &Value| it["warnings"] == json!([]);
+    status_when(&cluster.nodes[0], "no warning", is_well).await;
+    cluster.stop(1).await;
+    std::fs::remove_file(&file).expect("removed");
+    cluster.run(1);
+    cluster.nodes[1].ready().await;
+    told(&cluster.nodes[1], &["config", "status"]);
+    told(&cluster.nodes[1], &["log-level", "warn"]);
+    status_when(&cluster.nodes[0], "warnings about node 2", |it| {
+        is_warned(it, "api.words.file on node 2: the value is not in use")
+            && is_warned(it, "log.filter on node 2: `yin log-level` overrides it")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_change_keeps_earlier_promises_or_says_so() {
+    let cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    has_risen(node).await;
+    let login = node.client().register("anna").await;
+    // An empty MP4 box makes the video larger than the new limit.
+    let padding = 2_u32 << 20;
+    let mut video = [&clip()[..], &padding.to_be_bytes(), b"free"].concat();
+    video.resize(video.len() + padding as usize - 8, 0);
+    let part = "--b\r\nContent-Disposition: form-data; name=\"data\"; filename=\"a.mp4\"\r\n\r\n";
+    let body = [part.as_bytes(), &video, b"\r\n--b--\r\n"].concat();
+    let head = format!(
+        "POST /douyin/publish/action/?token={}&title=a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\
+         Content-Type: multipart/form-data; boundary=b\r\nContent-Length: {}\r\n\r\n",
+        login.token,
+        body.len()
+    );
+    let (start, rest) = body.split_at(100_000);
+    let mut upload = TcpStream::connect(node.http).await.expect("connected");
+    let start = [head.as_bytes(), start].concat();
+    upload.write_all(&start).await.expect("sent");
+    wait::until("the upload to begin", PATIENCE, || async {
+        let mut spooled = std::fs::read_dir(node.data.join("spool")).ok()?;
+        spooled.next().map(drop)
+    })
+    .await;
+    set_everywhere(node, "api.upload.bytes_max", "1048576").await;
+    upload.write_all(rest).await.expect("sent");
+    let mut response = String::new();
+    upload.read_to_string(&mut response).await.expect("read");
+    assert!(response.contains("\"status_code\":0"), "{response}");
+
+    let said = told(node, &["config", "set", "token.lifetime_days", "1"]);
+    assert!(
+        said.contains("default -> 1") && said.contains("new logins only"),
+        "{said}"
+    );
+    let said = told(node, &["limits", "--set", "write_per_user=900/9000"]);
+    assert!(said.contains("200/4000"), "{said}");
+    // The only voter can be drained.
+    told(node, &["drain", "--wait-s", "0"]);
 }
 
 #[tokio::test]
@@ -290,11 +362,14 @@ async fn words_stay_in_force_while_their_file_is_away_and_a_late_file_is_read() 
     })
     .await;
     assert!(is_refused("spam").await);
+    // The list is loaded together with the file, so it has to wait for it.
+    set_everywhere(node, "api.words.list", "ham").await;
 
     std::fs::write(&file, "spam").expect("written");
     wait::until("the node to find the file", PATIENCE, || async {
         (!has_problem()).then_some(())
     })
     .await;
+    assert!(is_refused("ham").await);
     assert!(is_refused("spam").await);
 }

@@ -76,11 +76,22 @@ async fn a_revoked_node_is_refused_by_every_other() {
         let answer = asks(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
         assert!(answer.is_ok(), "still a member: {answer:?}");
     }
-    let (is_done, told) = command(
-        &cluster.nodes[others[0]],
-        &["revoke", &(gone + 1).to_string()],
-    );
+    let (asked, number) = (&cluster.nodes[others[0]], (gone + 1).to_string());
+    let (is_done, told) = command(asked, &["revoke", &number]);
     assert!(is_done, "{told}");
+    // The stolen machine has the token with which it joined.
+    assert_eq!(asked.ask("tokens"), Ok(Value::Array(Vec::new())), "{told}");
+    assert!(
+        told.contains("It was a voter") && told.contains("keys of the bucket"),
+        "{told}"
+    );
+    let token = asked.ask("token").expect("a token");
+    let withdraw = format!("--withdraw {}", token["id"].as_str().expect("an id"));
+    let (is_done, told) = command(asked, &["revoke", &number, "--keep-tokens"]);
+    assert!(!is_done && told.contains(&withdraw), "{told}");
+    let (is_done, told) = command(asked, &["revoke", "77"]);
+    assert!(!is_done && told.contains("never was"), "{told}");
+    assert_eq!(asked.ask("tokens").expect("a list")[0]["id"], token["id"]);
     for n in &others {
         // The log entry may reach a follower a little later.
         wait::until("the thief to be refused", PATIENCE, || async {
@@ -185,6 +196,11 @@ async fn join_tokens_admit_one_node_are_listed_and_withdrawn() {
     assert_eq!(listed(&cluster).len(), others);
     let (is_done, told) = command(&cluster.nodes[0], &["tokens", "--withdraw", id]);
     assert!(!is_done && told.contains("yin tokens"), "{told}");
+    let second = cluster.nodes[0].ask("token").expect("a token");
+    let second = second["id"].as_str().expect("an id");
+    let both = ["tokens", "--withdraw", "mistyped", "--withdraw", second];
+    let (is_done, told) = command(&cluster.nodes[0], &both);
+    assert!(!is_done && listed(&cluster).len() == others, "{told}");
 
     made["token"]
         .as_str()

@@ -15,6 +15,7 @@ mod clients;
 mod clocks;
 mod collectors;
 mod config;
+mod consequences;
 mod contract;
 mod copies;
 mod credentials;

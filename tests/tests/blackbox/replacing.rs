@@ -16,14 +16,14 @@ use crate::failover::{RESUME_MAX, acknowledged};
 use crate::load::Load;
 
 /// Runs a command that must succeed, and returns its output.
-fn told(node: &Node, command: &[&str]) -> String {
+pub(crate) fn told(node: &Node, command: &[&str]) -> String {
     let arguments = [command, &["--data", path(&node.data)]].concat();
     let (status, output, errors) = run(&words(&arguments));
     assert!(status.success(), "{command:?}: {output}{errors}");
     output
 }
 
-async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+pub(crate) async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) -> Value {
     wait::until(what, PATIENCE, || async {
         node.ask("status").ok().filter(|status| is_so(status))
     })
@@ -370,7 +370,7 @@ async fn drain(cluster: &mut Cluster, n: usize, name: &str) -> bool {
     matches!(registered, Outcome::Answered(body) if body["status_code"] == 0)
 }
 
-fn is_warned(status: &Value, of: &str) -> bool {
+pub(crate) fn is_warned(status: &Value, of: &str) -> bool {
     let mut warnings = status["warnings"].as_array().into_iter().flatten();
     warnings.any(|it| it.as_str().is_some_and(|it| it.contains(of)))
 }

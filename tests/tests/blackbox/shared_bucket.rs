@@ -107,8 +107,17 @@ async fn neither_a_new_cluster_nor_a_copy_deletes_videos() {
         warnings.iter().any(is_told).then_some(())
     })
     .await;
+    // The original still runs, and would lose its second video.
+    let (status, _, errors) = run(&words(&["bucket", "claim", "--data", path(&copy.data)]));
+    assert!(
+        !status.success() && errors.contains("may still be running"),
+        "{errors}"
+    );
     assert!(all_blobs_are_there(&cluster.nodes[0].data));
     assert!(old.exists());
+    let forced = ["bucket", "claim", "--force", "--data", path(&copy.data)];
+    let (status, _, errors) = run(&words(&forced));
+    assert!(status.success(), "{errors}");
 
     // The check does find missing videos.
     let videos = cluster

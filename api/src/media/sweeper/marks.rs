@@ -14,6 +14,8 @@
 //!
 //! Not recognised: a copy that starts within a sweep's interval after it was taken, when the original has
 //! stopped for good. It is the original's successor then.
+use std::time::Duration;
+
 use futures_util::TryStreamExt;
 use model::bucket::{self, Bucket, ClaimBucket, Mark, MarkBucket};
 use model::command::Operation;
@@ -47,6 +49,20 @@ impl Sweeper {
         self.mark().await?;
         let (known, found) = self.marks().await?;
         self.delete_marks(&known, found).await
+    }
+
+    /// Returns how long ago another cluster with this id last left a mark; `None` if there is no such mark.
+    ///
+    /// # Errors
+    /// [`Error`] when the log or the bucket does not respond.
+    pub async fn foreign_mark_age(&self) -> Result<Option<Duration>, Error> {
+        let folder = self.folder();
+        let mut listed: Vec<_> = self.blobs.list(&folder).try_collect().await?;
+        let known = bucket::known(&self.read(Consistency::Linearizable).await?.view)?;
+        let own: Vec<_> = known.marks.iter().copied().map(name).collect();
+        listed.retain(|(key, _)| !own.iter().any(|mark| key.ends_with(mark)));
+        let age_s = listed.into_iter().map(|(_, age_s)| age_s).min();
+        Ok(age_s.map(Duration::from_secs))
     }
 
     /// Deletes this cluster's older marks. Returns whether the bucket was claimed.

@@ -14,7 +14,7 @@ pub(crate) enum ConfigCommand {
         /// For example `api.list_items_max`.
         name: String,
     },
-    /// Changes a setting, and names the nodes that do not use the new value yet.
+    /// Changes a setting. Prints the old and the new value, and the nodes on which it has no effect.
     Set(ConfigSetArgs),
     /// Opens all settings in $VISUAL or $EDITOR, and applies what was changed there: all of it or nothing.
     Edit {
@@ -42,13 +42,13 @@ pub(crate) enum ConfigCommand {
         /// Default: the latest.
         to: Option<u64>,
     },
-    /// Sets all settings as they were at a revision.
+    /// Sets all settings as they were at a revision, and prints what changed.
     Rollback {
         #[command(flatten)]
         admin: AdminArgs,
         #[command(flatten)]
         note: ChangeNote,
-        /// Default: the one before the latest change.
+        /// Default: the one before the latest change that is still in force, so each rollback goes further back.
         to: Option<u64>,
     },
     /// Prints each further change, until it is interrupted.

@@ -1,0 +1,88 @@
+//! Finds the entries of a word list that have no effect, so that the operator can be told.
+use sha2::{Digest as _, Sha256};
+
+use super::{WordFilter, read};
+use crate::options::WordOptions;
+
+/// How many ineffective entries of one list are quoted.
+const QUOTED_MAX: usize = 5;
+/// How many characters of an entry are quoted.
+const QUOTED_CHARACTERS_MAX: usize = 40;
+
+/// The result of checking `words.list` and `words.file`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WordReview {
+    /// Describes what has no effect in `words.list`; `None` if all of it works.
+    pub of_list: Option<String>,
+    /// The same for `words.file`.
+    pub of_file: Option<String>,
+    /// The [`file_checksum`] of the file that was checked.
+    pub file_checksum: Option<[u8; 32]>,
+}
+
+impl WordReview {
+    /// Tries each entry on the filter. This blocks the thread, for about 1 s per 100,000 entries.
+    ///
+    /// # Errors
+    /// Says why the file cannot be used.
+    pub fn new(options: &WordOptions) -> Result<Self, String> {
+        let file = options.file.as_deref().map(read).transpose()?;
+        let lines = file.iter().flat_map(|text| text.lines());
+        let in_file = entries(lines.filter(|line| !line.trim_start().starts_with('#')));
+        let in_list = entries(options.list.iter().flat_map(|it| it.split([',', '，'])));
+        let all = || in_file.iter().chain(&in_list).copied();
+        let filter = WordFilter::new(all())?;
+        let without_exceptions = WordFilter::new(all().filter(|it| !it.starts_with('+')))?;
+        let why_not = |entry: &str| match entry.strip_prefix('+') {
+            Some(allowed) => {
+                let is_useless = without_exceptions.find(allowed).is_none();
+                is_useless.then_some("allows no listed word")
+            }
+            None if entry.starts_with('#') => Some("is a comment"),
+            None if entry.contains([',', '，', ';', '；', '、', '|']) => {
+                Some("is one phrase, not several words")
+            }
+            None if filter.find(entry).is_some() => None,
+            None if without_exceptions.find(entry).is_some() => Some("is allowed by a + entry"),
+            None => Some("has no word that can be matched"),
+        };
+        let describe = |entries: &[&str]| {
+            let found = entries.iter().filter_map(|it| Some((*it, why_not(it)?)));
+            describe(entries.len(), &found.collect::<Vec<_>>())
+        };
+        Ok(Self {
+            of_list: options.list.as_ref().and_then(|_| describe(&in_list)),
+            of_file: file.as_ref().and_then(|_| describe(&in_file)),
+            file_checksum: file.as_deref().map(checksum),
+        })
+    }
+}
+
+/// Returns the SHA-256 of a file with words. This blocks the thread.
+///
+/// # Errors
+/// Says why the file cannot be used.
+pub fn file_checksum(path: &str) -> Result<[u8; 32], String> {
+    read(path).map(|text| checksum(&text))
+}
+
+fn checksum(text: &str) -> [u8; 32] {
+    Sha256::digest(text).into()
+}
+
+fn entries<'a>(parts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    parts.map(str::trim).filter(|it| !it.is_empty()).collect()
+}
+
+fn describe(total: usize, ineffective: &[(&str, &str)]) -> Option<String> {
+    if total == 0 {
+        return Some("it has no words".to_owned());
+    }
+    let quoted = ineffective.iter().take(QUOTED_MAX).map(|(entry, why)| {
+        let start: String = entry.chars().take(QUOTED_CHARACTERS_MAX).collect();
+        format!("{start:?} {why}")
+    });
+    let quoted = quoted.collect::<Vec<_>>().join("; ");
+    let count = ineffective.len();
+    (count > 0).then(|| format!("{count} of {total} entries have no effect: {quoted}"))
+}

@@ -1,0 +1,217 @@
+//! Asks the members how they are right now, before a command relies on them.
+//!
+//! Gossip is not enough for that: it reports a failed or draining node seconds later, and an operator's next
+//! command may come sooner.
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use model::id::NodeId;
+use raft::plan::{PROMOTION_LAG_MAX, Standing};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use transport::network::{
+    Error as NetworkError, Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass,
+};
+
+use crate::admin::ineffective::{self, SettingsReport};
+use crate::admin::server::{AdminContext, AdminState};
+use crate::serve::gossip_reporter::DRAINING;
+
+/// Asks a node for its [`Checkup`]. The request is a JSON boolean: whether to include the settings.
+const CHECKUP: Service = Service {
+    number: 76,
+    class: TrafficClass::Forward,
+    name: "checkup",
+};
+/// How long a command waits for a member, and for a change of the voters to end.
+const WITHIN: Duration = Duration::from_secs(2);
+
+/// What a node reports about itself. It travels as JSON, so builds may add fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Checkup {
+    /// It is draining, or is checking whether it may.
+    is_leaving: bool,
+    is_disk_low: bool,
+    /// `None` from a build without this service.
+    last_log_index: Option<u64>,
+    pub(crate) settings: SettingsReport,
+}
+
+/// The members, and which of them a command can rely on.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Availability {
+    /// Its `alive` has the members that responded just now.
+    pub(crate) standing: Standing,
+    /// Why a member cannot be relied on for a majority, for example "is draining".
+    pub(crate) unavailable: BTreeMap<NodeId, &'static str>,
+    pub(crate) low_on_disk: BTreeSet<NodeId>,
+}
+
+impl Availability {
+    /// Asks all members. Takes 2 s if one does not respond.
+    ///
+    /// # Errors
+    /// When this node cannot read its state.
+    pub(crate) async fn now(state: &AdminState, admin: &AdminContext) -> Result<Self> {
+        // During a change, `voters` has the old and the new ones. If it does not end, all of them count.
+        let mut status = admin.replica.watch();
+        drop(timeout(WITHIN, status.wait_for(|it| !it.is_changing)).await);
+        let committed = admin.replica.status().committed_index;
+        let mut found = Self {
+            standing: admin.observer.standing().await?,
+            ..Self::default()
+        };
+        let members: Vec<NodeId> = found.standing.addresses.keys().copied().collect();
+        let checkups = ask_all(state, admin, &members, false, WITHIN).await;
+        found.standing.alive = checkups.keys().copied().collect();
+        for node in members {
+            let Some(checkup) = checkups.get(&node) else {
+                found.unavailable.insert(node, "does not respond");
+                continue;
+            };
+            let lag = committed.saturating_sub(checkup.last_log_index.unwrap_or(committed));
+            if checkup.is_leaving || found.standing.retired.contains(&node) {
+                found.unavailable.insert(node, "is leaving");
+            } else if lag > PROMOTION_LAG_MAX {
+                found.unavailable.insert(node, "is still catching up");
+            }
+            if checkup.is_disk_low {
+                found.low_on_disk.insert(node);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Checks that a majority of `voters` is available, not counting the node `without`.
+    ///
+    /// # Errors
+    /// Names the unavailable voters, for example `node 3 does not respond`. Empty if there are none.
+    pub(crate) fn check_majority(
+        &self,
+        voters: &BTreeSet<NodeId>,
+        without: NodeId,
+    ) -> Result<(), String> {
+        let others = voters.iter().filter(|node| **node != without);
+        let why = |node: &NodeId| Some(format!("node {node} {}", self.unavailable.get(node)?));
+        let missing: Vec<String> = others.clone().filter_map(why).collect();
+        if 2 * (others.count() - missing.len()) > voters.len() {
+            return Ok(());
+        }
+        Err(missing.join(", "))
+    }
+}
+
+struct CheckupHandler(AdminState);
+
+/// Returns the service through which other nodes ask.
+pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
+    (CHECKUP, Arc::new(CheckupHandler(state.clone())))
+}
+
+/// Asks `nodes` concurrently. Returns the responses that came `within` the time limit.
+pub(crate) async fn ask_all(
+    state: &AdminState,
+    admin: &AdminContext,
+    nodes: &[NodeId],
+    with_settings: bool,
+    within: Duration,
+) -> BTreeMap<NodeId, Checkup> {
+    let asked = nodes.iter().map(|&node| async move {
+        let asking = timeout(within, ask(state, admin, node, with_settings, within));
+        match asking.await.context("timed out").and_then(|it| it) {
+            Ok(checkup) => Some((node, checkup)),
+            Err(error) => {
+                tracing::debug!(%error, peer = node.0, "a member did not report its state");
+                None
+            }
+        }
+    });
+    let asked: Vec<_> = asked.collect();
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+async fn ask(
+    state: &AdminState,
+    admin: &AdminContext,
+    node: NodeId,
+    with_settings: bool,
+    within: Duration,
+) -> Result<Checkup> {
+    if node == admin.me {
+        return own(state, admin, with_settings).await;
+    }
+    let (peer, body) = (PeerId(node.0), serde_json::to_vec(&with_settings)?);
+    let response = admin.network.request(peer, CHECKUP, body.into(), within);
+    match response.await {
+        // An older build lacks this service, but reports the settings that it cannot use.
+        Err(NetworkError::Refused { .. }) => {
+            let used = admin.settings.ask(node, 0).await?;
+            let members = admin.members.borrow().clone();
+            let role = members.get(&peer).map(|it| it.report.role.as_str());
+            Ok(Checkup {
+                is_leaving: role == Some(DRAINING),
+                settings: SettingsReport::of_problems(&used.problems),
+                ..Checkup::default()
+            })
+        }
+        response => Ok(serde_json::from_slice(&response?)?),
+    }
+}
+
+async fn own(state: &AdminState, admin: &AdminContext, with_settings: bool) -> Result<Checkup> {
+    let status = admin.replica.status();
+    // In this order: a drain sets `leave` before it releases the lock.
+    let is_leaving = state.drain_check.try_read().is_err()
+        || admin.leave.borrow().is_some()
+        || *admin.draining.borrow()
+        || status.stopped.is_some();
+    let settings = if with_settings {
+        ineffective::on_this_node(admin.settings.used(), state.node_limits).await?
+    } else {
+        SettingsReport::default()
+    };
+    Ok(Checkup {
+        is_leaving,
+        is_disk_low: status.is_disk_low,
+        last_log_index: Some(status.last_log_index),
+        settings,
+    })
+}
+
+impl Handler for CheckupHandler {
+    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        let response = async move {
+            let admin = self.0.running().context("this node is starting")?;
+            let checkup = own(&self.0, admin, serde_json::from_slice(&body)?).await?;
+            anyhow::Ok(Bytes::from(serde_json::to_vec(&checkup)?))
+        };
+        Box::pin(async move { response.await.map_err(|it| HandlerError(format!("{it:#}"))) })
+    }
+}
+
+#[cfg(test)]
+impl Availability {
+    /// Returns a cluster in which only the nodes in `alive` respond.
+    pub(crate) fn of(voters: &[u64], learners: &[u64], alive: &[u64]) -> Self {
+        let ids = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
+        let members = || voters.iter().chain(learners);
+        let silent = members().filter(|node| !alive.contains(node));
+        Self {
+            standing: Standing {
+                voters: ids(voters),
+                learners: ids(learners),
+                alive: ids(alive),
+                zones: members().map(|it| (NodeId(*it), String::new())).collect(),
+                voters_wanted: 3,
+                ..Standing::default()
+            },
+            unavailable: silent.map(|it| (NodeId(*it), "does not respond")).collect(),
+            low_on_disk: BTreeSet::new(),
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! What a change of cluster settings means: what it leaves as it was, and how a rollback undoes it.
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::setting;
+
+use crate::admin::settings::RevisionShape;
+
+/// The reason of a rollback begins with this and the revision. Later rollbacks recognise it by that.
+const ROLLBACK: &str = "rollback to revision ";
+
+/// By name: the value before and after; `None` is the default.
+pub(crate) type Differences = BTreeMap<String, [Option<String>; 2]>;
+
+/// Says what a new value of a setting does to data, logins and requests from before the change.
+pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'static str> {
+    Some(match (setting::split_node(stored_name).0, new) {
+        ("token.lifetime_days", _) => {
+            "this applies to new logins only. Existing logins keep the expiry that they were given, so a \
+             shorter lifetime does not end them"
+        }
+        ("cluster.voters", Some("1")) => {
+            "with one voter, a write is acknowledged when it is on one disk. If that node fails, writes \
+             stop, and acknowledged writes may be lost"
+        }
+        ("chat.friends_only", Some("true")) => {
+            "existing conversations between users that are not friends stay readable, but cannot be continued"
+        }
+        ("api.cdn_url", _) => {
+            "clients keep the URLs that they already received: keep the previous address working for a while"
+        }
+        ("api.upload.bytes_max", _) => "stored videos and running uploads are not affected",
+        ("api.list_items_max" | "api.friends_max" | "api.chat_messages_max", Some(_)) => {
+            "nothing is deleted, but clients that do not page see only this many entries of a longer list"
+        }
+        (name, _) if name.starts_with("api.words.") => {
+            "this applies to new texts only. Stored texts and names are neither masked nor unmasked"
+        }
+        _ => return None,
+    })
+}
+
+pub(crate) fn differences(
+    old: &BTreeMap<String, String>,
+    new: &BTreeMap<String, String>,
+) -> Differences {
+    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let pairs = names.into_iter().map(|name| {
+        (
+            name.clone(),
+            [old, new].map(|values| values.get(name).cloned()),
+        )
+    });
+    pairs.filter(|(_, [old, new])| old != new).collect()
+}
+
+/// Returns the reason that the history stores for a rollback. `reason` is the operator's, and may be empty.
+pub(crate) fn rollback_reason(to: u64, reason: &str) -> String {
+    match reason {
+        "" => format!("{ROLLBACK}{to}"),
+        reason => format!("{ROLLBACK}{to}: {reason}"),
+    }
+}
+
+/// Returns the revisions to which successive rollbacks lead. `history` has the latest change first.
+///
+/// Rollbacks, and the changes that they undid, are skipped. A change of several settings is one step.
+pub(crate) fn rollback_targets(history: &[RevisionShape]) -> Vec<u64> {
+    let is_one_change = |one: &RevisionShape, other: &RevisionShape| {
+        (one.changed_ms, &one.author, &one.reason)
+            == (other.changed_ms, &other.author, &other.reason)
+    };
+    let (mut targets, mut in_force) = (Vec::new(), u64::MAX);
+    for change in history.chunk_by(is_one_change) {
+        let Some(first) = change.last().filter(|first| first.revision <= in_force) else {
+            continue;
+        };
+        let to = first.reason.strip_prefix(ROLLBACK);
+        match to.and_then(|rest| rest.split(':').next()?.parse().ok()) {
+            Some(to) => in_force = to,
+            None => targets.push(first.revision - 1),
+        }
+    }
+    targets
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_rollback_goes_further_back() {
+        // Time and reason of each revision, oldest first.
+        let targets = |changes: &[(u64, &str)]| {
+            let history = (1..).zip(changes).map(|(revision, it)| RevisionShape {
+                revision,
+                name: String::new(),
+                old: None,
+                new: None,
+                changed_ms: it.0,
+                author: String::new(),
+                reason: it.1.to_owned(),
+            });
+            let mut history: Vec<_> = history.collect();
+            history.reverse();
+            rollback_targets(&history)
+        };
+        let (to_1, to_0) = (rollback_reason(1, "too low"), rollback_reason(0, ""));
+        assert_eq!(targets(&[(1, ""), (2, ""), (2, "")]), [1, 0]);
+        assert_eq!(targets(&[(1, ""), (2, ""), (3, &to_1)]), [0]);
+        assert_eq!(targets(&[(1, ""), (2, ""), (3, &to_1), (4, "")]), [3, 0]);
+        assert_eq!(targets(&[(1, ""), (2, ""), (3, &to_1), (4, &to_0)]), [0; 0]);
+    }
+}

@@ -1,0 +1,391 @@
+//! Finds the values of cluster settings, and parts of them, that have no effect on some node. `yin status` and
+//! `yin config` warn about them.
+//!
+//! Each node checks its own options, because it alone knows its files and limits. A setting that depends on
+//! another one, or that something can cap or override, needs a rule in [`why_not`].
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use api::WordAction;
+use model::id::NodeId;
+use model::record::Setting;
+use model::setting;
+use raft::interface::Consistency;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::checkup;
+use crate::admin::server::{AdminContext, AdminState};
+use crate::config::cluster_options::ClusterOptions;
+use crate::config::cluster_settings::SETTINGS;
+use crate::telemetry;
+
+/// How long `yin status` waits for a node's report. A node that stays silent is soon reported as not alive.
+const WITHIN: Duration = Duration::from_secs(1);
+/// The breaker for the leader waits for at least so many heartbeats, whatever its setting is.
+const SLOW_HEARTBEATS_MIN: u64 = 4;
+
+/// What caps cluster settings on this node until it restarts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NodeLimits {
+    /// The most client connections that the limit of open files allows.
+    pub(crate) connections: usize,
+    pub(crate) heartbeat_ms: u64,
+}
+
+/// What one node reports about its settings.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct SettingsReport {
+    /// Pairs of a setting and the reason why it has no effect, or only a partial one.
+    findings: Vec<(String, String)>,
+    /// Path and checksum of the word file in use, if the cluster names it.
+    word_file: Option<(String, [u8; 32])>,
+}
+
+impl SettingsReport {
+    /// Reports the stored values that a node cannot use.
+    pub(crate) fn of_problems(problems: &BTreeMap<String, String>) -> Self {
+        let finding = |(name, why): (&String, &String)| {
+            (name.clone(), format!("the value is not in use: {why}"))
+        };
+        Self {
+            findings: problems.iter().map(finding).collect(),
+            word_file: None,
+        }
+    }
+}
+
+/// Asks all living members, and returns one warning for each finding.
+///
+/// # Errors
+/// When this node cannot read its state.
+pub(crate) async fn warnings(state: &AdminState, admin: &AdminContext) -> Result<Vec<String>> {
+    let reading = admin.replica.read(Consistency::Local, WITHIN).await?;
+    let mut stored = setting::stored(&reading.view)?;
+    drop(reading);
+    stored.retain(|_, setting| !setting.value.is_empty());
+    if stored.is_empty() {
+        return Ok(Vec::new());
+    }
+    let status = admin.replica.status();
+    let members: BTreeSet<NodeId> = status.addresses.into_keys().collect();
+    let gossip = admin.members.borrow().clone();
+    let mut alive: Vec<NodeId> = members.iter().copied().collect();
+    alive.retain(|node| *node != admin.me && admin.is_alive(*node, &gossip));
+    alive.push(admin.me);
+    let checkups = checkup::ask_all(state, admin, &alive, true, WITHIN).await;
+    let reports = checkups.into_iter().map(|(node, it)| (node, it.settings));
+    let mut warnings = merge(reports);
+    warnings.extend(of_membership(&stored, &members, status.voters.len()));
+    Ok(warnings)
+}
+
+/// Checks the options that this node uses.
+///
+/// # Errors
+/// When the node is stopping.
+pub(crate) async fn on_this_node(
+    used: Arc<ClusterOptions>,
+    limits: NodeLimits,
+) -> Result<SettingsReport> {
+    // The word file is read.
+    Ok(tokio::task::spawn_blocking(move || report(&used, limits)).await?)
+}
+
+fn report(used: &ClusterOptions, limits: NodeLimits) -> SettingsReport {
+    let mut report = SettingsReport::of_problems(&used.problems);
+    for row in &SETTINGS {
+        let name = row.spec.name;
+        if let Some(value) = used.cluster_values.get(name) {
+            let reasons = why_not(name, value, used, limits).into_iter();
+            let is_overridden = used.own_limits.contains_key(name) && used.value(row) != *value;
+            let reasons = reasons.chain(is_overridden.then(|| {
+                let own = used.value(row);
+                format!(
+                    "`yin limits --set` overrides it with {own}: run `yin limits --reset` there"
+                )
+            }));
+            let findings = reasons.map(|why| (name.to_owned(), why));
+            report.findings.extend(findings);
+        }
+    }
+    let path = used.cluster_values.get("api.words.file").cloned();
+    report.word_file = path.zip(used.words.file_checksum);
+    report
+}
+
+/// Says why the cluster's `value` of a setting has no effect, or only a partial one, beside the other options.
+fn why_not(name: &str, value: &str, used: &ClusterOptions, limits: NodeLimits) -> Option<String> {
+    let api = &used.api;
+    let request_ms = api.request_timeout_ms;
+    let wait_ms = request_ms.saturating_sub(api.read_timeout_ms);
+    let slow_ms_min = SLOW_HEARTBEATS_MIN * limits.heartbeat_ms;
+    let exceeds = |most: u64| value.parse::<u64>().is_ok_and(|number| number > most);
+    let is_off = |breaker: &str, calls_min: u64| {
+        let rule = name.strip_prefix(breaker);
+        calls_min == 0 && rule.is_some_and(|rule| rule != "calls_min")
+    };
+    match name {
+        "api.read_timeout_ms" | "api.write_timeout_ms" if exceeds(request_ms) => Some(format!(
+            "requests end after {request_ms} ms: raise api.request_timeout_ms in the node's configuration"
+        )),
+        "api.chat_wait_ms_max" if exceeds(0) && api.chat_waiting_max == 0 => {
+            Some("it has no effect while api.chat_waiting_max is 0".to_owned())
+        }
+        "api.chat_wait_ms_max" if exceeds(wait_ms) => Some(format!(
+            "polls wait {wait_ms} ms at most, which is api.request_timeout_ms in the node's \
+             configuration minus api.read_timeout_ms"
+        )),
+        "api.chat_waiting_max" if exceeds(0) && api.chat_wait_ms_max.min(wait_ms) == 0 => {
+            Some("it has no effect while polls cannot wait: see api.chat_wait_ms_max".to_owned())
+        }
+        "api.connections_max" if api.connections_max > limits.connections => Some(format!(
+            "the node accepts {} connections at most: see its limit of open files (`LimitNOFILE=`)",
+            limits.connections
+        )),
+        "api.limits.per_route" => of_routes(value),
+        "log.filter" => telemetry::why_not_in_use(value),
+        _ if name.starts_with("api.limits.") => of_rate(value).map(str::to_owned),
+        _ if name.starts_with("api.words.") => of_words(name, value, used),
+        _ if is_off("breaker.bucket.", used.breakers.bucket.calls_min)
+            || is_off("breaker.leader.", used.breakers.leader.calls_min) =>
+        {
+            Some("it has no effect while calls_min of this breaker is 0".to_owned())
+        }
+        "breaker.leader.slow_ms" if used.breakers.leader.slow_ms < slow_ms_min => Some(format!(
+            "{slow_ms_min} ms is used instead, which is {SLOW_HEARTBEATS_MIN} heartbeats"
+        )),
+        _ => None,
+    }
+}
+
+fn of_rate(limit: &str) -> Option<&'static str> {
+    let (rate, burst) = limit.split_once('/')?;
+    match (rate.parse::<u32>().ok()?, burst.parse::<u32>().ok()?) {
+        (0, 1..) => Some("a rate of 0 means no limit, so the burst has no effect"),
+        (1.., 0) => Some("a burst of 0 rejects no more than a burst of 1"),
+        _ => None,
+    }
+}
+
+fn of_routes(limits: &str) -> Option<String> {
+    let mut seen = BTreeSet::new();
+    let reasons = limits.split_whitespace().filter_map(|limit| {
+        let (path, rate) = limit.split_once('=')?;
+        let why = if seen.insert(path.trim_end_matches('/')) {
+            of_rate(rate)?
+        } else {
+            "only the first limit of a route applies"
+        };
+        Some(format!("{limit}: {why}"))
+    });
+    Some(reasons.collect::<Vec<_>>().join("; ")).filter(|text| !text.is_empty())
+}
+
+fn of_words(name: &str, value: &str, used: &ClusterOptions) -> Option<String> {
+    let words = &used.api.words;
+    let actions = [words.names, words.titles, words.comments, words.messages];
+    match name {
+        "api.words.list" | "api.words.file" if actions == [WordAction::Pass; 4] => Some(
+            "it has no effect while names, titles, comments and messages are all set to pass"
+                .to_owned(),
+        ),
+        "api.words.list" => used.words.of_list.clone(),
+        // That is reported as a problem already.
+        "api.words.file" if used.awaited_file.is_some() => None,
+        "api.words.file" => match api::words::file_checksum(value) {
+            Err(why) => Some(format!("its words will be lost at the next restart: {why}")),
+            Ok(checksum) if Some(checksum) != used.words.file_checksum => Some(format!(
+                "{value} was changed after it was read, and the change has no effect: give the file a new \
+                 name, and set that"
+            )),
+            Ok(_) => used.words.of_file.clone(),
+        },
+        _ => (value != "pass" && words.list.is_none() && words.file.is_none()).then(|| {
+            "it has no effect without words: set api.words.list or api.words.file".to_owned()
+        }),
+    }
+}
+
+/// Turns the nodes' reports into warnings. Nodes with the same finding share one.
+fn merge(reports: impl Iterator<Item = (NodeId, SettingsReport)>) -> Vec<String> {
+    let mut findings: BTreeMap<(String, String), Vec<NodeId>> = BTreeMap::new();
+    let mut files: BTreeMap<String, BTreeMap<[u8; 32], Vec<NodeId>>> = BTreeMap::new();
+    for (node, report) in reports {
+        for finding in report.findings {
+            findings.entry(finding).or_default().push(node);
+        }
+        if let Some((path, checksum)) = report.word_file {
+            let versions = files.entry(path).or_default();
+            versions.entry(checksum).or_default().push(node);
+        }
+    }
+    let named = |nodes: &Vec<NodeId>| {
+        let nodes: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();
+        nodes.join(", ")
+    };
+    let findings = findings.iter();
+    let findings = findings.map(|((name, why), on)| format!("{name} on {}: {why}", named(on)));
+    let differing = files.iter().filter(|(_, versions)| versions.len() > 1);
+    let differing = differing.map(|(path, versions)| {
+        let groups: Vec<String> = versions.values().map(named).collect();
+        format!(
+            "api.words.file: {path} has other words on {}. Copy one file to all nodes under a new name, \
+             and set that",
+            groups.join(" than on ")
+        )
+    });
+    findings.chain(differing).collect()
+}
+
+/// Checks the `stored` values that depend on the members.
+fn of_membership(
+    stored: &BTreeMap<String, Setting>,
+    members: &BTreeSet<NodeId>,
+    voters: usize,
+) -> Vec<String> {
+    let warning = |(stored_name, setting): (&String, &Setting)| match setting::split_node(
+        stored_name,
+    ) {
+        (name, Some(node)) if !members.contains(&node) => Some(format!(
+            "{name} has a value for node {node}, which is not a member: remove it with `yin config \
+                 set {name} --default --canary {node}`"
+        )),
+        ("cluster.voters", None) if setting.value != voters.to_string() => Some(format!(
+            "cluster.voters is {}, but the number of voters is {voters}: the change needs enough \
+                 running nodes that may vote",
+            setting.value
+        )),
+        _ => None,
+    };
+    stored.iter().filter_map(warning).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use api::words::WordReview;
+
+    use super::*;
+    use crate::config::cluster_options::tests::read;
+
+    const LIMITS: NodeLimits = NodeLimits {
+        connections: 1_000,
+        heartbeat_ms: 50,
+    };
+
+    fn options(values: &[(&str, &str)]) -> ClusterOptions {
+        let mut options = read(values);
+        options.words = WordReview::new(&options.api.words).unwrap();
+        options
+    }
+
+    fn warned(nodes: &[&ClusterOptions]) -> String {
+        let reports = nodes.iter().map(|options| report(options, LIMITS));
+        merge((1..).map(NodeId).zip(reports)).join("\n")
+    }
+
+    #[test]
+    fn values_and_parts_without_effect_are_named() {
+        // Settings, and what the warning about the first one says. Empty: there is no warning.
+        for (values, expected) in [
+            ("api.write_timeout_ms 30000", ""),
+            ("api.write_timeout_ms 30001", "end after 30000 ms"),
+            ("api.chat_wait_ms_max 25000", ""),
+            ("api.chat_wait_ms_max 25001", "25000 ms at most"),
+            ("api.chat_wait_ms_max 9\napi.chat_waiting_max 0", "is 0"),
+            ("api.chat_waiting_max 9\napi.chat_wait_ms_max 0", "cannot"),
+            ("api.connections_max 1000", ""),
+            ("api.connections_max 1001", "1000 connections"),
+            ("api.limits.requests 0/0", ""),
+            ("api.limits.requests 0/5", "no limit"),
+            ("api.limits.requests 5/0", "burst of 0"),
+            ("api.limits.per_route /douyin/feed=1/2", ""),
+            (
+                "api.limits.per_route /douyin/feed=1/2 /douyin/feed/=3/4",
+                "=3/4: only the first",
+            ),
+            ("api.words.titles pass", ""),
+            ("api.words.titles mask", "without words"),
+            ("api.words.list spam,敏感词,+敏感词典,$pam,", ""),
+            ("api.words.list spam,🍆", "1 of 2 entries"),
+            ("api.words.list spam,#ad", "\"#ad\" is a comment"),
+            ("api.words.list spam,+ham", "\"+ham\" allows no"),
+            ("api.words.list spam,+spam", "\"spam\" is allowed"),
+            ("api.words.list spam;ham", "one phrase"),
+            ("api.words.file /dev/null", "no words"),
+            ("breaker.bucket.slow_ms 10", ""),
+            ("breaker.leader.slow_ms 10", "200 ms is used"),
+            (
+                "breaker.bucket.slow_ms 10\nbreaker.bucket.calls_min 0",
+                "is 0",
+            ),
+            ("log.filter info,audit=off", "audit=off"),
+            (
+                "log.filter api::words=debug,yin=warn,acess=debug",
+                "acess=debug",
+            ),
+            ("log.filter access=debug,node=debug", "node=debug"),
+            ("later.setting 1", "does not know it"),
+        ] {
+            let values: Vec<_> = values.lines().filter_map(|it| it.split_once(' ')).collect();
+            let warned = warned(&[&options(&values)]);
+            let start = format!("{} on node 1: ", values[0].0);
+            let is_right = match expected {
+                "" => warned.is_empty(),
+                _ => warned.starts_with(&start) && warned.contains(expected),
+            };
+            assert!(is_right, "{values:?}: {warned}");
+            assert!(warned.lines().count() <= 1, "{warned}");
+        }
+    }
+
+    #[test]
+    fn a_word_file_that_changed_differs_or_is_gone_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("words.txt");
+        let values = [("api.words.file", file.to_str().unwrap())];
+        std::fs::write(&file, "# a comment\n\nspam\n").unwrap();
+        let first = options(&values);
+        assert_eq!(warned(&[&first, &first]), "");
+        std::fs::write(&file, "spam\nham\n").unwrap();
+        let text = warned(&[&first, &options(&values)]);
+        assert!(
+            text.contains("on node 1: /") && text.contains("was changed"),
+            "{text}"
+        );
+        assert!(text.contains("has other words on"), "{text}");
+        std::fs::remove_file(&file).unwrap();
+        let text = warned(&[&first, &first]);
+        assert!(
+            text.contains("node 1, node 2: its words will be lost"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn a_local_limit_is_named_only_where_it_overrides_the_cluster() {
+        let name = "api.limits.requests";
+        for (own, is_named) in [("5/5", true), ("50/50", false)] {
+            let mut used = options(&[(name, "10/10")]);
+            used.tighten(&[(name.to_owned(), own.to_owned())].into());
+            assert_eq!(warned(&[&used]).contains("overrides it"), is_named);
+        }
+    }
+
+    #[test]
+    fn values_that_need_other_members_are_named() {
+        let stored = [("api.friends_max@3", "50"), ("cluster.voters", "3")];
+        let stored = stored.map(|(name, value)| {
+            let (value, revision) = (value.to_owned(), 1);
+            (name.to_owned(), Setting { value, revision })
+        });
+        let stored = stored.into();
+        let of = |count| of_membership(&stored, &(1..=count).map(NodeId).collect(), 2);
+        assert!(of(2)[0].contains("--canary 3"), "{:?}", of(2));
+        assert!(of(3)[0].contains("number of voters is 2"), "{:?}", of(3));
+        let all = (1..=3).map(NodeId).collect();
+        assert_eq!(of_membership(&stored, &all, 3), [""; 0]);
+    }
+}

@@ -1,0 +1,71 @@
+//! `yin transfer`: hands leadership to another voter.
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use model::id::NodeId;
+
+use crate::admin::checkup::Availability;
+use crate::admin::client;
+use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
+use crate::admin::shapes::TransferRequest;
+use crate::config::cli::TransferArgs;
+
+/// How long the asked node may take to learn of the new leader.
+const KNOWN_WITHIN: Duration = Duration::from_secs(3);
+
+/// Returns the new leader, which is the requested one.
+pub(crate) async fn transfer(
+    State(state): State<AdminState>,
+    ReadyNode(admin): ReadyNode,
+    Json(request): Json<TransferRequest>,
+) -> Result<Json<u64>, Response> {
+    let to = NodeId(request.to);
+    let members = Availability::now(&state, &admin).await;
+    check(&members.map_err(unavailable)?, to).map_err(|why| failure(StatusCode::CONFLICT, why))?;
+    let transferred = admin.replica.transfer_leader(Some(to)).await;
+    transferred.map_err(unavailable)?;
+    let mut status = admin.replica.watch();
+    let leads = status.wait_for(|status| status.leader == Some(to));
+    if matches!(tokio::time::timeout(KNOWN_WITHIN, leads).await, Ok(Ok(_))) {
+        return Ok(Json(to.0));
+    }
+    Err(unavailable(format!(
+        "node {to} did not become the leader: `yin status` shows which node did"
+    )))
+}
+
+/// Runs `yin transfer`.
+///
+/// # Errors
+/// When the target cannot lead, or another node took over.
+pub(crate) async fn run(flags: &TransferArgs) -> anyhow::Result<()> {
+    let body = TransferRequest { to: flags.to };
+    // An older build may respond before it knows the leader.
+    let leader: Option<u64> = client::request(&flags.admin.data, "/transfer", Some(&body)).await?;
+    crate::print(&flags.admin, &leader, |leader| match leader {
+        Some(leader) => format!("node {leader} leads"),
+        None => "leadership is on its way".to_owned(),
+    })
+}
+
+/// The leader stops accepting writes when the transfer begins. If the target cannot take over, they wait for an
+/// election.
+fn check(members: &Availability, to: NodeId) -> Result<(), String> {
+    let why = if !members.standing.voters.contains(&to) {
+        "is not a voter"
+    } else if let Some(why) = members.unavailable.get(&to) {
+        why
+    } else if members.low_on_disk.contains(&to) {
+        "is low on disk space"
+    } else if members.standing.leader.is_none() {
+        "cannot take over while there is no leader"
+    } else {
+        return Ok(());
+    };
+    Err(format!(
+        "node {to} {why}, so leadership was not transferred: `yin status` shows the voters"
+    ))
+}
