@@ -18,6 +18,7 @@
 //!
 //! The node that gets a request decides. The command has the text as all nodes store it.
 mod folded;
+mod review;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,6 +30,7 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use model::text::is_hidden;
 
 use self::folded::{Accents, FoldedText};
+pub use self::review::{WordReview, file_checksum};
 use crate::options::WordOptions;
 
 /// The largest file with words: about a million.
