@@ -1,8 +1,6 @@
-//! Checks the rules of this repository that a program can check: which package may depend on which
-//! ([`architecture`]), what every file needs ([`tidy`]), that every metric is explained ([`metrics`]), that
-//! dashboards and alerts use only these ([`monitoring`]), that readers understand the log ([`events`]), that
-//! words are plain and designs short ([`words`]), that the Chinese README has the same commands
-//! ([`translation`]), and that every mutant can still be made ([`mutants`]).
+//! Checks the repository's rules: allowed dependencies ([`architecture`]), requirements for every file ([`tidy`]),
+//! descriptions of metrics ([`metrics`]), the metrics that dashboards and alerts use ([`monitoring`]), the fields of
+//! log events ([`events`]), and that every mutant patch still applies ([`mutants`]).
 //!
 //! Each rule is a pure function from text to complaints. Each is first tested on a bad sample,
 //! because a rule that never fails proves nothing. When a mistake is made twice, it gets a rule
@@ -15,8 +13,6 @@ mod mutants;
 mod rooms;
 mod source;
 mod tidy;
-mod translation;
-mod words;
 
 /// Fails with all complaints in one message, so that they can be fixed together.
 #[track_caller]

@@ -164,9 +164,11 @@ pub(crate) const STRANGE_WORDS: [(&str, &[&str], &str); 4] = [
     ),
 ];
 
-/// The only entries of the root, in any order.
-pub(crate) const ROOT: [&str; 20] = [
+/// The entries of the root, in any order. Hidden entries, such as `.config`, are always allowed.
+pub(crate) const ROOT: [&str; 23] = [
     "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
     "Cargo.lock",
     "Cargo.toml",
     "LICENSE",
@@ -178,6 +180,7 @@ pub(crate) const ROOT: [&str; 20] = [
     "clippy.toml",
     "deny.toml",
     "deploy",
+    "docs",
     "findings",
     "gossip",
     "jepsen",

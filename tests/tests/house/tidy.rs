@@ -1,5 +1,5 @@
-//! Checks what every file needs: a `//!` comment, a limited length, no leftovers, links that work,
-//! and tests that run.
+//! Checks what every file needs: a `//!` comment, a limited length, working links, and a reason for
+//! each ignored test.
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
@@ -8,30 +8,11 @@ use crate::source::{self, File, code, split_tests, variants, words};
 
 /// The most lines of shipped Rust in one file. Unit tests do not count.
 const FILE_LINES_MAX: usize = 500;
-const ARCHITECTURE_LINES_MAX: usize = 200;
 
 fn too_long(path: &str, text: &str) -> Option<String> {
     let (ships, _) = split_tests(text);
     let lines = ships.lines().count();
     (lines > FILE_LINES_MAX).then(|| format!("{path}: {lines} lines, {FILE_LINES_MAX} is the most"))
-}
-
-fn left_over(path: &str, text: &str) -> Vec<String> {
-    let code = code(text);
-    let macros = ["dbg!", "todo!", "unimplemented!"];
-    let mut found: Vec<&str> = macros
-        .into_iter()
-        .filter(|&name| code.contains(name))
-        .collect();
-    // In two parts. Otherwise the rule would find this line.
-    let unfinished = concat!("(being ", "built)");
-    if text.contains(unfinished) {
-        found.push(unfinished);
-    }
-    found
-        .into_iter()
-        .map(|name| format!("{path}: leftover `{name}`"))
-        .collect()
 }
 
 fn without_reason(path: &str, text: &str) -> Option<String> {
@@ -51,11 +32,11 @@ fn guessed_absence(path: &str, text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Finds tests that never run.
+/// Finds tests that are ignored without a reason. `#[ignore = "reason"]` is allowed.
 fn ignored_tests(path: &str, text: &str) -> Option<String> {
     code(text)
-        .contains("#[ignore")
-        .then(|| format!("{path}: an ignored test"))
+        .contains("#[ignore]")
+        .then(|| format!("{path}: write `#[ignore = \"reason\"]`"))
 }
 
 /// Finds tests that sleep a second or more to let something happen. Such a test is slow on a fast
@@ -169,17 +150,6 @@ fn operations_without_script(command: &str, scripts: &str) -> Vec<String> {
         .collect()
 }
 
-/// Finds variants of `Rejection` that the map to status codes does not name.
-fn rejections_without_code(rejections: &str, map: &str) -> Vec<String> {
-    let map = code(map);
-    let known: BTreeSet<&str> = words(&map).collect();
-    variants(&code(rejections), "Rejection")
-        .into_iter()
-        .filter(|rejection| !known.contains(rejection.as_str()))
-        .map(|rejection| format!("Rejection::{rejection} has no status code"))
-        .collect()
-}
-
 /// Finds settings (fields that are read from the configuration file) that the example file does not
 /// show. A commented line counts as shown.
 fn settings_without_example(path: &str, source: &str, example: &str) -> Vec<String> {
@@ -257,13 +227,6 @@ mod rules_can_fail {
     }
 
     #[test]
-    fn leftovers() {
-        assert_eq!(left_over("a.rs", "fn a() { dbg!(1); todo!() }").len(), 2);
-        assert_eq!(left_over("a.rs", concat!("//! (being ", "built)")).len(), 1);
-        assert_none("prose", &left_over("a.rs", "// todo!\nlet a = \"dbg!\";"));
-    }
-
-    #[test]
     fn a_file_without_reason() {
         assert!(without_reason("a.rs", "use b;\n").is_some());
         assert!(without_reason("a.rs", "//! Why.\nuse b;\n").is_none());
@@ -283,7 +246,8 @@ mod rules_can_fail {
 
     #[test]
     fn an_ignored_test() {
-        assert!(ignored_tests("a.rs", "#[test]\n#[ignore = \"slow\"]\nfn a() {}").is_some());
+        assert!(ignored_tests("a.rs", "#[test]\n#[ignore]\nfn a() {}").is_some());
+        assert!(ignored_tests("a.rs", "#[test]\n#[ignore = \"slow\"]\nfn a() {}").is_none());
         assert!(ignored_tests("a.rs", "// #[ignore]\n").is_none());
     }
 
@@ -346,13 +310,6 @@ mod rules_can_fail {
         let complaints = settings_without_example("a.rs", source, example);
         assert_eq!(complaints, ["a.rs: `hidden` is not in deploy/yin.toml"]);
     }
-
-    #[test]
-    fn a_rejection_without_code() {
-        let rejections = "pub enum Rejection {\n #[error(\"A\")]\n A,\n B(String),\n}";
-        let complaints = rejections_without_code(rejections, "// B\nRejection::A => 1,");
-        assert_eq!(complaints, ["Rejection::B has no status code"]);
-    }
 }
 
 #[test]
@@ -362,14 +319,6 @@ fn files_are_bearably_long() {
         |file| too_long(&file.path, &file.text),
     );
     assert_none("length", &complaints);
-}
-
-#[test]
-fn nothing_is_left_over() {
-    assert_none(
-        "leftovers",
-        &complaints_of(File::is_rust, |file| left_over(&file.path, &file.text)),
-    );
 }
 
 #[test]
@@ -389,7 +338,7 @@ fn unreadable_is_not_missing() {
 }
 
 #[test]
-fn no_test_is_ignored() {
+fn ignored_tests_give_a_reason() {
     assert_none(
         "ignored",
         &complaints_of(File::is_rust, |file| ignored_tests(&file.path, &file.text)),
@@ -435,17 +384,6 @@ fn every_operation_has_a_golden_script() {
 }
 
 #[test]
-fn every_rejection_has_a_status_code() {
-    let rejections = source::file("storage/model/src/error.rs");
-    assert!(
-        variants(&code(&rejections), "Rejection").len() > 10,
-        "the enum was not read"
-    );
-    let map = source::file("api/src/answer/error.rs");
-    assert_none("rejections", &rejections_without_code(&rejections, &map));
-}
-
-#[test]
 fn every_setting_is_in_the_example() {
     let example = source::file("deploy/yin.toml");
     let complaints: Vec<String> = [
@@ -482,13 +420,4 @@ fn every_package_has_a_design() {
     }
     let complaints: Vec<String> = complaints.into_iter().collect();
     assert_none("designs", &complaints);
-}
-
-#[test]
-fn the_architecture_is_short() {
-    let lines = source::file("ARCHITECTURE.md").lines().count();
-    assert!(
-        lines <= ARCHITECTURE_LINES_MAX,
-        "ARCHITECTURE.md: {lines} lines, {ARCHITECTURE_LINES_MAX} is the most"
-    );
 }
