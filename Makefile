@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help bench bench-before bench-depth bench-micro compare demo stop node-kill node-start release build test test-long foreign-s3 stores clients sim model-runs chaos \
-	chaos-profiles chaos-selftest distance mutants lint fmt docs check-deps \
+	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy rocksdb release-rocksdb deps test-deps long-deps clean-data
 
 ENV := source deploy/env.sh
@@ -158,6 +158,12 @@ fmt: ## formats the Rust code
 # Links to private items are allowed, since these pages are only for developers of yin.
 docs: deps ## builds the crates' documentation, with warnings as errors
 	@$(ENV); RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --locked
+
+book: ## builds the manual in target/book; needs mdbook (YIN_SOURCE_URL=: base URL of links to the repository)
+	@mdbook build docs
+
+reference: deps rocksdb ## regenerates the manual's pages on the CLI, cluster settings, metrics and error codes
+	@$(ENV); UPDATE_EXPECT=1 cargo test --workspace --locked --lib --bin yin page_is_current
 
 check-deps: ## checks licences, banned crates, sources, unused dependencies
 	@deploy/check-deps.sh

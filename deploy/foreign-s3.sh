@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes each common mistake with an S3 bucket against a real server of another project (versitygw), and
-# expects one line that says what to change. It also proves that the rights in README.md are enough. Go
+# expects one line that says what to change. It also proves that the rights in docs/guides/buckets.md are enough. Go
 # compiles the pinned server once into $YIN_CACHE/tools. Without Go this test is skipped.
 #
 #   deploy/foreign-s3.sh [PATH_OF_YIN]
@@ -52,7 +52,7 @@ within_30_s "the server" "$tools/versitygw" admin list-users
 "$tools/versitygw" admin create-user --access node --secret node-secret --role user
 "$tools/versitygw" admin create-bucket --owner root --bucket yin
 
-# allow POLICY: sets the rights of the node's key. The policy in README.md is for a key. This one is for the
+# allow POLICY: sets the rights of the node's key. The policy in docs/guides/buckets.md is for a key. This one is for the
 # bucket, so it has to name the key.
 allow() {
     curl --silent --show-error --fail-with-body --aws-sigv4 aws:amz:us-east-1:s3 \
@@ -60,8 +60,7 @@ allow() {
         --request PUT --data-binary "${1//'"Effect":'/'"Principal": "node", "Effect":'}" \
         "$endpoint/yin?policy="
 }
-policy=$(awk '/^### Your own bucket/ { section = 1 } /^```$/ { inside = 0 } section && inside
-    section && /^```json/ { inside = 1 }' README.md)
+policy=$(awk '/^```$/ { inside = 0 } inside; /^```json/ { inside = 1 }' docs/guides/buckets.md)
 allow "$policy"
 
 # The correct settings. Each mistake changes one of them for one command.
@@ -127,7 +126,7 @@ YIN_S3_PATH_STYLE=false goes_on "path_style forgotten, later start" "s3.path_sty
 
 YIN_LOG=info "$yin" serve >"$work/node.log" 2>&1 &
 node=$!
-within_30_s "the bucket to be usable with the rights in README.md" \
+within_30_s "the bucket to be usable with the rights in docs/guides/buckets.md" \
     grep -F "the bucket can be used" "$work/node.log"
 left=$(find "$work/buckets/yin" -name 'yin-check*')
 if [ -n "$left" ]; then
@@ -138,4 +137,4 @@ if [ "$failed" -gt 0 ]; then
     echo "foreign-s3: $failed FAILED" >&2
     exit 1
 fi
-echo "foreign-s3: each mistake is one line, and the rights in README.md are enough"
+echo "foreign-s3: each mistake is one line, and the rights in docs/guides/buckets.md are enough"

@@ -86,7 +86,7 @@ must_refuse() {
     fi
     echo "server-test: refused: $reason"
 }
-# As in README.md, the binary is named without a folder.
+# As in docs/guides/systemd.md, the binary is named without a folder.
 must_refuse "no node on this machine yet" inside env -C /opt/test deploy/server.sh yin
 must_refuse "edit /etc/yin/yin.toml" server /opt/test/yin --found
 must_refuse "write the bucket's access-key" server /opt/test/yin --found
@@ -144,7 +144,7 @@ inside grep -q LimitCORE=1 /etc/systemd/system/yin.service.old || {
     exit 1
 }
 
-# renew_certificate: does what README.md lets certbot do after a renewal.
+# renew_certificate: does what the certbot hook in docs/guides/https.md does.
 renew_certificate() {
     inside bash -euc '
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30 -subj /CN=yin.example \

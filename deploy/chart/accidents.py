@@ -189,7 +189,7 @@ def empty_disk_of_leader(release):
     shutil.rmtree(release.pods[number].claim)
     release.start(number)
     release.wait_until_ready()
-    # README.md tells operators that they may replace the next pod now.
+    # docs/guides/kubernetes.md tells operators that they may replace the next pod now.
     require(release.have_all_votes(), "the new pod is ready, but has no vote")
     require(release.statuses()[number]["cluster_id"] == statuses[0]["cluster_id"], "it founded another cluster")
 

@@ -1,4 +1,4 @@
-# The settings of the chart. README.md has the commands. `image.repository` and `s3` have no useful defaults.
+# The settings of the chart. docs/guides/kubernetes.md has the commands. `image.repository` and `s3` have no useful defaults.
 
 image:
   # Where you pushed the image of deploy/Dockerfile, for example registry.example/yin.
@@ -20,7 +20,7 @@ s3:
   serviceAccount: ""
 
 # These pods have all data on disks of their own, and three of them vote. They do not scale with the load: see
-# README.md. 1 is for a trial: its loss stops the cluster.
+# docs/guides/kubernetes.md. 1 is for a trial: its loss stops the cluster.
 voters:
   replicas: 3
   storage:

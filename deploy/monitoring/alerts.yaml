@@ -1,5 +1,5 @@
 # Alerts for Prometheus, vmalert and compatible programs. Name this file in `rule_files`, and call the scrape job
-# `yin` (README.md, "Watching it"). alerts-test.yaml tests each of them.
+# `yin` (docs/guides/monitoring.md). alerts-test.yaml tests each of them.
 #
 # critical: clients notice it, or will within the hour. warning: look at it today.
 groups:
@@ -40,7 +40,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Too few voters are alive: all writes wait"
-          description: "Start the other nodes. If most of them are gone for good, README.md, `Machines come and go`, says how to go on."
+          description: "Start the other nodes. If most of them are gone for good, see docs/guides/disaster-recovery.md."
 
       - alert: YinNoFailureLeft
         expr: |

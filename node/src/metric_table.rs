@@ -1,5 +1,5 @@
 //! The table of this crate's metrics, and the way to those of all crates. `/metrics` and
-//! `deploy/docs/metrics.md` print their meaning.
+//! `docs/reference/metrics.md` print their meaning.
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
 use crate::process_metrics;
@@ -201,9 +201,9 @@ mod tests {
     const HEAD: &str = "\
 # Metrics
 
-What `/metrics` on a node's [admin port](../../README.md#watching-it) shows. A histogram has the endings `_bucket`, `_sum` and `_count`.
+<!-- Generated from each crate's metric_table.rs by `make reference`. Do not edit. -->
 
-A test of `node` prints this page from the file `metric_table.rs` of each crate.
+Each node exports these metrics at `/metrics` on its [admin port](../guides/monitoring.md). A histogram consists of series with the suffixes `_bucket`, `_sum` and `_count`.
 
 | metric | kind | unit | meaning |
 |---|---|---|---|
@@ -250,10 +250,10 @@ A test of `node` prints this page from the file `metric_table.rs` of each crate.
 
     /// `UPDATE_EXPECT=1` rewrites the page.
     #[test]
-    fn the_page_is_as_printed() {
+    fn the_reference_page_is_current() {
         let printer = Printer::default();
         metrics::with_local_recorder(&printer, describe_all);
         let rows = printer.0.into_inner().concat();
-        expect_file!["../../deploy/docs/metrics.md"].assert_eq(&format!("{HEAD}{rows}"));
+        expect_file!["../../docs/reference/metrics.md"].assert_eq(&format!("{HEAD}{rows}"));
     }
 }

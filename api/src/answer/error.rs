@@ -1,7 +1,7 @@
 //! Maps every error to what a client gets.
 //!
 //! A code never changes its meaning: clients may store it. [`Code::ALL`] is the table; a test keeps
-//! a copy in `tests/contract/codes.md`.
+//! a copy in `docs/reference/errors.md`.
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
@@ -404,16 +404,26 @@ mod tests {
 
     use super::*;
 
+    const HEAD: &str = "\
+# Error codes
+
+<!-- Generated from api/src/answer/error.rs by `make reference`. Do not edit. -->
+
+A failed request returns one of these numbers in the `status_code` field of its JSON body; 0 means success. A number never changes its meaning. Most errors use HTTP status 200, as [existing clients](douyin-api.md) require.
+
+| status_code | name | HTTP | meaning |
+|---|---|---|---|
+";
+
     #[test]
-    fn the_table_is_for_ever() {
-        let mut table =
-            String::from("| status_code | name | HTTP | meaning |\n|---|---|---|---|\n");
+    fn the_reference_page_is_current() {
+        let mut table = String::from(HEAD);
         for code in Code::ALL {
             let http = code.status().as_u16();
             let (number, meaning) = (code.number(), code.meaning());
             table.push_str(&format!("| {number} | `{code:?}` | {http} | {meaning} |\n"));
         }
-        expect_file!["../../tests/contract/codes.md"].assert_eq(&table);
+        expect_file!["../../../docs/reference/errors.md"].assert_eq(&table);
     }
 
     #[test]

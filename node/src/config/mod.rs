@@ -7,4 +7,6 @@ pub(crate) mod host_port;
 pub(crate) mod named_option;
 pub(crate) mod operators;
 pub(crate) mod profile;
+#[cfg(test)]
+mod reference;
 pub(crate) mod settings;

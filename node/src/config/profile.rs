@@ -1,5 +1,5 @@
 //! The profile of a cluster: one setting says how far apart the nodes are, and all times follow from that.
-//! README.md, "Nodes that are far apart", has the resulting table.
+//! `docs/guides/regions.md` has the resulting table.
 use clap::ValueEnum;
 use raft::options::{LAN_ROUND_TRIP_MS, WAN_ROUND_TRIP_MS};
 use serde::Deserialize;

@@ -1,5 +1,5 @@
 //! Turns each event of the program into one line of the log, a JSON object. All lines have the same first
-//! fields, so one rule of a collector fits all; `deploy/docs/logs.md` lists them.
+//! fields, so one rule of a collector fits all; `docs/reference/logs.md` lists them.
 use std::fmt;
 use std::fmt::Write as _;
 use std::io::Write as _;

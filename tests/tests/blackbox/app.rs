@@ -26,7 +26,7 @@ async fn people_meet_in_the_app_and_a_node_dies() {
     let out = play("story.mjs", "chromium", advice).await;
     if is_set("UPDATE_EXPECT") {
         for picture in PICTURES {
-            let kept = root().join("deploy/docs").join(picture);
+            let kept = root().join("docs/images").join(picture);
             std::fs::copy(out.join(picture), kept).expect("copied");
         }
     }

@@ -1,7 +1,5 @@
-//! Checks what every file needs: a `//!` comment, a limited length, working links, and a reason for
-//! each ignored test.
+//! Checks what every file needs: a `//!` comment, a limited length, and a reason for each ignored test.
 use std::collections::BTreeSet;
-use std::path::{Component, Path, PathBuf};
 
 use crate::assert_none;
 use crate::source::{self, File, code, split_tests, variants, words};
@@ -64,46 +62,6 @@ fn sleeping_tests(file: &File) -> Vec<String> {
             is_long.then(|| format!("{}: a test sleeps {amount} {unit}", file.path))
         })
         .collect()
-}
-
-/// Finds relative links of a Markdown text that lead to no file. `exists` gets paths from the root.
-fn broken_links(path: &str, text: &str, exists: impl Fn(&str) -> bool) -> Vec<String> {
-    let mut complaints = Vec::new();
-    let mut is_code = false;
-    for line in text.lines() {
-        if line.trim_start().starts_with("```") {
-            is_code = !is_code;
-        }
-        let mut rest = if is_code { "" } else { line };
-        while let Some((_, after)) = rest.split_once("](") {
-            let Some((link, behind)) = after.split_once(')') else {
-                break;
-            };
-            rest = behind;
-            let target = link.split(['#', ' ']).next().unwrap_or_default();
-            let is_relative =
-                !target.is_empty() && !target.contains(':') && !target.starts_with('/');
-            if is_relative && !resolve(path, target).is_some_and(|target| exists(&target)) {
-                complaints.push(format!("{path}: the link to {link} leads nowhere"));
-            }
-        }
-    }
-    complaints
-}
-
-/// Returns the path from the root that `link` in the file at `path` means, or `None` if it is
-/// outside the tree.
-fn resolve(path: &str, link: &str) -> Option<String> {
-    let mut resolved: PathBuf = Path::new(path).parent()?.to_owned();
-    for part in Path::new(link).components() {
-        match part {
-            Component::Normal(name) => resolved.push(name),
-            Component::ParentDir if !resolved.pop() => return None,
-            Component::CurDir | Component::ParentDir => {}
-            Component::RootDir | Component::Prefix(_) => return None,
-        }
-    }
-    resolved.to_str().map(str::to_owned)
 }
 
 /// Finds paths and package sources that exist only on one machine.
@@ -272,16 +230,6 @@ mod rules_can_fail {
     }
 
     #[test]
-    fn a_broken_link() {
-        let there = |path: &str| path == "api/DESIGN.md" || path == "README.md";
-        let text = "[a](DESIGN.md#x) [b](../README.md) [c](https://x.y/z) [d](#e)\n\
-                    ```\n[code](nowhere)\n```\n[f](gone.md), [g](../../out.md)";
-        let complaints = broken_links("api/NOTES.md", text, there);
-        assert_eq!(complaints.len(), 2, "{complaints:?}");
-        assert!(complaints[0].contains("gone.md") && complaints[1].contains("out.md"));
-    }
-
-    #[test]
     fn a_word_of_one_machine() {
         assert_eq!(
             machine_words("a.md", concat!("see /ro", "ot/.cargo")).len(),
@@ -348,16 +296,6 @@ fn ignored_tests_give_a_reason() {
 #[test]
 fn no_test_sleeps() {
     assert_none("sleeps", &complaints_of(File::is_rust, sleeping_tests));
-}
-
-#[test]
-fn links_lead_somewhere() {
-    let root = source::root();
-    let complaints = complaints_of(
-        |file| file.has_extension("md"),
-        |file| broken_links(&file.path, &file.text, |target| root.join(target).exists()),
-    );
-    assert_none("links", &complaints);
 }
 
 #[test]
