@@ -17,7 +17,7 @@
 //! start.
 //!
 //! A copy that is recognised counts as damaged, and comes back as a new learner. If no living voter can
-//! recognise it, it is accepted; the README lists these cases.
+//! recognise it, it is accepted; `docs/concepts/corruption.md` lists these cases.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -322,7 +322,7 @@ fn warn_once(stderr: &str) {
             tracing::warn!(
                 missing = missing.join(", "),
                 "uploads are decoded with less protection than Linux offers: allow it in the kernel, the \
-                 container's profile or the systemd unit; README.md, Security, says what holds without"
+                 container's profile or the systemd unit; see docs/concepts/security.md for the risks"
             );
         });
     }

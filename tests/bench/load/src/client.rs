@@ -18,7 +18,7 @@ use crate::trouble::Trouble;
 /// Longer than any deadline of a server.
 pub const ANSWER_MAX: Duration = Duration::from_secs(60);
 
-/// The client's position in the log (README, "What a client can rely on").
+/// The client's position in the log (`docs/concepts/consistency.md`).
 const POSITION: HeaderName = HeaderName::from_static("x-yin-session");
 const CONSISTENCY: HeaderName = HeaderName::from_static("x-yin-consistency");
 
