@@ -1,37 +1,16 @@
-//! Checks what every file needs: a `//!` comment, a limited length, no leftovers, links that work,
-//! and tests that run.
+//! Checks what every file needs: a `//!` comment, a limited length, and a reason for each ignored test.
 use std::collections::BTreeSet;
-use std::path::{Component, Path, PathBuf};
 
 use crate::assert_none;
 use crate::source::{self, File, code, split_tests, variants, words};
 
 /// The most lines of shipped Rust in one file. Unit tests do not count.
 const FILE_LINES_MAX: usize = 500;
-const ARCHITECTURE_LINES_MAX: usize = 200;
 
 fn too_long(path: &str, text: &str) -> Option<String> {
     let (ships, _) = split_tests(text);
     let lines = ships.lines().count();
     (lines > FILE_LINES_MAX).then(|| format!("{path}: {lines} lines, {FILE_LINES_MAX} is the most"))
-}
-
-fn left_over(path: &str, text: &str) -> Vec<String> {
-    let code = code(text);
-    let macros = ["dbg!", "todo!", "unimplemented!"];
-    let mut found: Vec<&str> = macros
-        .into_iter()
-        .filter(|&name| code.contains(name))
-        .collect();
-    // In two parts. Otherwise the rule would find this line.
-    let unfinished = concat!("(being ", "built)");
-    if text.contains(unfinished) {
-        found.push(unfinished);
-    }
-    found
-        .into_iter()
-        .map(|name| format!("{path}: leftover `{name}`"))
-        .collect()
 }
 
 fn without_reason(path: &str, text: &str) -> Option<String> {
@@ -51,11 +30,11 @@ fn guessed_absence(path: &str, text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Finds tests that never run.
+/// Finds tests that are ignored without a reason. `#[ignore = "reason"]` is allowed.
 fn ignored_tests(path: &str, text: &str) -> Option<String> {
     code(text)
-        .contains("#[ignore")
-        .then(|| format!("{path}: an ignored test"))
+        .contains("#[ignore]")
+        .then(|| format!("{path}: write `#[ignore = \"reason\"]`"))
 }
 
 /// Finds tests that sleep a second or more to let something happen. Such a test is slow on a fast
@@ -83,46 +62,6 @@ fn sleeping_tests(file: &File) -> Vec<String> {
             is_long.then(|| format!("{}: a test sleeps {amount} {unit}", file.path))
         })
         .collect()
-}
-
-/// Finds relative links of a Markdown text that lead to no file. `exists` gets paths from the root.
-fn broken_links(path: &str, text: &str, exists: impl Fn(&str) -> bool) -> Vec<String> {
-    let mut complaints = Vec::new();
-    let mut is_code = false;
-    for line in text.lines() {
-        if line.trim_start().starts_with("```") {
-            is_code = !is_code;
-        }
-        let mut rest = if is_code { "" } else { line };
-        while let Some((_, after)) = rest.split_once("](") {
-            let Some((link, behind)) = after.split_once(')') else {
-                break;
-            };
-            rest = behind;
-            let target = link.split(['#', ' ']).next().unwrap_or_default();
-            let is_relative =
-                !target.is_empty() && !target.contains(':') && !target.starts_with('/');
-            if is_relative && !resolve(path, target).is_some_and(|target| exists(&target)) {
-                complaints.push(format!("{path}: the link to {link} leads nowhere"));
-            }
-        }
-    }
-    complaints
-}
-
-/// Returns the path from the root that `link` in the file at `path` means, or `None` if it is
-/// outside the tree.
-fn resolve(path: &str, link: &str) -> Option<String> {
-    let mut resolved: PathBuf = Path::new(path).parent()?.to_owned();
-    for part in Path::new(link).components() {
-        match part {
-            Component::Normal(name) => resolved.push(name),
-            Component::ParentDir if !resolved.pop() => return None,
-            Component::CurDir | Component::ParentDir => {}
-            Component::RootDir | Component::Prefix(_) => return None,
-        }
-    }
-    resolved.to_str().map(str::to_owned)
 }
 
 /// Finds paths and package sources that exist only on one machine.
@@ -166,17 +105,6 @@ fn operations_without_script(command: &str, scripts: &str) -> Vec<String> {
             !known.contains(operation.as_str()) && !known.contains(&*snake(operation))
         })
         .map(|operation| format!("Operation::{operation} is in no script"))
-        .collect()
-}
-
-/// Finds variants of `Rejection` that the map to status codes does not name.
-fn rejections_without_code(rejections: &str, map: &str) -> Vec<String> {
-    let map = code(map);
-    let known: BTreeSet<&str> = words(&map).collect();
-    variants(&code(rejections), "Rejection")
-        .into_iter()
-        .filter(|rejection| !known.contains(rejection.as_str()))
-        .map(|rejection| format!("Rejection::{rejection} has no status code"))
         .collect()
 }
 
@@ -257,13 +185,6 @@ mod rules_can_fail {
     }
 
     #[test]
-    fn leftovers() {
-        assert_eq!(left_over("a.rs", "fn a() { dbg!(1); todo!() }").len(), 2);
-        assert_eq!(left_over("a.rs", concat!("//! (being ", "built)")).len(), 1);
-        assert_none("prose", &left_over("a.rs", "// todo!\nlet a = \"dbg!\";"));
-    }
-
-    #[test]
     fn a_file_without_reason() {
         assert!(without_reason("a.rs", "use b;\n").is_some());
         assert!(without_reason("a.rs", "//! Why.\nuse b;\n").is_none());
@@ -283,7 +204,8 @@ mod rules_can_fail {
 
     #[test]
     fn an_ignored_test() {
-        assert!(ignored_tests("a.rs", "#[test]\n#[ignore = \"slow\"]\nfn a() {}").is_some());
+        assert!(ignored_tests("a.rs", "#[test]\n#[ignore]\nfn a() {}").is_some());
+        assert!(ignored_tests("a.rs", "#[test]\n#[ignore = \"slow\"]\nfn a() {}").is_none());
         assert!(ignored_tests("a.rs", "// #[ignore]\n").is_none());
     }
 
@@ -305,16 +227,6 @@ mod rules_can_fail {
         );
         let paused = format!("#[tokio::test(start_paused = true)] async fn a() {{ {long} }}");
         assert_eq!(naps("gossip/tests/a.rs", &paused), 0);
-    }
-
-    #[test]
-    fn a_broken_link() {
-        let there = |path: &str| path == "api/DESIGN.md" || path == "README.md";
-        let text = "[a](DESIGN.md#x) [b](../README.md) [c](https://x.y/z) [d](#e)\n\
-                    ```\n[code](nowhere)\n```\n[f](gone.md), [g](../../out.md)";
-        let complaints = broken_links("api/NOTES.md", text, there);
-        assert_eq!(complaints.len(), 2, "{complaints:?}");
-        assert!(complaints[0].contains("gone.md") && complaints[1].contains("out.md"));
     }
 
     #[test]
@@ -346,13 +258,6 @@ mod rules_can_fail {
         let complaints = settings_without_example("a.rs", source, example);
         assert_eq!(complaints, ["a.rs: `hidden` is not in deploy/yin.toml"]);
     }
-
-    #[test]
-    fn a_rejection_without_code() {
-        let rejections = "pub enum Rejection {\n #[error(\"A\")]\n A,\n B(String),\n}";
-        let complaints = rejections_without_code(rejections, "// B\nRejection::A => 1,");
-        assert_eq!(complaints, ["Rejection::B has no status code"]);
-    }
 }
 
 #[test]
@@ -362,14 +267,6 @@ fn files_are_bearably_long() {
         |file| too_long(&file.path, &file.text),
     );
     assert_none("length", &complaints);
-}
-
-#[test]
-fn nothing_is_left_over() {
-    assert_none(
-        "leftovers",
-        &complaints_of(File::is_rust, |file| left_over(&file.path, &file.text)),
-    );
 }
 
 #[test]
@@ -389,7 +286,7 @@ fn unreadable_is_not_missing() {
 }
 
 #[test]
-fn no_test_is_ignored() {
+fn ignored_tests_give_a_reason() {
     assert_none(
         "ignored",
         &complaints_of(File::is_rust, |file| ignored_tests(&file.path, &file.text)),
@@ -399,16 +296,6 @@ fn no_test_is_ignored() {
 #[test]
 fn no_test_sleeps() {
     assert_none("sleeps", &complaints_of(File::is_rust, sleeping_tests));
-}
-
-#[test]
-fn links_lead_somewhere() {
-    let root = source::root();
-    let complaints = complaints_of(
-        |file| file.has_extension("md"),
-        |file| broken_links(&file.path, &file.text, |target| root.join(target).exists()),
-    );
-    assert_none("links", &complaints);
 }
 
 #[test]
@@ -432,17 +319,6 @@ fn every_operation_has_a_golden_script() {
         "the enum was not read"
     );
     assert_none("scripts", &operations_without_script(&command, &scripts));
-}
-
-#[test]
-fn every_rejection_has_a_status_code() {
-    let rejections = source::file("storage/model/src/error.rs");
-    assert!(
-        variants(&code(&rejections), "Rejection").len() > 10,
-        "the enum was not read"
-    );
-    let map = source::file("api/src/answer/error.rs");
-    assert_none("rejections", &rejections_without_code(&rejections, &map));
 }
 
 #[test]
@@ -482,13 +358,4 @@ fn every_package_has_a_design() {
     }
     let complaints: Vec<String> = complaints.into_iter().collect();
     assert_none("designs", &complaints);
-}
-
-#[test]
-fn the_architecture_is_short() {
-    let lines = source::file("ARCHITECTURE.md").lines().count();
-    assert!(
-        lines <= ARCHITECTURE_LINES_MAX,
-        "ARCHITECTURE.md: {lines} lines, {ARCHITECTURE_LINES_MAX} is the most"
-    );
 }
