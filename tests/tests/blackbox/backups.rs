@@ -1,5 +1,6 @@
 //! Backups of a running cluster, and the new clusters that begin with them.
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,7 +20,7 @@ const SESSION: &str = "X-Yin-Session";
 const MEANWHILE_MAX: usize = 900;
 
 /// Runs `yin` to its end. Returns what it printed, or its error.
-async fn run(words: &[&str]) -> Result<String, String> {
+pub(crate) async fn run(words: &[&str]) -> Result<String, String> {
     run_for(PATIENCE, words).await
 }
 
@@ -43,7 +44,7 @@ pub(crate) async fn says(client: &Client, from: &Login, to: &Login, text: &str) 
     assert_eq!(sent["status_code"], 0, "{sent}");
 }
 
-async fn said(client: &Client, from: &Login, to: &Login) -> Vec<String> {
+pub(crate) async fn said(client: &Client, from: &Login, to: &Login) -> Vec<String> {
     let to = to.id.to_string();
     let parameters = [("token", from.token.as_str()), ("to_user_id", &to)];
     let body = client.get("/douyin/message/chat/", &parameters).await;
@@ -72,7 +73,7 @@ pub(crate) async fn start(cluster: &Cluster, data: &Path, flags: &[&str]) -> Nod
 }
 
 /// Returns all files below a folder, which may be missing.
-fn files_below(folder: &Path) -> Vec<PathBuf> {
+pub(crate) fn files_below(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let below = entries.flat_map(|entry| {
         let path = entry.path();
@@ -83,6 +84,16 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
         }
     });
     below.collect()
+}
+
+/// Returns the bytes of all regular files below a folder, by their paths.
+pub(crate) fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let files = files_below(folder)
+        .into_iter()
+        .filter(|file| file.is_file());
+    files
+        .map(|file| (file.clone(), fs::read(file).expect("a file")))
+        .collect()
 }
 
 /// Returns the files in folders with this name.
@@ -182,6 +193,8 @@ async fn each_flipped_byte_is_reported_before_anything_is_written() {
     let backup = [&backup[..], &[path(&place)]].concat();
     run(&backup).await.expect("a backup");
     let mut needed = files_below(&place);
+    // Each manifest repeats the timeline.
+    needed.retain(|file| !file.parent().is_some_and(|it| it.ends_with("timelines")));
     let manifest = files_in("backups", &needed).pop().expect("a manifest");
     let name = manifest.file_name().and_then(|name| name.to_str());
     // The next backup keeps the log in between.
@@ -193,7 +206,14 @@ async fn each_flipped_byte_is_reported_before_anything_is_written() {
 
     let new = cluster.dir.path().join("new");
     let restore = ["restore", "--from", path(&place), "--data", path(&new)];
-    let chosen = ["--latest", "--backup", name.expect("a name")];
+    // Without --with-blobs, a restore does not read the videos.
+    let chosen = [
+        "--latest",
+        "--dry-run",
+        "--with-blobs",
+        "--backup",
+        name.expect("a name"),
+    ];
     let restore = [&restore[..], &chosen].concat();
     for file in &needed {
         let sound = fs::read(file).expect("a file");
@@ -205,24 +225,33 @@ async fn each_flipped_byte_is_reported_before_anything_is_written() {
             damaged[place] ^= 1;
             fs::write(file, damaged).expect("damaged");
             let error = run(&restore).await.expect_err("damaged");
-            assert!(error.contains("damaged"), "{file:?}, {place}: {error}");
+            assert!(error.contains("corrupt"), "{file:?}, {place}: {error}");
             assert!(!new.exists(), "{file:?}, {place}: something was written");
         }
         fs::write(file, sound).expect("repaired");
     }
     let sound = fs::read(&log[0]).expect("the log");
     fs::write(&log[0], &sound[1..]).expect("cut");
-    let without_log = [&restore[..], &["--despite-damage", "--dry-run"]].concat();
+    let without_log = [&restore[..], &["--allow-incomplete"]].concat();
     let told = run(&without_log).await.expect("the rest is sound");
     assert!(told.contains(" 0 messages"), "{told}");
     fs::remove_file(&log[0]).expect("lost");
     let error = run(&restore)
         .await
         .expect_err("the later message is missing");
-    assert!(error.contains("has a hole"), "{error}");
+    assert!(error.contains("has a gap"), "{error}");
     fs::write(&log[0], sound).expect("repaired");
     let told = run(&restore).await.expect("all is sound again");
     assert!(told.contains(" 1 messages"), "{told}");
+
+    // The log leads from the first backup past a corrupt second one.
+    let mut manifests = files_in("backups", &files_below(&place));
+    manifests.retain(|other| *other != manifest);
+    fs::write(&manifests[0], "corrupt").expect("written");
+    let told = run(&restore[..5]).await.expect_err("a warning");
+    assert!(told.contains("An older backup was used"), "{told}");
+    let node = start(&cluster, &new, &[]).await;
+    assert_eq!(said(&node.client(), &anna, &ben).await, ["later"]);
 }
 
 /// Waits until the log in this place has so many messages.
@@ -267,7 +296,9 @@ async fn one_node_keeps_the_log_and_says_when_it_cannot() {
     says(&client, &anna, &ben, "not kept yet").await;
     let is_told = |node: &Node| {
         let status = node.ask("status").unwrap_or_default();
-        status["warnings"].to_string().contains("log is not kept")
+        status["warnings"]
+            .to_string()
+            .contains("log is not archived")
     };
     wait::until("a warning", PATIENCE, || async {
         cluster.nodes.iter().any(is_told).then_some(())
@@ -407,7 +438,7 @@ async fn scheduled_backups_are_tried_and_old_ones_deleted() {
 }
 
 /// Checks that a node shows the only video, and plays it.
-async fn plays(node: &Node) {
+pub(crate) async fn plays(node: &Node) {
     let feed = node.client().get("/douyin/feed/", &[]).await;
     let url = feed["video_list"][0]["play_url"].as_str().expect("a URL");
     let video = reqwest::get(url).await.expect("an answer");
@@ -439,6 +470,9 @@ async fn videos_are_restored_and_one_old_disk_is_enough() {
     let restore = ["restore", "--with-blobs", "--from", path(&place), "--data"];
     let restore = [&restore[..], &[path(&new), "--s3-path-style"], &bucket].concat();
     let restore = [&restore[..], &["--index", &published]].concat();
+    let forgetful = [&restore[..1], &restore[2..]].concat();
+    let refused = run(&forgetful).await.expect_err("the videos are missing");
+    assert!(refused.contains("add --with-blobs"), "{refused}");
     run(&restore).await.expect("restored");
     plays(&start(&cluster, &new, &bucket[..2]).await).await;
 
@@ -451,7 +485,12 @@ async fn videos_are_restored_and_one_old_disk_is_enough() {
         let refused = refused.expect_err("the directory has later writes");
         assert!(refused.contains("take an older backup"), "{refused}");
     }
+    let before = contents(Path::new(&data));
     run(&restore).await.expect("restored");
+    assert!(
+        before == contents(Path::new(&data)),
+        "the source was changed"
+    );
     let node = start(&cluster, &copy, &[]).await;
     plays(&node).await;
     assert_eq!(said(&node.client(), &anna, &ben).await, ["last words"]);

@@ -2,6 +2,7 @@
 mod admin;
 mod alerts;
 mod app;
+mod backup_histories;
 mod backup_rate;
 mod backups;
 mod bench;

@@ -475,7 +475,8 @@ async fn a_cluster_goes_on_from_its_last_survivor() {
         cluster.run(n);
         cluster.nodes[n].ready().await;
     }
-    let is_whole = |it: &Value| it["voters"] == json!([3, 4, 5]);
+    // The lost voters may have admitted nodes, so a recovery skips their ids.
+    let is_whole = |it: &Value| it["voters"] == json!([3, 1004, 1005]);
     status_when(&cluster.nodes[2], "three voters", is_whole).await;
     cluster.verify().await;
 }

@@ -1,0 +1,299 @@
+//! Backups when a cluster is copied, loses nodes, or loses its S3 server.
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use harness::cluster::{Node, S3};
+use harness::process::path;
+use harness::wait::{self, PATIENCE};
+use serde_json::Value;
+use tests::cluster::{Cluster, server};
+
+use crate::backups::{contents, files_below, run, said, says, start};
+use crate::config::{config, has_risen};
+use crate::replacing::status_when;
+
+/// Waits until everything that `node` has applied is restorable. Returns its status.
+async fn is_saved(node: &Node) -> Value {
+    let applied = node.ask("status").expect("a status")["applied_index"].as_u64();
+    // The archiver runs at once when a setting changes.
+    let every_s = (10 + applied.unwrap_or(0)).to_string();
+    config(node, &["set", "backup.log_every_s", &every_s]).expect("it is set");
+    status_when(node, "the log to be archived", |it| {
+        it["restorable"]["index"].as_u64() >= applied
+    })
+    .await
+}
+
+async fn is_warned(node: &Node, words: &str) {
+    status_when(node, words, |it| it["warnings"].to_string().contains(words)).await;
+}
+
+fn restore<'a>(from: &'a str, data: &'a Path) -> Vec<&'a str> {
+    vec!["restore", "--from", from, "--data", path(data)]
+}
+
+#[tokio::test]
+async fn a_copy_of_a_cluster_is_kept_out_and_both_alert() {
+    let mut cluster = Cluster::start(1).await;
+    let (dir, data) = (cluster.dir.path().to_owned(), cluster.nodes[0].data.clone());
+    has_risen(&cluster.nodes[0]).await;
+    for broken in [
+        data.join("backup"),
+        dir.join("yin.toml/a"),
+        "s3://missing/a".into(),
+    ] {
+        let set = config(&cluster.nodes[0], &["set", "backup.to", path(&broken)]);
+        let error = set.expect_err("the location does not work");
+        assert!(error.contains("cannot store backups"), "{error}");
+    }
+    let client = cluster.nodes[0].client();
+    let [anna, ben] = [client.register("anna").await, client.register("ben").await];
+    let location = dir.join("backups");
+    config(&cluster.nodes[0], &["set", "backup.to", path(&location)]).expect("it is set");
+    is_saved(&cluster.nodes[0]).await;
+
+    // A clean stop archives the rest, and a restore takes it without being asked.
+    says(&client, &anna, &ben, "before the stop").await;
+    run(&["drain", "--wait-s", "0", "--data", path(&data)])
+        .await
+        .expect("drained");
+    let process = cluster.nodes[0].process.as_mut().expect("it ran");
+    process.ended(PATIENCE).await.expect("it ends");
+    let (trial, new) = (dir.join("trial"), dir.join("new"));
+    let told = run(&restore(path(&location), &trial))
+        .await
+        .expect("restored");
+    assert!(told.contains(" 1 messages"), "{told}");
+
+    let copy = dir.join("copy");
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .args([&data, &copy])
+            .status()
+            .expect("cp")
+            .success()
+    );
+    cluster.run(0);
+    cluster.nodes[0].ready().await;
+    says(&cluster.nodes[0].client(), &anna, &ben, "real").await;
+    is_saved(&cluster.nodes[0]).await;
+    let copy = start(&cluster, &copy, &[]).await;
+    says(&copy.client(), &anna, &ben, "test").await;
+    is_warned(&copy, "owns the location").await;
+    is_saved(&cluster.nodes[0]).await;
+    is_warned(&cluster.nodes[0], "a copy of this cluster tried to write").await;
+    let before = contents(&location);
+    let backup = ["backup", "--keep", "1", "--data", path(&copy.data)];
+    run(&backup).await.expect_err("not the owner");
+    let drained = run(&["drain", "--wait-s", "0", "--data", path(&copy.data)]).await;
+    assert!(
+        drained
+            .expect_err("not archived")
+            .contains("not in the backup")
+    );
+    assert!(
+        before == contents(&location),
+        "the copy changed the location"
+    );
+    let told = run(&restore(path(&location), &new))
+        .await
+        .expect_err("a warning");
+    assert!(told.contains("two histories"), "{told}");
+
+    let restored = start(&cluster, &new, &[]).await;
+    assert_eq!(
+        said(&restored.client(), &anna, &ben).await,
+        ["before the stop", "real"]
+    );
+    is_saved(&restored).await;
+    let told = run(&restore(path(&location), &dir.join("third")))
+        .await
+        .expect_err("two clusters");
+    assert!(
+        told.contains("restored from cluster") && told.contains("last write"),
+        "{told}"
+    );
+    run(&["backup", "claim", "--data", path(&data)])
+        .await
+        .expect("claimed");
+    status_when(&cluster.nodes[0], "no warning", |it| {
+        it["warnings"] == serde_json::json!([])
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_recovery_fetches_what_the_backup_and_a_learner_have() {
+    let mut cluster = Cluster::start(3).await;
+    let learner = cluster.add_with(&["--may-vote", "false"]);
+    cluster.nodes[learner].ready().await;
+    let dir = cluster.dir.path().to_owned();
+    let (location, client) = (dir.join("backups"), cluster.nodes[0].client());
+    let [anna, ben] = [client.register("anna").await, client.register("ben").await];
+    config(&cluster.nodes[0], &["set", "backup.node", "3"]).expect("it is set");
+    config(&cluster.nodes[0], &["set", "backup.to", path(&location)]).expect("it is set");
+    is_saved(&cluster.nodes[0]).await;
+
+    // Another node takes over from the archiver, and all nodes say so.
+    cluster.stop(2).await;
+    says(&client, &anna, &ben, "archived").await;
+    is_saved(&cluster.nodes[0]).await;
+    for n in [0, 1, learner] {
+        is_warned(&cluster.nodes[n], "backup.node is 3").await;
+    }
+    let client = cluster.nodes[learner].client();
+    says(&client, &anna, &ben, "only on the learner").await;
+    cluster.kill(0);
+    cluster.kill(1);
+
+    let data = path(&cluster.nodes[2].data).to_owned();
+    run(&["recover", "--data", &data]).await.expect("recovered");
+    cluster.run(2);
+    cluster.nodes[2].ready().await;
+    let client = cluster.nodes[2].client();
+    assert!(
+        client.register("carl").await.id > ben.id + 1_000_000,
+        "ids are skipped"
+    );
+    says(&client, &anna, &ben, "afterwards").await;
+    let is_new = |it: &Value| {
+        it["backup"]["name"]
+            .as_str()
+            .is_some_and(|name| name.contains("-3-2."))
+    };
+    status_when(&cluster.nodes[2], "a backup on the new timeline", is_new).await;
+    is_saved(&cluster.nodes[2]).await;
+    cluster.verify().await;
+    run(&restore(path(&location), &dir.join("new")))
+        .await
+        .expect("restored");
+    let node = start(&cluster, &dir.join("new"), &[]).await;
+    assert_eq!(
+        said(&node.client(), &anna, &ben).await,
+        ["archived", "only on the learner", "afterwards"]
+    );
+}
+
+#[tokio::test]
+async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
+    let mut cluster = Cluster::start(1).await;
+    let dir = cluster.dir.path().to_owned();
+    let (key, wrong, config_file) = (dir.join("key"), dir.join("wrong"), dir.join("yin.toml"));
+    for file in [&key, &wrong] {
+        let told = run(&["backup", "keygen", "--key-file", path(file)])
+            .await
+            .expect("a key");
+        assert!(told.contains("outside the cluster"), "{told}");
+    }
+    let mut second = S3::new(dir.join("second"), dir.join("second.log")).expect("a port");
+    let (address, secret) = (second.address, dir.join("secret"));
+    fs::write(&secret, "second-secret").expect("written");
+    let mut command = server();
+    command
+        .args(["dev", "s3"])
+        .env("YIN_S3_ACCESS_KEY", "second-secret")
+        .env("YIN_S3_SECRET_KEY", "second-secret");
+    second
+        .start(command)
+        .expect("started")
+        .listening(address)
+        .await
+        .expect("it listens");
+    cluster.configure(&format!(
+        "[backup]\nkey_file = {key:?}\n[backup.s3]\nendpoint = \"http://{address}\"\npath_style = true\n\
+         access_key_file = {secret:?}\nsecret_key_file = {secret:?}\n"
+    ));
+    cluster.stop(0).await;
+    cluster.run(0);
+    let node = &cluster.nodes[0];
+    node.ready().await;
+    let client = node.client();
+    let [anna, ben] = [client.register("anna").await, client.register("ben").await];
+    harness::client::answered(
+        "publish",
+        client.publish(&anna, "film", harness::client::clip()).await,
+    );
+    config(node, &["set", "backup.with_blobs", "true"]).expect("it is set");
+    config(node, &["set", "backup.to", "s3://yin/safe"]).expect("it is set");
+    is_saved(node).await;
+    says(&client, &anna, &ben, "a secret").await;
+    cluster.stop(0).await;
+    let stored = files_below(&dir.join("second/yin/safe"));
+    let is_encrypted = |file| {
+        fs::read(file)
+            .expect("a file")
+            .starts_with(b"age-encryption.org/v1")
+    };
+    assert!(
+        stored.len() > 5 && stored.iter().all(is_encrypted),
+        "{stored:?}"
+    );
+
+    cluster.s3.kill();
+    fs::remove_dir_all(dir.join("s3")).expect("the first server is deleted");
+    cluster.start_s3().await;
+    let (new, endpoint) = (dir.join("new"), format!("http://{}", cluster.s3.address));
+    let mut words = restore("s3://yin/safe", &new);
+    words.extend([
+        "--with-blobs",
+        "--config",
+        path(&config_file),
+        "--s3-path-style",
+        "--s3-endpoint",
+        &endpoint,
+    ]);
+    let error = run(&[&words[..], &["--key-file", path(&wrong)]].concat())
+        .await
+        .expect_err("a wrong key");
+    assert!(error.contains("wrong key"), "{error}");
+    run(&words).await.expect("restored");
+    let node = start(&cluster, &new, &[]).await;
+    assert_eq!(said(&node.client(), &anna, &ben).await, ["a secret"]);
+    crate::backups::plays(&node).await;
+}
+
+/// The fixture has two backups by build 3dda11e, and the log between them: one message in each part.
+#[tokio::test]
+async fn backups_from_before_timelines_are_restored() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let fixture = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/fixtures/backup-3dda11e.tar.gz"
+    );
+    assert!(
+        Command::new("tar")
+            .args(["-xzf", fixture, "-C", path(dir.path())])
+            .status()
+            .expect("tar")
+            .success()
+    );
+    let list = run(&[
+        "backup",
+        "list",
+        "--output",
+        "json",
+        "--from",
+        path(dir.path()),
+    ])
+    .await;
+    let list: Value = serde_json::from_str(&list.expect("a list")).expect("JSON");
+    let (first, new) = (
+        list[0]["name"].as_str().expect("a name"),
+        dir.path().join("new"),
+    );
+    for (flags, messages) in [
+        (&["--drill"][..], 2),
+        (&["--backup", first], 1),
+        (&["--backup", first, "--latest"], 2),
+    ] {
+        let told =
+            run(&[&restore(path(dir.path()), &new)[..], &["--dry-run"], flags].concat()).await;
+        let told = told.expect("restored");
+        assert!(
+            told.contains(&format!(" {messages} messages")),
+            "{flags:?}: {told}"
+        );
+    }
+}
