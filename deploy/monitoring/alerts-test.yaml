@@ -309,6 +309,16 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 50h
         exp_samples: [{ labels: '{alertname="YinBackupOld"}', value: 1 }]
+  - name: YinBackupUnhealthy
+    interval: 1m
+    input_series:
+      - { series: 'yin_backup_warnings{job="yin",instance="n1"}', values: '0x4 1x30' }
+      - { series: 'yin_backup_warnings{job="yin",instance="n2"}', values: '0x4 1x30' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 15m }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 25m
+        exp_samples: [{ labels: '{alertname="YinBackupUnhealthy"}', value: 1 }]
   - name: YinBackupFails
     interval: 1m
     input_series:

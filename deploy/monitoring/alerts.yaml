@@ -270,6 +270,15 @@ groups:
           summary: "The latest backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
           description: "`yin status` on the nodes says why none is made. `yin backup` makes one now."
 
+      # The warnings are cluster state, so one alert is enough. The first backup in a location may take a while.
+      - alert: YinBackupUnhealthy
+        expr: max by (job) (yin_backup_warnings) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Recent writes of {{ $labels.job }} may not be restorable"
+          description: "`yin status` on any node says why, and up to which moment a restore is possible."
+
       # A node tries a failed backup again every five minutes. One failure, such as a mistyped place, does not count.
       - alert: YinBackupFails
         expr: increase(yin_backup_failures_total[15m]) >= 2

@@ -20,6 +20,8 @@ use crate::backup::stored_file::Checksum;
 
 /// A segment has about this many bytes at most, unless a single entry is longer.
 const SEGMENT_BYTES: usize = 8 << 20;
+/// The digits of the SHA-256 in a name. Names are short, because some S3 servers allow only 130 bytes in a key.
+const CHECKSUM_DIGITS: usize = 16;
 const HEAD_BYTES: usize = 12;
 
 /// A file with the entries from `first` to `last`, named `FIRST-LAST-SHA256-TIMELINE-DIGEST-DIGEST-TIME`.
@@ -49,7 +51,7 @@ impl Segment {
         let segment = Self {
             timeline: next().parse().ok()?,
             digests: (hex(next())?, hex(next())?),
-            written_ms: next().parse().ok()?,
+            written_ms: hex(next())?,
             first,
             last,
             end: last,
@@ -66,7 +68,7 @@ impl Segment {
         }
         let (first, last) = self.digests;
         format!(
-            "{path}-{}-{first:016x}-{last:016x}-{}",
+            "{path}-{}-{first:012x}-{last:012x}-{:x}",
             self.timeline, self.written_ms
         )
     }
@@ -105,9 +107,9 @@ impl Segment {
     }
 }
 
-/// Returns the first 64 bits of the SHA-256 of an encoded log entry.
+/// Returns the first 48 bits of the SHA-256 of an encoded log entry.
 pub(crate) fn digest(entry: &[u8]) -> u64 {
-    ring::digest::digest(&SHA256, entry).as_ref().get_u64()
+    ring::digest::digest(&SHA256, entry).as_ref().get_uint(6)
 }
 
 /// Archives the entries up to `last` that the location lacks and this node's log has. They must be committed.
@@ -179,7 +181,7 @@ fn build(timeline: TimelineId, entries: &[(u64, Bytes)]) -> Result<Option<(Segme
             end: *last,
             digests: (digest(&entries[0].1), digest(entry)),
             written_ms: stamp.0,
-            sha256: Checksum::of(&bytes),
+            sha256: Checksum::of(&bytes)[..CHECKSUM_DIGITS].to_owned(),
         };
         return Ok(Some((segment, bytes)));
     }
@@ -224,10 +226,7 @@ mod tests {
 
     #[test]
     fn names_are_parsed_as_they_are_written() {
-        for name in [
-            "3-5-a",
-            "3-5-a-2.0000000b-0000000000000001-0000000000000002-9",
-        ] {
+        for name in ["3-5-a", "3-5-a-2.0000000b-000000000001-000000000002-9"] {
             assert_eq!(Segment::parse(name).unwrap().path(), format!("log/{name}"));
         }
         assert_eq!(Segment::parse("3-5"), None);

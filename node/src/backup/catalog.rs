@@ -287,6 +287,23 @@ impl History {
         reach
     }
 
+    /// Returns the digest of the entry `index`, if a segment or a backup ends there and has recorded it.
+    ///
+    /// # Errors
+    /// When the manifest of that backup cannot be read.
+    pub(crate) async fn digest_at(&self, store: &BackupStore, index: u64) -> Result<Option<u64>> {
+        let ends_there = |it: &&Segment| {
+            it.timeline != TimelineId::LEGACY && (it.last, it.end) == (index, index)
+        };
+        if let Some(segment) = self.segments.iter().find(ends_there) {
+            return Ok(Some(segment.digests.1));
+        }
+        match self.backups.iter().find(|name| name.index == index) {
+            Some(name) => Ok(BackupManifest::read(store, name).await?.entry_digest),
+            None => Ok(None),
+        }
+    }
+
     /// Returns the last log index in any backup or segment.
     pub(crate) fn last_index(&self) -> u64 {
         let backups = self.backups.iter().map(|it| it.index);

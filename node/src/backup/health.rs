@@ -173,7 +173,7 @@ fn warnings(
         .collect();
     let (Some(point), Some(confirmed)) = (&status.restorable, status.confirmed) else {
         warnings.push(format!(
-            "nothing can be restored from {location} yet: it has no complete backup of this cluster"
+            "no moment is known to be restorable from {location} yet: `yin backup list` shows its contents"
         ));
         return Ok(warnings);
     };

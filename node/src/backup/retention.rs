@@ -177,7 +177,7 @@ mod tests {
         write_backup(&store, 25, false, ["b", "c"]).await;
         let last = write_backup(&store, 30, true, ["c", "d"]).await;
         for range in ["10-20", "20-30", "30-35"] {
-            let name = format!("log/{range}-a-1-{0:016}-{0:016}-9", 0);
+            let name = format!("log/{range}-a-1-{0:012}-{0:012}-9", 0);
             store.write_whole(&name, Bytes::new()).await.unwrap();
         }
         let unfinished = dir.path().join(FILES).join("e.new");

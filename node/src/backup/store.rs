@@ -232,14 +232,14 @@ impl BackupStore {
         Ok(whole.into())
     }
 
-    /// Returns a short file whose checksum must be `sha256`.
+    /// Returns a short file whose checksum must begin with the digits `sha256`.
     ///
     /// # Errors
     /// As [`BackupStore::read_whole`]. Also when the file is corrupt.
     pub(crate) async fn read_checked(&self, name: &str, sha256: &str) -> Result<Bytes> {
         let bytes = self.read_whole(name).await?;
         ensure!(
-            Checksum::of(&bytes) == sha256,
+            Checksum::of(&bytes).starts_with(sha256),
             "{name} is corrupt: checksum mismatch"
         );
         Ok(bytes)

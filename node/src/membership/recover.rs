@@ -141,9 +141,10 @@ impl Survivor<'_> {
             "Writes may be missing from entry {} on: those that only unreachable nodes had ({silent}).",
             self.committed + 1
         );
+        eprintln!("{loss}");
         if self.flags.dry_run {
             println!(
-                "{loss}\nNothing was changed. Start any other node that still has its data, so that its entries \
+                "Nothing was changed. Start any other node that still has its data, so that its entries \
                  can be fetched."
             );
             return Ok(());
@@ -293,7 +294,6 @@ impl Survivor<'_> {
             );
             return Ok(());
         };
-        let is_superseded = latest.number < *number;
         *number = latest.number.max(*number);
         catalog.check_key(&store).await?;
         let history = catalog.history(cluster_id, &catalog.timeline(&store, latest).await?);
@@ -305,22 +305,21 @@ impl Survivor<'_> {
             !catalog.conflicts.contains(&latest),
             "two clusters with this id have used the location, so it may hold the history of a copy"
         );
-        if is_superseded && latest.number > 0 {
-            return Ok(());
-        }
-        // From the last entry that both have, so that a different history is detected even if it is shorter.
-        let index = self.committed.min(history.last_index().saturating_sub(1));
+        let index = self.committed.min(history.last_index());
         let own = self.stores.log.read(index..index + 1, 1)?.pop();
         let digest = own.map(|(_, entry)| archive::digest(&entry));
+        if let (Some(own), Some(stored)) = (digest, history.digest_at(&store, index).await?) {
+            ensure!(
+                own == stored,
+                "its entry {index} belongs to another history"
+            );
+        }
         let start = Moment {
             index,
             written_ms: 0,
         };
         let chain = plan::follow(&store, &history, start, digest, ReplayTarget::End).await?;
-        if let Some(shortfall) = chain
-            .shortfall
-            .filter(|_| history.last_index() > self.committed)
-        {
+        if let Some(shortfall) = chain.shortfall {
             bail!("it does not continue this node's log: {shortfall}");
         }
         for segment in chain.segments.iter().filter(|_| !self.flags.dry_run) {

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use harness::cluster::{Node, S3};
 use harness::process::path;
-use harness::wait::{self, PATIENCE};
+use harness::wait::PATIENCE;
 use serde_json::Value;
 use tests::cluster::{Cluster, server};
 

@@ -158,4 +158,13 @@ async fn alerts_about_clocks_certificates_and_backups() {
     assert!(tell(node, &backup), "no backup");
     watched.until_silent(&old).await;
     watched.until_silent(&["YinBackupFails"]).await;
+
+    assert!(tell(node, &["config", "set", "backup.to", path(&place)]));
+    std::fs::rename(&place, place.with_extension("away")).expect("moved");
+    std::fs::write(&place, "").expect("the location is a file now");
+    watched
+        .until_firing(&["YinBackupUnhealthy"], async || {})
+        .await;
+    assert!(tell(node, &["config", "set", "backup.to", "--default"]));
+    watched.until_silent(&["YinBackupUnhealthy"]).await;
 }
