@@ -297,7 +297,7 @@ impl Backups {
         options: &BackupOptions,
     ) -> Result<Option<Duration>> {
         let survey = self.shared.survey.borrow().clone();
-        let location = options.location().ok().flatten();
+        let location = options.location().map_err(anyhow::Error::msg)?;
         let Some(survey) = survey.filter(|it| Some(&it.location) == location.as_ref()) else {
             return Ok(None);
         };

@@ -134,7 +134,8 @@ fn resolve(path: &Path) -> PathBuf {
 
 /// Returns whether `path` is the data directory of any node, or lies in a folder that the node clears.
 fn is_cleared(path: &Path) -> bool {
-    let is_data = |folder: &Path| folder.join("identity.json").exists();
+    // A folder that this user cannot read is no data directory of a node of this user.
+    let is_data = |folder: &Path| matches!(folder.join("identity.json").try_exists(), Ok(true));
     let is_working_folder = |folder: &Path| {
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         (CLEARED.contains(&&*name) || name.starts_with("damaged-"))

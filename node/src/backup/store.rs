@@ -385,7 +385,10 @@ pub(crate) async fn write_file(
         bail!("{} is no path of a file", path.display());
     };
     let what = || format!("writing {}", path.display());
-    let created = directory.ancestors().take_while(|it| !it.exists()).count();
+    let created = directory
+        .ancestors()
+        .take_while(|it| matches!(it.try_exists(), Ok(false)))
+        .count();
     fs::create_dir_all(directory).await.with_context(what)?;
     // Another node may write the same file at the same time.
     let number = u64::from_ne_bytes(random::bytes());

@@ -17,6 +17,8 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
         &[
             "api",
             "gossip",
+            // For its tests only.
+            "harness",
             "load",
             "media",
             "model",

@@ -118,7 +118,10 @@ fn settings_without_example(path: &str, source: &str, example: &str) -> Vec<Stri
     });
     let fields = structs.flat_map(|item| {
         let body = item.split("\n}").next().unwrap_or_default();
-        body.lines().filter_map(|line| {
+        // No file can set a field that serde skips.
+        let lines = body.lines().zip(body.lines().skip(1));
+        let lines = lines.filter(|(before, _)| before.trim() != "#[serde(skip)]");
+        lines.filter_map(|(_, line)| {
             let field = line
                 .trim()
                 .strip_prefix("pub")?
