@@ -245,7 +245,7 @@ impl Backups {
         let failure = archived.flatten().err().map(|error| format!("{error:#}"));
         match &failure {
             Some(error) if is_archiver => {
-                tracing::error!(error, "the latest writes are not in the backup")
+                tracing::error!(error, "the latest writes are not in the backup");
             }
             Some(error) => tracing::warn!(error, "the rest of the log is left to the archiver"),
             None => {}

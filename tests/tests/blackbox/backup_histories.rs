@@ -3,13 +3,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use harness::client::{Login, answered, clip};
 use harness::cluster::{Node, S3};
 use harness::process::path;
 use harness::wait::PATIENCE;
 use serde_json::Value;
 use tests::cluster::{Cluster, server};
 
-use crate::backups::{contents, files_below, run, said, says, start};
+use crate::backups::{contents, files_below, plays, run, said, says, start};
 use crate::config::{config, has_risen};
 use crate::replacing::status_when;
 
@@ -60,7 +61,7 @@ async fn a_copy_of_a_cluster_is_kept_out_and_both_alert() {
         .expect("drained");
     let process = cluster.nodes[0].process.as_mut().expect("it ran");
     process.ended(PATIENCE).await.expect("it ends");
-    let (trial, new) = (dir.join("trial"), dir.join("new"));
+    let trial = dir.join("trial");
     let told = run(&restore(path(&location), &trial))
         .await
         .expect("restored");
@@ -97,25 +98,32 @@ async fn a_copy_of_a_cluster_is_kept_out_and_both_alert() {
         before == contents(&location),
         "the copy changed the location"
     );
-    let told = run(&restore(path(&location), &new))
+    restores_the_owner(&cluster, &location, &anna, &ben).await;
+}
+
+/// Restores the contested location, which then holds two clusters. A claim ends the original's warning.
+async fn restores_the_owner(cluster: &Cluster, location: &Path, anna: &Login, ben: &Login) {
+    let (dir, data) = (cluster.dir.path(), &cluster.nodes[0].data);
+    let new = dir.join("new");
+    let told = run(&restore(path(location), &new))
         .await
         .expect_err("a warning");
     assert!(told.contains("two histories"), "{told}");
 
-    let restored = start(&cluster, &new, &[]).await;
+    let restored = start(cluster, &new, &[]).await;
     assert_eq!(
-        said(&restored.client(), &anna, &ben).await,
+        said(&restored.client(), anna, ben).await,
         ["before the stop", "real"]
     );
     is_saved(&restored).await;
-    let told = run(&restore(path(&location), &dir.join("third")))
+    let told = run(&restore(path(location), &dir.join("third")))
         .await
         .expect_err("two clusters");
     assert!(
         told.contains("restored from cluster") && told.contains("last write"),
         "{told}"
     );
-    run(&["backup", "claim", "--data", path(&data)])
+    run(&["backup", "claim", "--data", path(data)])
         .await
         .expect("claimed");
     status_when(&cluster.nodes[0], "no warning", |it| {
@@ -176,17 +184,9 @@ async fn a_recovery_fetches_what_the_backup_and_a_learner_have() {
     );
 }
 
-#[tokio::test]
-async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
-    let mut cluster = Cluster::start(1).await;
-    let dir = cluster.dir.path().to_owned();
-    let (key, wrong, config_file) = (dir.join("key"), dir.join("wrong"), dir.join("yin.toml"));
-    for file in [&key, &wrong] {
-        let told = run(&["backup", "keygen", "--key-file", path(file)])
-            .await
-            .expect("a key");
-        assert!(told.contains("outside the cluster"), "{told}");
-    }
+/// Starts an S3 server with its own credentials, and configures it and `key` for the backups of `cluster`.
+async fn use_second_server(cluster: &Cluster, key: &Path) -> S3 {
+    let dir = cluster.dir.path();
     let mut second = S3::new(dir.join("second"), dir.join("second.log")).expect("a port");
     let (address, secret) = (second.address, dir.join("secret"));
     fs::write(&secret, "second-secret").expect("written");
@@ -205,16 +205,28 @@ async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
         "[backup]\nkey_file = {key:?}\n[backup.s3]\nendpoint = \"http://{address}\"\npath_style = true\n\
          access_key_file = {secret:?}\nsecret_key_file = {secret:?}\n"
     ));
+    second
+}
+
+#[tokio::test]
+async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
+    let mut cluster = Cluster::start(1).await;
+    let dir = cluster.dir.path().to_owned();
+    let (key, wrong, config_file) = (dir.join("key"), dir.join("wrong"), dir.join("yin.toml"));
+    for file in [&key, &wrong] {
+        let told = run(&["backup", "keygen", "--key-file", path(file)])
+            .await
+            .expect("a key");
+        assert!(told.contains("outside the cluster"), "{told}");
+    }
+    let _second = use_second_server(&cluster, &key).await;
     cluster.stop(0).await;
     cluster.run(0);
     let node = &cluster.nodes[0];
     node.ready().await;
     let client = node.client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];
-    harness::client::answered(
-        "publish",
-        client.publish(&anna, "film", harness::client::clip()).await,
-    );
+    answered("publish", client.publish(&anna, "film", clip()).await);
     config(node, &["set", "backup.with_blobs", "true"]).expect("it is set");
     config(node, &["set", "backup.to", "s3://yin/safe"]).expect("it is set");
     is_saved(node).await;
@@ -251,7 +263,7 @@ async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
     run(&words).await.expect("restored");
     let node = start(&cluster, &new, &[]).await;
     assert_eq!(said(&node.client(), &anna, &ben).await, ["a secret"]);
-    crate::backups::plays(&node).await;
+    plays(&node).await;
 }
 
 /// The fixture has two backups by build 3dda11e, and the log between them: one message in each part.
