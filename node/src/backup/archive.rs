@@ -4,9 +4,11 @@
 //! bytes of the entry, and so on. Segments are chained by content: the first entry of each repeats the last
 //! entry of a segment or a backup. A segment ends with a command, whose random request id makes that entry
 //! unique to one history.
+use std::ops::Range;
+
 use anyhow::{Context as _, Result, ensure};
 use bytes::{Buf as _, Bytes};
-use model::timeline::TimelineId;
+use model::timeline::{Timeline, TimelineId};
 use raft::refounding::entry_stamp;
 use ring::digest::SHA256;
 use storage::log::LogStore as _;
@@ -122,9 +124,33 @@ pub(crate) async fn extend(
     last: u64,
     pace: &Pace,
 ) -> Result<()> {
-    let Some(mut first) = first_missing(source, owned)? else {
-        return Ok(());
+    // After an upgrade, the legacy segments continue up to the first backup that has a timeline.
+    let legacy = Timeline {
+        id: TimelineId::LEGACY,
+        ..Timeline::default()
     };
+    let mut ranges = vec![(owned.timeline.clone(), last)];
+    if owned.timeline == Timeline::default() {
+        let first_backup = owned.history().backups.first().map(|name| name.index);
+        ranges.push((legacy, last.min(first_backup.unwrap_or(last))));
+    }
+    for (timeline, last) in ranges {
+        if let Some(first) = first_missing(source, owned, &timeline)? {
+            copy(source, owned, timeline.id, first..last, pace).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes segments that begin with the entry `range.start`, and end no later than the entry `range.end`.
+async fn copy(
+    source: &BackupSource,
+    owned: &mut OwnedLocation,
+    timeline: TimelineId,
+    range: Range<u64>,
+    pace: &Pace,
+) -> Result<()> {
+    let (mut first, last) = (range.start, range.end);
     while first < last {
         let log = source.stores.log.clone();
         let reading = tokio::task::spawn_blocking(move || {
@@ -135,7 +161,7 @@ pub(crate) async fn extend(
             std::io::Result::Ok(entries)
         });
         let entries = reading.await?.context("reading the log")?;
-        let Some((segment, bytes)) = build(owned.timeline.id, &entries)? else {
+        let Some((segment, bytes)) = build(timeline, &entries)? else {
             break;
         };
         source.check_room(&owned.store, bytes.len() as u64)?;
@@ -149,13 +175,17 @@ pub(crate) async fn extend(
 
 /// Returns the entry with which the next segment begins. The backup before the latest counts, so that moments
 /// between the two can be restored. So does a running backup, because the log may be purged before its end.
-fn first_missing(source: &BackupSource, owned: &OwnedLocation) -> Result<Option<u64>> {
-    let history = owned.history();
+fn first_missing(
+    source: &BackupSource,
+    owned: &OwnedLocation,
+    timeline: &Timeline,
+) -> Result<Option<u64>> {
+    let history = owned.catalog.history(&owned.cluster_id, timeline);
     let running = owned
         .catalog
         .begun
         .last()
-        .filter(|name| name.timeline == owned.timeline.id);
+        .filter(|name| name.timeline == timeline.id);
     let backups = history.backups.iter().rev().take(2).chain(running);
     let mut ends: Vec<u64> = backups.map(|name| history.reach(name).index).collect();
     ends.sort_unstable();
@@ -174,6 +204,11 @@ fn build(timeline: TimelineId, entries: &[(u64, Bytes)]) -> Result<Option<(Segme
             continue;
         };
         let bytes = encode(&entries[..=place])?;
+        // Older builds read legacy segments, and expect the whole checksum.
+        let mut sha256 = Checksum::of(&bytes);
+        if timeline != TimelineId::LEGACY {
+            sha256.truncate(CHECKSUM_DIGITS);
+        }
         let segment = Segment {
             timeline,
             first: entries[0].0,
@@ -181,7 +216,7 @@ fn build(timeline: TimelineId, entries: &[(u64, Bytes)]) -> Result<Option<(Segme
             end: *last,
             digests: (digest(&entries[0].1), digest(entry)),
             written_ms: stamp.0,
-            sha256: Checksum::of(&bytes)[..CHECKSUM_DIGITS].to_owned(),
+            sha256,
         };
         return Ok(Some((segment, bytes)));
     }

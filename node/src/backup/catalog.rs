@@ -7,6 +7,7 @@
 //! CLUSTER/files/SHA-256            a file of the state, or a video; backups share these
 //! CLUSTER/log/FIRST-LAST-SHA-256-… a segment of the log
 //! CLUSTER/conflicts/2.9f3c01ab     a copy of the cluster found this timeline here, and stopped writing
+//! CLUSTER/resets/2.9f3c01ab        this timeline found its earlier backups gone
 //! ```
 //!
 //! Each file contains its checksum or is named after it. Builds before feature level 6 wrote no timelines; their
@@ -26,6 +27,7 @@ pub(crate) const BACKUPS: &str = "backups";
 pub(crate) const BEGUN: &str = "begun";
 pub(crate) const CONFLICTS: &str = "conflicts";
 pub(crate) const LOG: &str = "log";
+pub(crate) const RESETS: &str = "resets";
 pub(crate) const TIMELINES: &str = "timelines";
 
 /// The format of the time in a name, which is UTC.
@@ -60,6 +62,7 @@ pub(crate) struct Catalog {
     pub(crate) begun: Vec<BackupName>,
     pub(crate) segments: Vec<Segment>,
     pub(crate) conflicts: BTreeSet<TimelineId>,
+    pub(crate) resets: BTreeSet<TimelineId>,
 }
 
 /// The backups and segments of one timeline, with those that it shares with its ancestors.
@@ -141,6 +144,7 @@ impl Catalog {
             segments: store.parse_names(LOG, Segment::parse).await?,
             timelines: store.parse_names(TIMELINES, timeline).await?,
             conflicts: store.parse_names(CONFLICTS, timeline).await?,
+            resets: store.parse_names(RESETS, timeline).await?,
         })
     }
 

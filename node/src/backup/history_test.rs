@@ -222,7 +222,13 @@ impl World {
             keep: 2,
             ..BackupOptions::default()
         };
-        let result = tasks::archive_log(&source, &self.location, &options, true).await;
+        let result = tasks::archive_log(
+            &source,
+            &self.location,
+            &options,
+            tasks::Depth::Contents(WITHIN),
+        )
+        .await;
         tasks::report_archiving(&source, &self.location, &result)
             .await
             .unwrap();
@@ -449,6 +455,9 @@ async fn start(data: &Path, clock: Arc<ShiftedClock>) -> BackupSource {
     };
     let (replica, _) = Replica::start(Options::new(me), parts).await.unwrap();
     bootstrap::bootstrap_cluster(&directory, &identity, &replica, address_of(peer))
+        .await
+        .unwrap();
+    recover::retire_former(&directory, &replica, me)
         .await
         .unwrap();
     let source = BackupSource {

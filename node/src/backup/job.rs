@@ -23,7 +23,7 @@ use crate::backup::make::{self, BackupOrder, BackupProgress};
 use crate::backup::options::BackupOptions;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupAccess;
-use crate::backup::tasks::{self, Survey};
+use crate::backup::tasks::{self, Depth, Survey};
 use crate::backup::{drill, retention};
 use crate::serve::settings::ClusterSettings;
 
@@ -37,8 +37,9 @@ const RETRY_S: u64 = 10;
 /// With this many new log entries, archiving does not wait for its interval. A node keeps only 20,000 that are
 /// older than its latest snapshot (`raft.keep_entries`).
 const BACKLOG_MAX: u64 = 5_000;
-/// With copies of videos the listing of all files is long, so it is made only this often.
-const LIST_FILES_EVERY: Duration = Duration::from_secs(3_600);
+/// How often, and for how long, a round of archiving reads the contents of the location.
+const READ_EVERY: Duration = Duration::from_secs(3_600);
+const READ_WITHIN: Duration = Duration::from_secs(30);
 /// After its start, a node takes members that gossip has not reported yet to be alive for this long.
 const GOSSIP_WITHIN: Duration = Duration::from_secs(10);
 /// How long a stopping node tries to archive the rest of the log, and to record that.
@@ -359,7 +360,8 @@ impl Backups {
             }
             record(source, events).await;
             if made.is_ok() && job.duty(&options).await.is_some() {
-                self.archive_once(job, &order.to, &options, false).await;
+                self.archive_once(job, &order.to, &options, Depth::Manifest)
+                    .await;
             }
         }
         let is_complete = made.is_ok();
@@ -376,9 +378,9 @@ impl Backups {
     async fn archive_log(&self, job: &BackupJob) {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // The settings at the latest round, and its time; the time of the latest complete listing.
+        // The settings at the latest round, and its time; when contents were last read.
         let mut latest: Option<(BackupOptions, Instant)> = None;
-        let mut listed: Option<Instant> = None;
+        let mut read: Option<Instant> = None;
         loop {
             ticks.tick().await;
             let options = job.options();
@@ -403,15 +405,17 @@ impl Backups {
             if is_early && backlog < BACKLOG_MAX {
                 continue;
             }
-            let is_thorough = !is_in_order
-                || !options.with_blobs
-                || listed.is_none_or(|time| time.elapsed() >= LIST_FILES_EVERY);
-            if is_thorough {
-                listed = Some(Instant::now());
-            }
+            let depth = if !is_in_order || read.is_none_or(|time| time.elapsed() >= READ_EVERY) {
+                read = Some(Instant::now());
+                Depth::Contents(READ_WITHIN)
+            } else if options.with_blobs {
+                // With copies of the videos, the listing of all files is long.
+                Depth::Manifest
+            } else {
+                Depth::Names
+            };
             latest = Some((options.clone(), Instant::now()));
-            self.archive_once(job, &location, &options, is_thorough)
-                .await;
+            self.archive_once(job, &location, &options, depth).await;
         }
     }
 
@@ -420,10 +424,10 @@ impl Backups {
         job: &BackupJob,
         location: &BackupLocation,
         options: &BackupOptions,
-        is_thorough: bool,
+        depth: Depth,
     ) {
         let _round = self.shared.archiving.lock().await;
-        let result = tasks::archive_log(&job.source, location, options, is_thorough).await;
+        let result = tasks::archive_log(&job.source, location, options, depth).await;
         let reported = tasks::report_archiving(&job.source, location, &result).await;
         let failure = result.as_ref().err().map(tasks::archiving_failure);
         if let Some(error) = &failure {

@@ -16,7 +16,7 @@ use model::timeline::{self, Cause, StartTimeline, Timeline, TimelineId};
 use storage::state::SharedView;
 
 use crate::backup::archive;
-use crate::backup::catalog::{CONFLICTS, Catalog, History, TIMELINES};
+use crate::backup::catalog::{CONFLICTS, Catalog, History, RESETS, TIMELINES};
 use crate::backup::location::BackupLocation;
 use crate::backup::manifest::{self, BackupManifest};
 use crate::backup::source::BackupSource;
@@ -172,6 +172,20 @@ pub(crate) async fn acquire(
             );
         }
         bail!(NotOwner::Foreign(evidence));
+    }
+    // A directory that another node wrote to may be on that node's own disk.
+    let was_written = backup::status(&reading.view)?
+        .restorable
+        .is_some_and(|point| {
+            point.location == location.to_string()
+                && (point.node == source.me || owned.store.directory().is_none())
+        });
+    if was_written && owned.catalog.end().is_none() && owned.catalog.resets.insert(id) {
+        let note = "The earlier backups of this cluster had disappeared from this location.\n";
+        owned
+            .store
+            .write_whole(&format!("{RESETS}/{id}"), note.into())
+            .await?;
     }
     if !is_legacy && owned.catalog.timelines.insert(id) {
         manifest::write_json(&owned.store, &format!("{TIMELINES}/{id}"), &owned.timeline).await?;

@@ -81,8 +81,9 @@ pub(crate) async fn plan(root: &BackupStore, selection: &Selection, pace: &Pace)
                 "timeline {id} has no complete backup: this one is from before the upgrade"
             ));
         }
+    } else {
+        notes.extend(abandoned(catalog, &history));
     }
-    notes.extend(abandoned(catalog, &history));
 
     let (name, manifest) = first_intact(&store, &history, selection, pace, &mut warnings).await?;
     level::check(manifest.level).map_err(|Fault(why)| anyhow!(why))?;
@@ -107,7 +108,8 @@ pub(crate) async fn plan(root: &BackupStore, selection: &Selection, pace: &Pace)
             chain.end
         ));
     }
-    if let (Some(_), Some(newest)) = (chain.left_out, history.backups.last()) {
+    let newest = history.backups.last().filter(|it| it.timeline == id);
+    if let (Some(_), Some(newest)) = (chain.left_out, newest) {
         notes.push(format!(
             "--latest would restore up to {}",
             history.reach(newest)

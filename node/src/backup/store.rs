@@ -256,6 +256,20 @@ impl BackupStore {
         Ok(())
     }
 
+    /// Checks that a file is not truncated, without reading it. Encryption only adds bytes.
+    ///
+    /// # Errors
+    /// When it is missing or too short, or the disk or the bucket fails.
+    pub(crate) async fn check_size(&self, file: &StoredFile) -> Result<()> {
+        let name = file.name();
+        let bytes = match &self.backend {
+            Backend::Directory(path) => fs::metadata(path.join(&name)).await?.len(),
+            Backend::Bucket { blobs, folder } => blobs.size(&join(folder, &name)).await?,
+        };
+        ensure!(bytes >= file.bytes, "{name} is truncated");
+        Ok(())
+    }
+
     /// Writes a file, completely or not at all. The caller must read it back.
     ///
     /// # Errors

@@ -1,13 +1,15 @@
 //! The steps that keep a cluster's backups current. Each records its result in the cluster's state. `job`
 //! decides when, and on which node, they run.
-use anyhow::{Context as _, Result};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
 use model::backup::{self, BackupEvent, BackupFailure, BackupTask, RestorePoint};
 use model::level;
 use model::time::{self, Timestamp};
 use model::timeline::TimelineId;
+use raft::refounding::ReplayTarget;
 use storage::state::SharedView;
 
-use crate::backup::archive;
 use crate::backup::catalog::{BackupName, Moment};
 use crate::backup::location::BackupLocation;
 use crate::backup::make::{self, BackupOrder};
@@ -17,6 +19,20 @@ use crate::backup::ownership::{self, NotOwner, OwnedLocation};
 use crate::backup::pace::Pace;
 use crate::backup::retention::Retention;
 use crate::backup::source::BackupSource;
+use crate::backup::{archive, plan};
+
+/// How long a stopping node reads the latest backup before it takes the rest to be intact.
+const FINAL_CHECK_WITHIN: Duration = Duration::from_secs(4);
+
+/// How closely a round of archiving checks the latest backup. Each depth includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Depth {
+    Manifest,
+    /// All its files exist.
+    Names,
+    /// The files of the state are not truncated, and the log after it is intact, as far as this time allows.
+    Contents(Duration),
+}
 
 /// What one round of archiving found in the location.
 #[derive(Clone, Debug)]
@@ -32,10 +48,11 @@ pub(crate) struct Survey {
     is_current: bool,
     /// The latest backup that counts toward `backup.keep`, or else the latest of any kind.
     scheduled: Option<BackupName>,
-    is_contested: bool,
+    /// What an operator has to acknowledge with `yin backup claim`.
+    incident: Option<&'static str>,
 }
 
-/// Archives the log, and checks the latest backup: with `is_thorough`, that all its files exist.
+/// Archives the log, and checks the latest backup.
 ///
 /// # Errors
 /// [`NotOwner`]. Also when the log or the location fails.
@@ -43,7 +60,7 @@ pub(crate) async fn archive_log(
     source: &BackupSource,
     location: &BackupLocation,
     options: &BackupOptions,
-    is_thorough: bool,
+    depth: Depth,
 ) -> Result<Survey> {
     let mut owned = ownership::acquire(source, location).await?;
     let applied = owned.applied;
@@ -61,14 +78,14 @@ pub(crate) async fn archive_log(
             .rfind(|it| it.is_scheduled)
             .or(backups.last())
             .cloned(),
-        is_contested: owned.catalog.conflicts.contains(&owned.timeline.id),
+        incident: incident(&owned),
     };
     let Some(newest) = history.backups.last() else {
         survey.defect = Some("the location has no complete backup of this cluster".to_owned());
         return Ok(survey);
     };
     let reach = history.reach(newest);
-    match check_backup(&owned, newest, is_thorough).await {
+    match check_backup(&owned, newest, depth).await {
         Ok(manifest) => {
             let written_ms = if reach.index == newest.index {
                 manifest.written_ms
@@ -93,16 +110,57 @@ pub(crate) async fn archive_log(
     Ok(survey)
 }
 
+fn incident(owned: &OwnedLocation) -> Option<&'static str> {
+    let OwnedLocation {
+        catalog, timeline, ..
+    } = owned;
+    let conflict = catalog.conflicts.contains(&timeline.id).then_some(
+        "a copy of this cluster tried to write to the backup location, and was kept out. Stop the copy or change \
+         its backup.to, then run `yin backup claim` on the original",
+    );
+    conflict.or(catalog.resets.contains(&timeline.id).then_some(
+        "all earlier backups have disappeared from the backup location, so earlier moments cannot be restored. \
+         Check its mount or lifecycle rules, then run `yin backup claim`",
+    ))
+}
+
 async fn check_backup(
     owned: &OwnedLocation,
     name: &BackupName,
-    is_thorough: bool,
+    depth: Depth,
 ) -> Result<BackupManifest> {
     let manifest = BackupManifest::read(&owned.store, name).await?;
-    if is_thorough {
+    if depth != Depth::Manifest {
         make::check_is_complete(&owned.store, &manifest).await?;
     }
+    if let Depth::Contents(within) = depth {
+        let checking = tokio::time::timeout(within, check_contents(owned, &manifest));
+        // What is too large for this time is left to test restores.
+        checking.await.unwrap_or(Ok(()))?;
+    }
     Ok(manifest)
+}
+
+async fn check_contents(owned: &OwnedLocation, manifest: &BackupManifest) -> Result<()> {
+    for file in &manifest.files {
+        owned.store.check_size(file).await?;
+    }
+    let start = Moment {
+        index: manifest.index,
+        written_ms: manifest.written_ms,
+    };
+    let history = owned.history();
+    let chain = plan::follow(
+        &owned.store,
+        &history,
+        start,
+        manifest.entry_digest,
+        ReplayTarget::End,
+    );
+    match chain.await?.shortfall {
+        Some(shortfall) => bail!(shortfall),
+        None => Ok(()),
+    }
 }
 
 /// Records the result of [`archive_log`] in the cluster's state.
@@ -122,12 +180,8 @@ pub(crate) async fn report_archiving(
     };
     let mut events = vec![outcome(source, location, BackupTask::Archive, failure)];
     if let Ok(survey) = result {
-        let contested = survey.is_contested.then(|| {
-            "a copy of this cluster tried to write to the backup location, and was kept out. Stop the copy or \
-             change its backup.to, then run `yin backup claim` on the original"
-                .to_owned()
-        });
-        events.push(outcome(source, location, BackupTask::Ownership, contested));
+        let incident = survey.incident.map(str::to_owned);
+        events.push(outcome(source, location, BackupTask::Ownership, incident));
         events.extend(survey.restorable.map(|moment| {
             BackupEvent::Archived(RestorePoint {
                 location: location.to_string(),
@@ -180,7 +234,14 @@ pub(crate) async fn archive_rest(
     location: &BackupLocation,
     options: &BackupOptions,
 ) -> Result<Option<Survey>> {
-    match archive_log(source, location, options, false).await {
+    match archive_log(
+        source,
+        location,
+        options,
+        Depth::Contents(FINAL_CHECK_WITHIN),
+    )
+    .await
+    {
         // Another node has archived more than this one has.
         Err(error) if matches!(error.downcast_ref(), Some(NotOwner::Behind)) => Ok(None),
         Ok(Survey {

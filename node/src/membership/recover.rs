@@ -123,7 +123,12 @@ impl Survivor<'_> {
             "node {me} has all up to log entry {}, which is of term {}",
             own.last_index, own.term
         );
-        self.find_running_nodes(endpoint).await?;
+        let voters = self.find_running_nodes(endpoint).await?.voters;
+        ensure!(
+            directory.former_voters()?.is_none() || voters != BTreeSet::from([me]),
+            "this node was recovered already, so it cannot fetch entries any more: start it. If another node has \
+             more recent data, do not start this one; stop that node and recover from its data instead"
+        );
         if !self.flags.dry_run {
             quorum_recovery::prepare(&*self.stores.log, &self.state).await?;
         }

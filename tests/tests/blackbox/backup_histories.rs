@@ -158,6 +158,10 @@ async fn a_recovery_fetches_what_the_backup_and_a_learner_have() {
 
     let data = path(&cluster.nodes[2].data).to_owned();
     run(&["recover", "--data", &data]).await.expect("recovered");
+    let again = run(&["recover", "--data", &data])
+        .await
+        .expect_err("it would ignore running nodes");
+    assert!(again.contains("recovered already"), "{again}");
     cluster.run(2);
     cluster.nodes[2].ready().await;
     let client = cluster.nodes[2].client();
@@ -308,4 +312,39 @@ async fn backups_from_before_timelines_are_restored() {
             "{flags:?}: {told}"
         );
     }
+}
+
+#[tokio::test]
+async fn files_that_are_truncated_or_gone_are_reported() {
+    let mut cluster = Cluster::start(1).await;
+    let (location, node) = (cluster.dir.path().join("backups"), &cluster.nodes[0]);
+    config(node, &["set", "backup.to", path(&location)]).expect("it is set");
+    is_saved(node).await;
+    // As if a network file system had been unmounted.
+    fs::rename(&location, location.with_extension("gone")).expect("moved");
+    is_saved(node).await;
+    is_warned(node, "have disappeared").await;
+
+    for folder in ["files", "log"] {
+        let node = &cluster.nodes[0];
+        is_saved(node).await;
+        is_saved(node).await;
+        let mut files = files_below(&location);
+        files.retain(|file| file.parent().is_some_and(|it| it.ends_with(folder)));
+        for file in files {
+            fs::write(file, "").expect("truncated");
+        }
+        let drained = run(&["drain", "--wait-s", "0", "--data", path(&node.data)]).await;
+        assert!(drained.expect_err(folder).contains("not in the backup"));
+        let process = cluster.nodes[0].process.as_mut().expect("it ran");
+        process.ended(PATIENCE).await.expect("it ends");
+        // The next start makes a new backup.
+        cluster.run(0);
+        cluster.nodes[0].ready().await;
+        is_saved(&cluster.nodes[0]).await;
+    }
+    let new = cluster.dir.path().join("new");
+    run(&restore(path(&location), &new))
+        .await
+        .expect("restored");
 }
