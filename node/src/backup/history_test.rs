@@ -126,7 +126,7 @@ impl World {
             println!("site {site}: step {step}");
             match step {
                 0..6 => self.write(site).await,
-                6..9 => self.archive(site).await,
+                6..9 => self.archive(site, false).await,
                 9 => self.back_up(site, None, false).await,
                 10 => self.back_up(site, Some(Retention::Latest(1)), false).await,
                 11 => self.back_up(site, None, true).await,
@@ -212,11 +212,7 @@ impl World {
     }
 
     /// One round of the archiver, and the backup that is due after it.
-    async fn archive(&mut self, site: usize) {
-        self.archive_as(site, false).await;
-    }
-
-    async fn archive_as(&mut self, site: usize, may_abandon: bool) {
+    async fn archive(&mut self, site: usize, may_abandon: bool) {
         let source = self.start(site).await;
         let options = BackupOptions {
             keep: 2,
@@ -315,7 +311,7 @@ impl World {
         } else if saved.starts_with(&self.sites[site].writes) {
             self.sites[site].writes.clone_from(&saved);
         }
-        self.archive_as(site, flags.force).await;
+        self.archive(site, flags.force).await;
         let view = self.start(site).await.stores.state.read().unwrap().view;
         self.sites[site].check(&view);
         drop(view);
@@ -388,7 +384,7 @@ impl World {
         drop(view);
         self.write_with_new_id(new, &saved).await;
         if new < SITES_MAX && self.rng.in_thousand(300) {
-            self.archive(new).await;
+            self.archive(new, false).await;
         } else {
             self.sites.remove(new).stop().await;
         }
