@@ -156,7 +156,16 @@ pub(crate) struct DataDirectory {
     path: PathBuf,
     /// Locked while `identity.json` is changed.
     changing: Mutex<()>,
-    _lock: File,
+    lock: File,
+}
+
+impl Drop for DataDirectory {
+    fn drop(&mut self) {
+        // Closing the file is not enough: a process that is being forked also has it open for a moment.
+        if let Err(error) = rustix::fs::flock(&self.lock, rustix::fs::FlockOperation::Unlock) {
+            tracing::warn!(%error, "the data directory stays locked until the process ends");
+        }
+    }
 }
 
 impl DataDirectory {
@@ -187,7 +196,7 @@ impl DataDirectory {
         Ok(Self {
             path: path.to_owned(),
             changing: Mutex::default(),
-            _lock: lock,
+            lock,
         })
     }
 
