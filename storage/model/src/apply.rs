@@ -15,7 +15,7 @@ use crate::key;
 use crate::overlay::{Changes, Overlay};
 use crate::read::Read;
 use crate::time::Timestamp;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// How long a reply is remembered after its request was issued, by request time, in milliseconds.
@@ -91,7 +91,7 @@ fn apply_on<'a, V: View>(
     let memory = key::Request { issued, request };
     // Repeats are rare, so the engine need not cache this answer.
     if let Some(reply) = db.read_once(&memory)? {
-        return Ok((db, reply.into_answer()));
+        return Ok((db, reply.into_client_reply()));
     }
     let totals = db.read(&key::Watermarks {})?.unwrap_or_default();
     if is_forgotten(issued, totals.request_time) {
@@ -105,7 +105,7 @@ fn apply_on<'a, V: View>(
         Err(Error::Fault(fault)) => return Err(fault),
     };
     db.put(&memory, &reply);
-    Ok((db, reply.into_answer()))
+    Ok((db, reply.into_client_reply()))
 }
 
 /// Returns whether a request issued at `issued` is forgotten at the request time `now`.
@@ -113,7 +113,7 @@ pub(crate) fn is_forgotten(issued: Timestamp, now: Timestamp) -> bool {
     issued.0.saturating_add(REPEAT_HORIZON_MS) < now.0
 }
 
-fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operation) -> Answer {
+fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operation) -> RuleResult {
     let needed = operation.level();
     if at.totals.level < needed {
         return Err(Rejection::LevelTooLow { needed }.into());
@@ -124,40 +124,5 @@ fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }
-    dispatch(at, operation)
-}
-
-pub(crate) fn dispatch(at: &mut Transaction<'_, impl View>, operation: Operation) -> Answer {
-    match operation {
-        Operation::Register(it) => it.apply(at),
-        Operation::Login(it) => it.apply(at),
-        Operation::Logout(it) => it.apply(at),
-        Operation::Publish(it) => it.apply(at),
-        Operation::Like(it) => it.apply(at),
-        Operation::Unlike(it) => it.apply(at),
-        Operation::AddComment(it) => it.apply(at),
-        Operation::DeleteComment(it) => it.apply(at),
-        Operation::Follow(it) => it.apply(at),
-        Operation::Unfollow(it) => it.apply(at),
-        Operation::SendMessage(it) => it.apply(at),
-        Operation::RetireBlob(it) => it.apply(at),
-        Operation::Sweep(it) => it.apply(at),
-        Operation::Found(it) => it.apply(at),
-        Operation::CreateJoinToken(it) => it.apply(at),
-        Operation::AdmitNode(it) => it.apply(at),
-        Operation::RetireNode(it) => it.apply(at),
-        Operation::Configure(it) => it.apply(at),
-        Operation::RaiseLevel(it) => it.apply(at),
-        Operation::AdvanceClock(it) => it.apply(at),
-        Operation::MarkBucket(it) => it.apply(at),
-        Operation::ClaimBucket(it) => it.apply(at),
-        Operation::RenewNode(it) => it.apply(at),
-        Operation::WithdrawJoinToken(it) => it.apply(at),
-        Operation::Idempotent(it) => it.apply(at),
-        Operation::ReportTraffic(it) => it.apply(at),
-        Operation::ChangeSettings(it) => it.apply(at),
-        Operation::Import(it) => it.apply(at),
-        Operation::StartTimeline(it) => it.apply(at),
-        Operation::ReportBackup(it) => it.apply(at),
-    }
+    operation.dispatch(at)
 }

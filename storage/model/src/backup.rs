@@ -12,7 +12,7 @@ use crate::id::NodeId;
 use crate::key;
 use crate::read::Read;
 use crate::time::Timestamp;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// Records results of backup tasks.
@@ -136,7 +136,7 @@ impl ReportTime {
 }
 
 impl ReportBackup {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let mut status = status(&at.db)?;
         let now = Some(ReportTime {
             stamp: at.stamp,

@@ -13,7 +13,7 @@ use crate::record::{self, Expiring};
 use crate::setting::{self, CHAT_FRIENDS_ONLY, TOKEN_LIFETIME_DAYS, VOTERS};
 use crate::time::Timestamp;
 use crate::token::{self, TokenHash};
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The first command of a cluster.
@@ -256,7 +256,7 @@ pub(crate) fn token_lifetime_days(view: &impl View) -> Result<u32, Fault> {
 }
 
 impl Found {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         if at.db.has(&key::Founded {})? {
             return Err(Rejection::AlreadyFounded.into());
         }
@@ -267,7 +267,7 @@ impl Found {
 }
 
 impl CreateJoinToken {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self {
             token,
             expires,
@@ -289,7 +289,7 @@ impl CreateJoinToken {
 }
 
 impl AdmitNode {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let ticket = match self.token {
             Some(token) => Some((token, valid_ticket(at, token)?)),
             None => None,
@@ -322,7 +322,7 @@ impl AdmitNode {
 }
 
 impl RetireNode {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let key = key::Member { node: self.node };
         let mut node = at.db.read(&key)?.ok_or(Rejection::NodeNotFound)?;
         if node.is_retired {
@@ -337,7 +337,7 @@ impl RetireNode {
 }
 
 impl RenewNode {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { node, renewal } = self;
         let known = at.db.read(&key::Member { node })?;
         // A retired node gets no new certificate.
@@ -356,7 +356,7 @@ impl RenewNode {
 }
 
 impl WithdrawJoinToken {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { token } = self;
         let ticket = at.db.read(&key::Joining { token })?;
         let record::JoinToken { expires, .. } = ticket.ok_or(Rejection::InvalidJoinToken)?;
@@ -368,7 +368,7 @@ impl WithdrawJoinToken {
 }
 
 impl Configure {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { name, value } = self;
         let new = setting::check_applied(&name, &value)?;
         let stored = at.db.read(&key::Configured { name: name.clone() })?;
@@ -418,7 +418,7 @@ fn use_once(at: &mut Transaction<'_, impl View>, token: TokenHash, ticket: recor
 }
 
 /// Adds a node, with the next id. Node ids are counted from 1, have no slot, and are never reused.
-fn admit(at: &mut Transaction<'_, impl View>, info: NodeInfo) -> Answer {
+fn admit(at: &mut Transaction<'_, impl View>, info: NodeInfo) -> RuleResult {
     at.totals.nodes += 1;
     let node = NodeId(at.totals.nodes);
     let admitted = at.stamp;

@@ -1,26 +1,15 @@
-//! What goes into the log, and the replies that come back.
+//! Log commands and their replies.
 use serde::{Deserialize, Serialize};
 
-use crate::backup::ReportBackup;
-use crate::bucket::{ClaimBucket, MarkBucket};
-use crate::cluster;
-use crate::comment::{AddComment, DeleteComment, PostedComment};
+use crate::comment::PostedComment;
 use crate::error::Rejection;
-use crate::favorite::{Like, Unlike};
 use crate::id::{MessageId, NodeId, UserId, VideoId};
-use crate::idempotency::{IdempotencyKey, Idempotent};
-use crate::import::{Import, ImportResult};
-use crate::level::RaiseLevel;
-use crate::message::SendMessage;
-use crate::relation::{Follow, Unfollow};
-use crate::setting::ChangeSettings;
-use crate::sweep::{RetireBlob, Sweep};
-use crate::time::{AdvanceClock, Timestamp};
-use crate::timeline::StartTimeline;
+use crate::idempotency::IdempotencyKey;
+use crate::import::ImportResult;
+use crate::time::Timestamp;
 use crate::token::TokenHash;
-use crate::traffic::ReportTraffic;
-use crate::user::{Login, Logout, Register};
-use crate::video::Publish;
+use crate::transaction::{RuleResult, Transaction};
+use crate::view::View;
 
 /// The entry node makes it at random, once for all retries of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -40,40 +29,83 @@ pub struct Command {
     pub operation: Operation,
 }
 
-/// All operations. The order of variants is the log's format: append only. A new one begins at a
-/// new level: [`Operation::level`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Operation {
-    Register(Register),
-    Login(Login),
-    Logout(Logout),
-    Publish(Publish),
-    Like(Like),
-    Unlike(Unlike),
-    AddComment(AddComment),
-    DeleteComment(DeleteComment),
-    Follow(Follow),
-    Unfollow(Unfollow),
-    SendMessage(SendMessage),
-    RetireBlob(RetireBlob),
-    Sweep(Sweep),
-    Found(cluster::Found),
-    CreateJoinToken(cluster::CreateJoinToken),
-    AdmitNode(cluster::AdmitNode),
-    RetireNode(cluster::RetireNode),
-    Configure(cluster::Configure),
-    RaiseLevel(RaiseLevel),
-    AdvanceClock(AdvanceClock),
-    MarkBucket(MarkBucket),
-    ClaimBucket(ClaimBucket),
-    RenewNode(cluster::RenewNode),
-    WithdrawJoinToken(cluster::WithdrawJoinToken),
-    Idempotent(Idempotent),
-    ReportTraffic(ReportTraffic),
-    ChangeSettings(ChangeSettings),
-    Import(Import),
-    StartTimeline(StartTimeline),
-    ReportBackup(ReportBackup),
+/// Generates [`Operation`] from rows of the form `module::Command since LEVEL`. The command is a
+/// struct with an `apply` method, and the level is a constant in [`crate::level`].
+macro_rules! commands {
+    ($($module:ident::$name:ident since $level:ident,)*) => {
+        /// The operation that a [`Command`] performs.
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        pub enum Operation {
+            $($name(crate::$module::$name),)*
+        }
+
+        $(impl From<crate::$module::$name> for Operation {
+            fn from(command: crate::$module::$name) -> Self {
+                Self::$name(command)
+            }
+        })*
+
+        impl Operation {
+            /// The names of all operations, in the order of the log format.
+            pub const NAMES: &[&str] = &[$(stringify!($name),)*];
+
+            /// Returns the name of the variant, for example `Like`.
+            #[must_use]
+            pub fn name(&self) -> &'static str {
+                match self {
+                    $(Self::$name(_) => stringify!($name),)*
+                }
+            }
+
+            /// Returns the feature level of this operation, ignoring any that it wraps.
+            pub(crate) fn own_level(&self) -> u32 {
+                match self {
+                    $(Self::$name(_) => crate::level::$level,)*
+                }
+            }
+
+            /// Runs the operation's rule. The caller has checked the feature level.
+            pub(crate) fn dispatch(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+                match self {
+                    $(Self::$name(command) => command.apply(at),)*
+                }
+            }
+        }
+    };
+}
+
+// The order of the rows is the log format: append only.
+commands! {
+    user::Register since INITIAL,
+    user::Login since INITIAL,
+    user::Logout since INITIAL,
+    video::Publish since INITIAL,
+    favorite::Like since INITIAL,
+    favorite::Unlike since INITIAL,
+    comment::AddComment since INITIAL,
+    comment::DeleteComment since INITIAL,
+    relation::Follow since INITIAL,
+    relation::Unfollow since INITIAL,
+    message::SendMessage since INITIAL,
+    sweep::RetireBlob since INITIAL,
+    sweep::Sweep since INITIAL,
+    cluster::Found since INITIAL,
+    cluster::CreateJoinToken since INITIAL,
+    cluster::AdmitNode since INITIAL,
+    cluster::RetireNode since INITIAL,
+    cluster::Configure since INITIAL,
+    level::RaiseLevel since INITIAL,
+    time::AdvanceClock since CLOCKS,
+    bucket::MarkBucket since BUCKET_MARKS,
+    bucket::ClaimBucket since BUCKET_MARKS,
+    cluster::RenewNode since RENEWALS,
+    cluster::WithdrawJoinToken since RENEWALS,
+    idempotency::Idempotent since IDEMPOTENCY_KEYS,
+    traffic::ReportTraffic since TRAFFIC,
+    setting::ChangeSettings since CLUSTER_SETTINGS,
+    import::Import since IMPORTS,
+    timeline::StartTimeline since TIMELINES,
+    backup::ReportBackup since TIMELINES,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

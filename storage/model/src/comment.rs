@@ -12,7 +12,7 @@ use crate::read::Read;
 use crate::record;
 use crate::slot;
 use crate::time::Timestamp;
-use crate::transaction::{Answer, Transaction, down, up};
+use crate::transaction::{RuleResult, Transaction, down, up};
 use crate::user::{self, Profile};
 use crate::video;
 use crate::view::View;
@@ -87,7 +87,7 @@ pub fn of_video(
 }
 
 impl AddComment {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, text } = self;
         let author = at.actor()?;
         if !video::exists(&at.db, video)? {
@@ -122,7 +122,7 @@ impl AddComment {
 }
 
 impl DeleteComment {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, comment } = self;
         let actor = at.actor()?;
         let key = key::CommentOn {

@@ -1,19 +1,34 @@
-//! Events: what a command changed. Caches, live streams and the leader's tasks outside the log use
-//! them.
+//! Events: facts about what a command did, for consumers outside the state machine.
+//!
+//! Events are neither stored nor sent between nodes, so changing them needs no feature level. A
+//! command that is rejected, repeated or has no effect emits none.
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 
 /// Every replica gets the same events in the same order, because it applies the same log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    UserChanged {
+    UserRegistered {
         user: UserId,
     },
     VideoPublished {
         video: VideoId,
         author: UserId,
     },
-    VideoChanged {
+    Liked {
+        user: UserId,
         video: VideoId,
+    },
+    Unliked {
+        user: UserId,
+        video: VideoId,
+    },
+    Followed {
+        follower: UserId,
+        followee: UserId,
+    },
+    Unfollowed {
+        follower: UserId,
+        followee: UserId,
     },
     CommentAdded {
         video: VideoId,

@@ -7,11 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
+use crate::event::Event;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::level;
 use crate::read::Read;
-use crate::transaction::{Answer, Transaction, down, up};
+use crate::transaction::{RuleResult, Transaction, down, up};
 use crate::user;
 use crate::video::{self, VideoItem};
 use crate::view::View;
@@ -75,7 +76,7 @@ pub fn place(view: &impl View, user: UserId, video: VideoId) -> Result<Option<u6
 }
 
 impl Like {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
         let user = at.actor()?;
         let author = author_of(at, video)?;
@@ -95,12 +96,13 @@ impl Like {
             &video,
         );
         count(at, video, user, author, up)?;
+        at.emit(Event::Liked { user, video });
         Ok(Reply::Done)
     }
 }
 
 impl Unlike {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
         let user = at.actor()?;
         let author = author_of(at, video)?;
@@ -118,6 +120,7 @@ impl Unlike {
             at.db.put(&key::FavoriteEnded { video, user }, &sequence);
         }
         count(at, video, user, author, down)?;
+        at.emit(Event::Unliked { user, video });
         Ok(Reply::Done)
     }
 }

@@ -10,13 +10,12 @@
 //! ```
 use serde::{Deserialize, Serialize};
 
-use crate::apply::dispatch;
 use crate::command::{Operation, Reply};
 use crate::error::Rejection;
 use crate::key;
 use crate::read::Read;
 use crate::slot;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// A hash of the key that a client chose. Each user has keys of its own.
@@ -42,7 +41,7 @@ pub struct KeyedReply {
 }
 
 impl Idempotent {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { key, operation } = self;
         let user = at.actor()?;
         let used = key::UsedKey { user, key };
@@ -55,7 +54,7 @@ impl Idempotent {
             return Ok(first.reply);
         }
 
-        let reply = dispatch(at, *operation)?;
+        let reply = operation.dispatch(at)?;
         let first = KeyedReply { fingerprint, reply };
         at.db.put(&used, &first);
         Ok(Reply::Keyed {
@@ -68,7 +67,7 @@ impl Idempotent {
 
 impl Reply {
     /// Returns the reply as its caller gets it.
-    pub(crate) fn into_answer(self) -> Self {
+    pub(crate) fn into_client_reply(self) -> Self {
         match self {
             Self::Keyed { reply, .. } => *reply,
             other => other,

@@ -14,7 +14,6 @@
 //! The rules are those for writes of users. Only the user and the time come from the record.
 use serde::{Deserialize, Serialize};
 
-use crate::apply::dispatch;
 use crate::command::{Operation, Reply};
 use crate::comment::AddComment;
 use crate::error::{Error, Fault, Rejection};
@@ -25,7 +24,7 @@ use crate::message::SendMessage;
 use crate::read::Read;
 use crate::relation::{self, Follow};
 use crate::time::Timestamp;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::user;
 use crate::video::{BlobRef, Publish};
 use crate::view::View;
@@ -138,7 +137,7 @@ impl OldNoun {
 }
 
 impl Import {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let stamp = at.stamp;
         let mut results = Vec::with_capacity(self.records.len());
         for record in self.records {
@@ -233,7 +232,7 @@ fn create(
     }
     let user = user_of(at, by)?;
     at.act_as(user, time);
-    let (id, created) = match dispatch(at, operation)? {
+    let (id, created) = match operation.dispatch(at)? {
         Reply::Published { video, published } => (video.0, published),
         Reply::Commented { comment } => (comment.id.0, comment.created),
         Reply::Sent { message, created } => (message.0, created),

@@ -14,11 +14,14 @@ use crate::command::{Operation, Reply};
 use crate::error::Fault;
 use crate::key;
 use crate::read::Read;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The highest level that this build knows.
 pub const LATEST: u32 = TIMELINES;
+
+/// The level of a new cluster, and of the commands that every build knows.
+pub const INITIAL: u32 = 0;
 
 /// From this level on no wall clock makes a request expire, and a command of its own moves log
 /// time.
@@ -109,43 +112,10 @@ impl Operation {
         }
         level
     }
-
-    /// Returns the level of this command, without that of a command inside it.
-    fn own_level(&self) -> u32 {
-        match self {
-            Self::Register(_)
-            | Self::Login(_)
-            | Self::Logout(_)
-            | Self::Publish(_)
-            | Self::Like(_)
-            | Self::Unlike(_)
-            | Self::AddComment(_)
-            | Self::DeleteComment(_)
-            | Self::Follow(_)
-            | Self::Unfollow(_)
-            | Self::SendMessage(_)
-            | Self::RetireBlob(_)
-            | Self::Sweep(_)
-            | Self::Found(_)
-            | Self::CreateJoinToken(_)
-            | Self::AdmitNode(_)
-            | Self::RetireNode(_)
-            | Self::Configure(_)
-            | Self::RaiseLevel(_) => 0,
-            Self::AdvanceClock(_) => CLOCKS,
-            Self::MarkBucket(_) | Self::ClaimBucket(_) => BUCKET_MARKS,
-            Self::RenewNode(_) | Self::WithdrawJoinToken(_) => RENEWALS,
-            Self::Idempotent(_) => IDEMPOTENCY_KEYS,
-            Self::ReportTraffic(_) => TRAFFIC,
-            Self::ChangeSettings(_) => CLUSTER_SETTINGS,
-            Self::Import(_) => IMPORTS,
-            Self::StartTimeline(_) | Self::ReportBackup(_) => TIMELINES,
-        }
-    }
 }
 
 impl RaiseLevel {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         check(self.to)?;
 
         at.totals.level = at.totals.level.max(self.to);

@@ -39,7 +39,7 @@ pub fn follows(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec
 fn among<L, E, T>(
     view: &impl View,
     viewer: UserId,
-    asked: &[T],
+    ids: &[T],
     edge: impl Fn(T) -> E,
 ) -> Result<Vec<bool>, Fault>
 where
@@ -47,15 +47,15 @@ where
     E: Key,
     T: Record + Copy + Ord,
 {
-    if asked.len() >= LIST_FROM
+    if ids.len() >= LIST_FROM
         && let Some(list) = view.adjacency(&L::prefix(viewer))?
     {
-        let tied = list.values().map(decode::<L>);
-        let mut tied = tied.collect::<Result<Vec<_>, _>>()?;
-        tied.sort_unstable();
-        let is_tied = |one| tied.binary_search(one).is_ok();
-        return Ok(asked.iter().map(is_tied).collect());
+        let listed = list.values().map(decode::<L>);
+        let mut listed = listed.collect::<Result<Vec<_>, _>>()?;
+        listed.sort_unstable();
+        let is_listed = |one| listed.binary_search(one).is_ok();
+        return Ok(ids.iter().map(is_listed).collect());
     }
-    let edges = view.read_many(asked.iter().map(|&one| edge(one)))?;
+    let edges = view.read_many(ids.iter().map(|&one| edge(one)))?;
     Ok(edges.iter().map(Option::is_some).collect())
 }

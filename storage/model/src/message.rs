@@ -12,7 +12,7 @@ use crate::record;
 use crate::relation;
 use crate::slot;
 use crate::time::Timestamp;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::user;
 use crate::view::View;
 
@@ -87,8 +87,8 @@ pub fn between(
         let numbers = first..=last;
         let stored = view.read_many(numbers.clone().map(|number| pair.message(number)))?;
         let few = numbers.zip(stored).map(|(number, message)| {
-            let message = message.ok_or_else(|| pair.lacks(number))?;
-            Ok(pair.face(message))
+            let message = message.ok_or_else(|| pair.missing(number))?;
+            Ok(pair.chat_message(message))
         });
         let few = few.collect::<Result<Vec<_>, _>>()?.into_iter();
         return Ok(Some(few.filter(is_wanted).take(limit).collect()));
@@ -97,7 +97,7 @@ pub fn between(
     let stored = view.list_from::<key::MessageIn>((pair.low, pair.high), from);
     let wanted = stored
         .take(usize::try_from(last - first + 1).unwrap_or(usize::MAX))
-        .map(|entry| entry.map(|(_, message)| pair.face(message)))
+        .map(|entry| entry.map(|(_, message)| pair.chat_message(message)))
         .filter(|entry| entry.as_ref().map_or(true, is_wanted))
         .take(limit);
     wanted.collect::<Result<Vec<_>, _>>().map(Some)
@@ -162,14 +162,14 @@ impl UserPair {
         }
     }
 
-    fn lacks(self, number: u64) -> Fault {
+    fn missing(self, number: u64) -> Fault {
         Fault(format!(
             "message {number} of {} and {} is missing",
             self.low, self.high
         ))
     }
 
-    fn face(self, message: record::Message) -> ChatMessage {
+    fn chat_message(self, message: record::Message) -> ChatMessage {
         let record::Message {
             id,
             from,
@@ -204,7 +204,7 @@ fn first_with(
 ) -> Result<u64, Fault> {
     let is_after = |number: u64| -> Result<bool, Fault> {
         let message = view.read(&pair.message(number))?;
-        let message = message.ok_or_else(|| pair.lacks(number))?;
+        let message = message.ok_or_else(|| pair.missing(number))?;
         Ok(is_late(message.id, message.created))
     };
     if !is_late(head.last, head.last_created) {
@@ -233,7 +233,7 @@ fn first_with(
 }
 
 impl SendMessage {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { to, text } = self;
         let from = at.actor()?;
         if from == to {

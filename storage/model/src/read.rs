@@ -45,9 +45,9 @@ pub trait Read: View {
         &self,
         keys: impl IntoIterator<Item = K>,
     ) -> Result<Vec<Option<K::Value>>, Fault> {
-        let mut questions = Questions::default();
-        let all = questions.ask(keys);
-        questions.answers(self)?.take(all)
+        let mut reads = MultiGet::default();
+        let all = reads.add(keys);
+        reads.fetch(self)?.take(all)
     }
 
     /// Returns the keys of one kind that begin with `parts` (see [`Key::prefix`]), with their
@@ -82,33 +82,33 @@ impl<V: View + ?Sized> Read for V {}
 
 /// Collects reads of several kinds of keys, for one call of the engine.
 #[derive(Debug, Default)]
-pub(crate) struct Questions {
+pub(crate) struct MultiGet {
     keys: Vec<Vec<u8>>,
 }
 
-/// Stands for the answers to one call of [`Questions::ask`]. Take them in the order of the calls.
+/// Stands for the answers to one call of [`MultiGet::add`]. Take them in the order of the calls.
 #[derive(Debug)]
-pub(crate) struct Asked<K> {
+pub(crate) struct Pending<K> {
     count: usize,
     kind: std::marker::PhantomData<K>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Answers {
+pub(crate) struct Fetched {
     values: std::vec::IntoIter<Option<Vec<u8>>>,
 }
 
-impl Questions {
-    pub(crate) fn ask<K: Key>(&mut self, keys: impl IntoIterator<Item = K>) -> Asked<K> {
+impl MultiGet {
+    pub(crate) fn add<K: Key>(&mut self, keys: impl IntoIterator<Item = K>) -> Pending<K> {
         let before = self.keys.len();
         self.keys.extend(keys.into_iter().map(|key| key.encode()));
-        Asked {
+        Pending {
             count: self.keys.len() - before,
             kind: std::marker::PhantomData,
         }
     }
 
-    pub(crate) fn answers<V: View + ?Sized>(self, view: &V) -> Result<Answers, Fault> {
+    pub(crate) fn fetch<V: View + ?Sized>(self, view: &V) -> Result<Fetched, Fault> {
         let mut values = Vec::with_capacity(self.keys.len());
         for keys in self.keys.chunks(READ_MANY_MAX) {
             let read = view.get_many(keys)?;
@@ -119,18 +119,21 @@ impl Questions {
             }
             values.extend(read);
         }
-        Ok(Answers {
+        Ok(Fetched {
             values: values.into_iter(),
         })
     }
 }
 
-impl Answers {
-    /// Returns the records of one call of [`Questions::ask`], in its order.
-    pub(crate) fn take<K: Key>(&mut self, asked: Asked<K>) -> Result<Vec<Option<K::Value>>, Fault> {
+impl Fetched {
+    /// Returns the records of one call of [`MultiGet::add`], in its order.
+    pub(crate) fn take<K: Key>(
+        &mut self,
+        pending: Pending<K>,
+    ) -> Result<Vec<Option<K::Value>>, Fault> {
         self.values
             .by_ref()
-            .take(asked.count)
+            .take(pending.count)
             .map(|value| value.map(|bytes| decode::<K>(&bytes)).transpose())
             .collect()
     }

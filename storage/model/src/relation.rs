@@ -5,12 +5,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
 use crate::error::{Fault, Rejection};
+use crate::event::Event;
 use crate::id::{MessageId, UserId};
 use crate::key::{self, Newest};
 use crate::level;
 use crate::message;
 use crate::read::Read;
-use crate::transaction::{Answer, Transaction, down, up};
+use crate::transaction::{RuleResult, Transaction, down, up};
 use crate::user::{self, Profile};
 use crate::view::View;
 
@@ -163,7 +164,7 @@ pub fn friends_after(
     };
     let mut friends = Vec::new();
     if viewer == user && silent_after.is_none() {
-        friends = friends_who_talk(view, user, before, limit)?;
+        friends = friends_with_messages(view, user, before, limit)?;
     }
     let talking: BTreeSet<_> = friends.iter().copied().collect();
     let silent_after = silent_after.map(|sequence| key::Friend {
@@ -234,7 +235,7 @@ pub(crate) fn are_friends(view: &impl View, one: UserId, other: UserId) -> Resul
 
 /// Returns the friends that `user` has a conversation with, latest message first. With `before`, only those
 /// whose latest message is older than that one.
-fn friends_who_talk(
+fn friends_with_messages(
     view: &impl View,
     user: UserId,
     before: Option<MessageId>,
@@ -316,7 +317,7 @@ fn friends_in_inbox(
 }
 
 impl Follow {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let followee = self.user;
         let follower = at.actor()?;
         if follower == followee {
@@ -358,12 +359,13 @@ impl Follow {
         }
         at.count_user(follower, |counts| up(&mut counts.follow_count))?;
         at.count_user(followee, |counts| up(&mut counts.follower_count))?;
+        at.emit(Event::Followed { follower, followee });
         Ok(Reply::Done)
     }
 }
 
 impl Unfollow {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let followee = self.user;
         let follower = at.actor()?;
         if follower == followee {
@@ -407,6 +409,7 @@ impl Unfollow {
         }
         at.count_user(follower, |counts| down(&mut counts.follow_count))?;
         at.count_user(followee, |counts| down(&mut counts.follower_count))?;
+        at.emit(Event::Unfollowed { follower, followee });
         Ok(Reply::Done)
     }
 }
@@ -420,7 +423,7 @@ mod tests {
     use crate::time::Timestamp;
 
     /// Makes a user with friends and other users, and conversations with every second one of them.
-    fn town(me: UserId) -> (Memory, Vec<UserId>) {
+    fn with_friends(me: UserId) -> (Memory, Vec<UserId>) {
         let empty = Memory::default();
         let mut changes = Overlay::new(&empty);
         let mut friends = Vec::new();
@@ -455,13 +458,16 @@ mod tests {
     #[test]
     fn few_friends_are_in_the_order_of_the_inbox() {
         let me = UserId(5_000);
-        let (town, friends) = town(me);
+        let (town, friends) = with_friends(me);
         // The second one is the latest message with a friend.
         for before in [None, Some(MessageId(1_000_003 * 2 % 1_009))] {
             for limit in [0, 1, 7, 66, 67, 500] {
                 let sorted = friends_by_head(&town, me, &friends, before, limit).unwrap();
                 assert_eq!(sorted, friends_in_inbox(&town, me, before, limit).unwrap());
-                assert_eq!(sorted, friends_who_talk(&town, me, before, limit).unwrap());
+                assert_eq!(
+                    sorted,
+                    friends_with_messages(&town, me, before, limit).unwrap()
+                );
             }
         }
         let all = friends_by_head(&town, me, &friends, None, 500).unwrap();

@@ -19,7 +19,7 @@ use crate::id::NodeId;
 use crate::key::{self, Newest};
 use crate::read::Read;
 use crate::record;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The longest value of a setting.
@@ -272,7 +272,7 @@ pub(crate) fn store(at: &mut Transaction<'_, impl View>, change: record::Setting
 }
 
 impl ChangeSettings {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         // Author and reason are stored with each edit.
         let with_each = self.author.len() + self.reason.len();
         let bytes = |edit: &SettingEdit| edit.name.len() + edit.value.len() + with_each;

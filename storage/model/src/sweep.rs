@@ -10,7 +10,7 @@ use crate::read::Read;
 use crate::record::{Expiring, Token};
 use crate::token;
 use crate::traffic;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The most that one sweep removes, whatever the command asks for: a batch must stay small.
@@ -31,7 +31,7 @@ pub struct RetireBlob {
 }
 
 impl RetireBlob {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let key = self.key;
         if at.db.has(&key::UsedBlob { key: key.clone() })? {
             return Ok(Reply::Swept { removed: 0 });
@@ -49,7 +49,7 @@ impl RetireBlob {
 }
 
 impl Sweep {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let limit = usize::try_from(self.limit.min(SWEEP_MAX))
             .expect("ten thousand fits whatever a machine counts with");
         let requests = sweep_requests(at, limit)?;

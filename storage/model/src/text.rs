@@ -27,7 +27,7 @@ const IGNORABLE: [(char, char); 17] = [
 
 /// Letters and signs that are drawn without ink: the empty Braille pattern, marks around annotations, a note
 /// without a head, blank hieroglyphs. This table must never change either.
-const WITHOUT_INK: [(char, char); 4] = [
+const BLANK: [(char, char); 4] = [
     ('\u{2800}', '\u{2800}'),
     ('\u{fff9}', '\u{fffb}'),
     ('\u{1d159}', '\u{1d159}'),
@@ -50,7 +50,7 @@ pub(crate) fn visible_part(text: &str) -> String {
 /// Returns whether a character shows nothing, although it is neither a space nor a control character.
 #[must_use]
 pub fn is_hidden(letter: char) -> bool {
-    let mut ranges = IGNORABLE.iter().chain(&WITHOUT_INK);
+    let mut ranges = IGNORABLE.iter().chain(&BLANK);
     !letter.is_ascii() && ranges.any(|(first, last)| (*first..=*last).contains(&letter))
 }
 

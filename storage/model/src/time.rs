@@ -29,7 +29,7 @@ use crate::level::CLOCKS;
 use crate::read::Read;
 use crate::record::Totals;
 use crate::sweep::Sweep;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// Milliseconds since the Unix epoch.
@@ -106,7 +106,7 @@ pub(crate) fn next_request_time(totals: &Totals, stamp: Timestamp) -> Timestamp 
 }
 
 impl AdvanceClock {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         // The leap is counted from the last stamp, which is what the clocks said then. Log time may
         // be ahead of the clocks after an earlier wrong leap, and two such leaps must not add up.
         let leap = self.to.0.saturating_sub(at.totals.stamped.0);

@@ -14,7 +14,7 @@ use crate::key;
 use crate::overlay::Overlay;
 use crate::read::Read;
 use crate::record::Totals;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// Ids of each kind that a new timeline skips. The abandoned history may have assigned them, and clients may
@@ -106,7 +106,7 @@ pub fn current(view: &impl View) -> Result<Timeline, Fault> {
 }
 
 impl StartTimeline {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         self.start(&mut at.db, &mut at.totals)?;
         at.totals.nodes += NODE_IDS_SKIPPED;
         Ok(Reply::Done)

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
 use crate::key;
-use crate::read::{Questions, Read};
+use crate::read::{MultiGet, Read};
 use crate::record::{Expiring, Token};
 use crate::time::Timestamp;
 use crate::transaction::Transaction;
@@ -25,12 +25,12 @@ pub struct TokenHash(pub [u8; 32]);
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
 pub fn user(view: &impl View, token: TokenHash) -> Result<Option<UserId>, Fault> {
-    let mut questions = Questions::default();
-    let session = questions.ask([key::Session { token }]);
-    let totals = questions.ask([key::Watermarks {}]);
-    let mut answers = questions.answers(view)?;
-    let session = answers.take(session)?.pop().flatten();
-    let clock = answers
+    let mut reads = MultiGet::default();
+    let session = reads.add([key::Session { token }]);
+    let totals = reads.add([key::Watermarks {}]);
+    let mut fetched = reads.fetch(view)?;
+    let session = fetched.take(session)?.pop().flatten();
+    let clock = fetched
         .take(totals)?
         .pop()
         .flatten()

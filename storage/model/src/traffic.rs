@@ -22,7 +22,7 @@ use crate::id::NodeId;
 use crate::key::{self, Key};
 use crate::read::Read;
 use crate::time::Timestamp;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// How many hours are kept, the present one included: 30 days.
@@ -146,7 +146,7 @@ impl Traffic {
 }
 
 impl ReportTraffic {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self {
             hour,
             node,

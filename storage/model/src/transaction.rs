@@ -14,7 +14,7 @@ use crate::token::TokenHash;
 use crate::view::View;
 
 /// The result of a rule.
-pub(crate) type Answer = Result<Reply, Error>;
+pub(crate) type RuleResult = Result<Reply, Error>;
 
 /// One running command.
 pub(crate) struct Transaction<'a, V> {
@@ -110,7 +110,6 @@ impl<'a, V: View> Transaction<'a, V> {
         let mut counts = self.db.read(&key)?.unwrap_or_default();
         change(&mut counts)?;
         self.db.put(&key, &counts);
-        self.emit(Event::UserChanged { user });
         Ok(())
     }
 
@@ -124,15 +123,12 @@ impl<'a, V: View> Transaction<'a, V> {
         let mut counts = self.db.read(&key)?.unwrap_or_default();
         change(&mut counts)?;
         self.db.put(&key, &counts);
-        self.emit(Event::VideoChanged { video });
         Ok(())
     }
 
-    /// Adds an event, once per command.
+    /// Adds an event. It is discarded if the command is rejected.
     pub(crate) fn emit(&mut self, event: Event) {
-        if !self.events.contains(&event) {
-            self.events.push(event);
-        }
+        self.events.push(event);
     }
 
     /// Ends a command that is done: keeps its changes, and appends its events to `events`.

@@ -11,13 +11,13 @@ use crate::id::UserId;
 use crate::key;
 use crate::level;
 use crate::marks;
-use crate::read::{Questions, Read};
+use crate::read::{MultiGet, Read};
 use crate::record;
 use crate::slot;
 use crate::text;
 use crate::time::Timestamp;
 use crate::token::{self, TokenHash};
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// A new account with its first token. The name is already trimmed and checked for length.
@@ -115,12 +115,12 @@ pub fn profiles(
     viewer: Option<UserId>,
     users: &[UserId],
 ) -> Result<Vec<Option<Profile>>, Fault> {
-    let mut questions = Questions::default();
-    let records = questions.ask(users.iter().map(|&user| key::UserById { user }));
-    let counts = questions.ask(users.iter().map(|&user| key::UserCount { user }));
-    let mut answers = questions.answers(view)?;
-    let records = answers.take(records)?;
-    let counts = answers.take(counts)?;
+    let mut reads = MultiGet::default();
+    let records = reads.add(users.iter().map(|&user| key::UserById { user }));
+    let counts = reads.add(users.iter().map(|&user| key::UserCount { user }));
+    let mut fetched = reads.fetch(view)?;
+    let records = fetched.take(records)?;
+    let counts = fetched.take(counts)?;
     let follows = match viewer {
         Some(viewer) => marks::follows(view, viewer, users)?,
         None => vec![false; users.len()],
@@ -199,12 +199,12 @@ pub(crate) fn import(
         tokens: 0,
     };
     at.db.put(&key::AccountOf { user }, &account);
-    at.emit(Event::UserChanged { user });
+    at.emit(Event::UserRegistered { user });
     Ok(user)
 }
 
 impl Register {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let folded = fold_at(at.totals.level, &self.name);
         let slot = slot::of_name(&folded);
         let by_name = key::UserByName { folded };
@@ -230,13 +230,13 @@ impl Register {
             tokens,
         };
         at.db.put(&key::AccountOf { user }, &account);
-        at.emit(Event::UserChanged { user });
+        at.emit(Event::UserRegistered { user });
         Ok(Reply::Registered { user })
     }
 }
 
 impl Login {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = self.user;
         let key = key::AccountOf { user };
         let account = at.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
@@ -260,7 +260,7 @@ impl Login {
 }
 
 impl Logout {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let (token, user) = at.token()?;
         let key = key::AccountOf { user };
         let mut account = at

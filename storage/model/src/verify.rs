@@ -50,7 +50,7 @@ pub struct Report {
 /// How many mismatches are reported in full.
 const DIFFERENCES_MAX: usize = 1000;
 /// How many point reads are collected before they are done together.
-const LOOKS_MAX: usize = 512;
+const LOOKUPS_MAX: usize = 512;
 
 /// Recounts everything in `view`, with bounded memory.
 ///
@@ -62,7 +62,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
         view,
         totals,
         report: Report::default(),
-        looks: Vec::new(),
+        lookups: Vec::new(),
         seen: Totals::default(),
         wrong_favorites: BTreeMap::new(),
     };
@@ -73,7 +73,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;
-    audit.do_looks()?;
+    audit.run_lookups()?;
     Ok(audit.report)
 }
 
@@ -91,7 +91,7 @@ struct Audit<'v, V> {
     seen: Totals,
     report: Report,
     /// Collected point reads, each with a closure that handles the value.
-    looks: Vec<(Vec<u8>, Then<'v, V>)>,
+    lookups: Vec<(Vec<u8>, Then<'v, V>)>,
     /// Videos with a wrong stored like count, and the true count, so that one damaged count is not
     /// reported for the author too. At most as many as are reported.
     wrong_favorites: BTreeMap<VideoId, u64>,
@@ -122,7 +122,7 @@ impl<'v, V: View> Audit<'v, V> {
     }
 
     /// Collects a read of `key`. When the reads are done together, `then` gets the record.
-    fn look<K: Key>(
+    fn lookup<K: Key>(
         &mut self,
         key: &K,
         then: impl FnOnce(&mut Self, Option<K::Value>) -> Result<(), Fault> + 'v,
@@ -134,9 +134,9 @@ impl<'v, V: View> Audit<'v, V> {
                 value.map_err(|Fault(why)| Fault(format!("{}: {why}", K::NAME)))?,
             )
         });
-        self.looks.push((key.encode(), then));
-        if self.looks.len() >= LOOKS_MAX {
-            self.do_looks()
+        self.lookups.push((key.encode(), then));
+        if self.lookups.len() >= LOOKUPS_MAX {
+            self.run_lookups()
         } else {
             Ok(())
         }
@@ -149,7 +149,7 @@ impl<'v, V: View> Audit<'v, V> {
         K::Value: fmt::Debug + PartialEq + 'v,
     {
         let (source, target) = (source.encode(), key.encode());
-        self.look(key, move |audit, stored| {
+        self.lookup(key, move |audit, stored| {
             if stored.as_ref() != Some(&value) {
                 let what = format!(
                     "{}, as of {}",
@@ -175,7 +175,7 @@ impl<'v, V: View> Audit<'v, V> {
         K::Value: fmt::Debug,
     {
         let (source, target) = (source.encode(), key.encode());
-        self.look(key, move |audit, stored| {
+        self.lookup(key, move |audit, stored| {
             if !stored.as_ref().is_some_and(test) {
                 let what = format!(
                     "{}, as of {}",
@@ -189,10 +189,10 @@ impl<'v, V: View> Audit<'v, V> {
         })
     }
 
-    fn do_looks(&mut self) -> Result<(), Fault> {
-        while !self.looks.is_empty() {
+    fn run_lookups(&mut self) -> Result<(), Fault> {
+        while !self.lookups.is_empty() {
             let (keys, thens): (Vec<_>, Vec<_>) =
-                std::mem::take(&mut self.looks).into_iter().unzip();
+                std::mem::take(&mut self.lookups).into_iter().unzip();
             let values = self.view.get_many(&keys)?;
             for (value, then) in values.iter().zip(thens) {
                 then(self, value.as_deref())?;

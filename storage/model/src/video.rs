@@ -9,11 +9,11 @@ use crate::event::Event;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::marks;
-use crate::read::{Questions, Read};
+use crate::read::{MultiGet, Read};
 use crate::record;
 use crate::slot;
 use crate::time::Timestamp;
-use crate::transaction::{Answer, Transaction, up};
+use crate::transaction::{RuleResult, Transaction, up};
 use crate::user::{self, Profile};
 use crate::view::View;
 
@@ -113,15 +113,15 @@ pub(crate) fn named_items(
     viewer: Option<UserId>,
     ids: &[VideoId],
 ) -> Result<Vec<VideoItem>, Fault> {
-    let mut questions = Questions::default();
-    let records = questions.ask(ids.iter().map(|&video| key::VideoById { video }));
-    let counts = questions.ask(ids.iter().map(|&video| key::VideoCount { video }));
-    let mut answers = questions.answers(view)?;
-    let named = ids.iter().zip(answers.take(records)?).map(|(id, record)| {
+    let mut reads = MultiGet::default();
+    let records = reads.add(ids.iter().map(|&video| key::VideoById { video }));
+    let counts = reads.add(ids.iter().map(|&video| key::VideoCount { video }));
+    let mut fetched = reads.fetch(view)?;
+    let named = ids.iter().zip(fetched.take(records)?).map(|(id, record)| {
         record.ok_or_else(|| Fault(format!("video {id} is named but not stored")))
     });
     let records = named.collect::<Result<Vec<_>, _>>()?;
-    let counts = answers.take(counts)?;
+    let counts = fetched.take(counts)?;
     let likes = match viewer {
         Some(viewer) => marks::likes(view, viewer, ids)?,
         None => vec![false; ids.len()],
@@ -151,7 +151,7 @@ pub(crate) fn named_items(
 }
 
 impl Publish {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let author = at.actor()?;
         for blob in [&self.video, &self.cover] {
             let key = &blob.key;

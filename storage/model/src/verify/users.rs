@@ -140,8 +140,8 @@ impl<'v> Lists<'v> {
             };
             let since = listed.sequence.0;
             let what = key::describe(&key::Key::encode(&listed));
-            audit.look(&there, move |audit, there| {
-                audit.look(&back, move |audit, back| {
+            audit.lookup(&there, move |audit, there| {
+                audit.lookup(&back, move |audit, back| {
                     let recounted = there.zip(back).map(|(there, back)| there.max(back));
                     audit.compare(|| what, &Some(since), &recounted);
                     Ok(())
@@ -239,7 +239,7 @@ fn check_name_index<V: View>(
         return audit.expect(key, &by_name, key.user);
     }
     let source = key.clone();
-    audit.look(&by_name, move |audit, found| {
+    audit.lookup(&by_name, move |audit, found| {
         if found == Some(source.user) {
             return Ok(());
         }
@@ -288,7 +288,7 @@ fn edges<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             follower: followee,
             followee: follower,
         };
-        audit.look(&back, move |audit, back| match back {
+        audit.lookup(&back, move |audit, back| match back {
             Some(back) => {
                 let since = Newest(sequence.max(back));
                 audit.expect(

@@ -142,7 +142,7 @@ fn blobs<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         )?;
         let retired = key::RetiredBlob { key: key.key };
         let what = key::describe(&key::Key::encode(&retired));
-        audit.look(&retired, move |audit, stored| {
+        audit.lookup(&retired, move |audit, stored| {
             if stored.is_some() {
                 audit.differ(what, "retired".to_owned(), format!("used by video {video}"));
             }
