@@ -12,7 +12,7 @@ use model::time::Timestamp;
 use model::token::TokenHash;
 use storage::state::SharedView;
 
-use crate::position::Position;
+use crate::read::position::Position;
 
 /// One request to change something.
 #[derive(Clone, Debug)]

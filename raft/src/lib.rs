@@ -1,62 +1,34 @@
-//! Order and durability: one replicated log under the state machine. No openraft type leaves this
-//! crate, and it does not look into commands.
+//! Ordering and durability: one replicated log beneath the state machine. This crate exposes no openraft
+//! types and does not interpret commands.
 //!
-//! Start with [`replica`], the handle that the crates above use, and [`interface`], the types that go
-//! through it. [`options`] holds what a replica is started with; [`plan`] decides which nodes should vote.
-mod candidates;
-pub mod clock;
-mod cluster_upkeep;
+//! Start with [`replica`], the handle that other crates use, and [`interface`], its argument and result
+//! types. [`options`] holds a replica's configuration; [`plan`] decides which nodes should vote.
 mod codec;
 mod config;
 mod core;
-pub mod entry_times;
-mod freshness;
 mod gauges;
-mod health;
-mod heartbeat;
 pub mod interface;
 mod leader_breaker;
-pub mod leader_placement;
-mod log_store;
-mod lost_entries;
-pub mod member_survey;
-mod membership;
+mod members;
 mod message;
 pub mod metric_table;
 mod network;
 pub mod options;
-mod pacer;
-pub mod plan;
-pub mod position;
-mod progress;
-mod proposer;
-pub mod quorum_recovery;
+mod queued;
 mod read;
-mod read_index;
-mod reconcile;
-pub mod refounding;
+mod recovery;
 pub mod replica;
-pub mod role_reason;
-pub mod round_trips;
 mod server;
-mod session_lease;
-mod shutdown;
-mod snapshot;
-mod snapshot_schedule;
-mod snapshot_transfer;
-mod spread;
-mod stamp;
-mod starts;
-mod state_machine;
 mod status;
-mod supervisor;
+mod store;
+mod time;
 mod types;
-mod uncancelled;
-mod waiting;
 mod write;
-mod write_batcher;
-mod write_origins;
-pub mod wrong_clock;
+
+pub use members::{leader_placement, member_survey, plan, role_reason, round_trips};
+pub use read::position;
+pub use recovery::{quorum_recovery, refounding};
+pub use time::{clock, entry_times, wrong_clock};
 
 #[cfg(test)]
 #[path = "../tests/main.rs"]

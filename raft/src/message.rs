@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use transport::network::{Service, TrafficClass};
 
 use crate::codec::{self, Malformed, Raw, WireLogId, WireVote};
-use crate::session_lease::SessionKey;
+use crate::read::session_lease::SessionKey;
 use crate::types::{LogId, Types, Vote};
 
 /// The numbers of this crate's services, 1 to 31. They never change.

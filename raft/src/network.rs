@@ -27,10 +27,10 @@ use crate::message::{
     Appended, AskVote, GiveVote, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred,
     encode_append, service,
 };
-use crate::snapshot::{SnapshotData, SnapshotOf};
-use crate::snapshot_schedule;
-use crate::snapshot_transfer;
-use crate::starts;
+use crate::recovery::stale_copy;
+use crate::store::snapshot::{SnapshotData, SnapshotOf};
+use crate::store::snapshot_schedule;
+use crate::store::snapshot_transfer;
 use crate::types::{LogId, Member, Payload, Types, Vote, index_of};
 
 /// Bytes of appends to one follower that are under way at once, unless a single append is larger.
@@ -138,7 +138,7 @@ impl Peer {
         within: Duration,
     ) -> RpcResult<VoteResponse<Types>> {
         if let Some(core) = self.core.upgrade() {
-            let may_ask = starts::before_voting(&core, self.peer).await;
+            let may_ask = stale_copy::before_voting(&core, self.peer).await;
             may_ask.map_err(|refusal| RPCError::Unreachable(Unreachable::new(&refusal)))?;
         }
         let body = codec::encode(&AskVote::from(rpc));

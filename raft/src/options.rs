@@ -10,7 +10,7 @@ use storage::metadata::MetadataStore;
 use storage::state::StateStore;
 use transport::network::Network;
 
-use crate::clock::Clock;
+use crate::time::clock::Clock;
 
 /// Returns true while too little room is left on the disk that holds log and state.
 pub type Room = Arc<dyn Fn() -> bool + Send + Sync>;

@@ -26,7 +26,7 @@ pub(crate) struct OutgoingWrite {
     pub(crate) queued: QueuedWrite,
 }
 
-/// A read that waits for the next round of [`crate::read_index`]. It gets the index to wait for, or `None`
+/// A read that waits for the next round of [`crate::read::read_index`]. It gets the index to wait for, or `None`
 /// when the round failed.
 pub(crate) type QueuedRead = oneshot::Sender<Option<u64>>;
 

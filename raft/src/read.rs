@@ -1,4 +1,11 @@
 //! Returns a view that is as fresh as the caller asks for, or an error.
+pub(crate) mod freshness;
+pub(crate) mod pacer;
+pub mod position;
+pub(crate) mod progress;
+pub(crate) mod read_index;
+pub(crate) mod session_lease;
+
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -6,9 +13,9 @@ use tokio::time::Instant;
 use crate::core::Core;
 use crate::interface::{Consistency, Error, Reading};
 use crate::leader_breaker::{self, Asker};
-use crate::position::Position;
-use crate::read_index;
-use crate::session_lease::member;
+use crate::read::position::Position;
+use crate::read::read_index;
+use crate::read::session_lease::member;
 
 /// Most answers are sent within this time after the view was taken.
 const FOR_ANSWER_MAX: Duration = Duration::from_millis(20);

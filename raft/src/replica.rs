@@ -13,19 +13,30 @@ use tokio::task::JoinHandle;
 use transport::network::Handlers;
 
 use crate::core::{Core, Running};
-use crate::entry_times::EntryStep;
+use crate::gauges;
 use crate::interface::{Applied, Consistency, Error, Proposal, Reading, Status, Written};
+use crate::leader_breaker;
 use crate::leader_breaker::Asker;
-use crate::member_survey::Survey;
+use crate::members::health;
+use crate::members::heartbeat;
+use crate::members::member_survey::Survey;
+use crate::members::membership;
 use crate::message::Admin;
 use crate::options::{Options, Parts};
-use crate::position::{Invalid, Position};
-use crate::session_lease;
-use crate::starts::Starts;
-use crate::{
-    gauges, health, heartbeat, leader_breaker, membership, proposer, read, read_index, server,
-    snapshot_schedule, starts, status, supervisor, write, write_batcher,
-};
+use crate::read;
+use crate::read::position::{Invalid, Position};
+use crate::read::read_index;
+use crate::read::session_lease;
+use crate::recovery::stale_copy;
+use crate::recovery::stale_copy::Starts;
+use crate::recovery::supervisor;
+use crate::server;
+use crate::status;
+use crate::store::snapshot_schedule;
+use crate::time::entry_times::EntryStep;
+use crate::write;
+use crate::write::batcher;
+use crate::write::proposer;
 
 /// The handle on this node's replica. Clones share it; when the last is dropped, it stops.
 #[derive(Clone)]
@@ -86,7 +97,7 @@ impl Replica {
             tokio::spawn(supervisor::recover(Arc::clone(&core), raft.clone())),
             tokio::spawn(supervisor::supervise(Arc::clone(&core), raft, shutdown)),
             tokio::spawn(proposer::run(Arc::clone(&core), proposed)),
-            tokio::spawn(write_batcher::run(Arc::clone(&core), forwarded)),
+            tokio::spawn(batcher::run(Arc::clone(&core), forwarded)),
             tokio::spawn(read_index::run(Arc::clone(&core), reading)),
             tokio::spawn(session_lease::leader::run(Arc::clone(&core))),
             tokio::spawn(session_lease::member::run(Arc::clone(&core), asked)),
@@ -94,7 +105,7 @@ impl Replica {
             tokio::spawn(health::run(Arc::clone(&core))),
             tokio::spawn(heartbeat::run(Arc::clone(&core))),
             tokio::spawn(snapshot_schedule::run(Arc::clone(&core))),
-            tokio::spawn(starts::tell_all(Arc::clone(&core))),
+            tokio::spawn(stale_copy::tell_all(Arc::clone(&core))),
         ];
         let tasks = Mutex::new(tasks);
         let shared = Arc::new(SharedReplica { core, tasks });

@@ -13,25 +13,25 @@ use transport::network::{
     Error, Handler, HandlerError, HandlerFuture, Handlers, PeerId, Receiver, Service,
 };
 
-use crate::candidates::{self, Voters};
 use crate::codec;
 use crate::core::{Core, Raft};
-use crate::heartbeat;
-use crate::lost_entries;
-use crate::membership;
+use crate::members::heartbeat;
+use crate::members::membership;
+use crate::members::voter_check::{self, Voters};
 use crate::message::{
     About, Admin, Appended, AskVote, GiveVote, Revocation, SnapshotHead, SnapshotRest,
     SnapshotTaken, ToldStarts, Transfer, Transferred, Write, decode_append, service,
 };
-use crate::proposer;
-use crate::read_index;
-use crate::session_lease::{self, SessionKey};
-use crate::snapshot::snapshot_of;
-use crate::snapshot_transfer::{self, ArrivedPart, BrokenTransfer};
-use crate::starts;
+use crate::read::read_index;
+use crate::read::session_lease::{self, SessionKey};
+use crate::recovery::cancel_safety::uncancelled;
+use crate::recovery::lost_entries;
+use crate::recovery::stale_copy;
 use crate::status;
+use crate::store::snapshot::snapshot_of;
+use crate::store::snapshot_transfer::{self, ArrivedPart, BrokenTransfer};
 use crate::types::{Entry, LogId, Payload, Vote};
-use crate::uncancelled::uncancelled;
+use crate::write::proposer;
 
 /// All services of this crate.
 pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
@@ -135,7 +135,7 @@ impl Answering {
                 let told: ToldStarts = codec::decode(self.service.name, &body)?;
                 // This syncs a small file, once per start of another node. Another thread would keep the
                 // stores open after this replica has stopped.
-                Ok(codec::encode(&starts::hear(&core, from, &told)))
+                Ok(codec::encode(&stale_copy::hear(&core, from, &told)))
             }
             service::VOTERS => Ok(codec::encode(&Voters::known(&core, &running(&core)?))),
             service::SESSIONS => {
@@ -172,8 +172,8 @@ impl Answering {
         let ask: AskVote = codec::decode(self.service.name, body)?;
         in_own_name(from, ask.vote.node())?;
         let raft = running(core)?;
-        candidates::check(core, &raft, from).await?;
-        starts::before_voting(core, from).await?;
+        voter_check::check(core, &raft, from).await?;
+        stale_copy::before_voting(core, from).await?;
         let (asked, is_pre_vote) = (raft.clone(), self.service == service::PRE_VOTE);
         let asking = async move {
             if is_pre_vote {
@@ -204,8 +204,8 @@ impl Answering {
             return Err(HandlerError("the disk is nearly full".to_owned()));
         }
         let raft = running(core)?;
-        candidates::check(core, &raft, from).await?;
-        starts::before_following(core, from).await?;
+        voter_check::check(core, &raft, from).await?;
+        stale_copy::before_following(core, from).await?;
         let has_all = lost_entries::check_append(core, &append.request)?;
         let vote = append.request.vote;
         let is_heartbeat = self.service == service::HEARTBEAT && append.request.entries.is_empty();
@@ -233,7 +233,7 @@ impl Answering {
             // entry, the whole machine was set back without a new start, and openraft would panic at the
             // leader. Its answer to the starts shows that.
             AppendEntriesResponse::Conflict => {
-                starts::tell(core, from).await.map_err(HandlerError)?;
+                stale_copy::tell(core, from).await.map_err(HandlerError)?;
             }
             AppendEntriesResponse::HigherVote(_) => {}
         }
@@ -254,8 +254,8 @@ impl Answering {
             transfer.last.map(LogId::from),
         );
         let raft = running(core)?;
-        candidates::check(core, &raft, from).await?;
-        starts::before_following(core, from).await?;
+        voter_check::check(core, &raft, from).await?;
+        stale_copy::before_following(core, from).await?;
         let asked = raft.clone();
         let asking = async move { asked.handle_transfer_leader(request).await };
         let transferred = uncancelled(&raft, asking)
@@ -344,8 +344,8 @@ impl Receiving {
         let vote = Vote::from(announced.vote);
         core.sessions.hear(vote.leader_id.term);
         let raft = running(&core)?;
-        candidates::check(&core, &raft, from).await?;
-        starts::before_following(&core, from).await?;
+        voter_check::check(&core, &raft, from).await?;
+        stale_copy::before_following(&core, from).await?;
         let marker = head.slice_ref(announced.marker.0);
         lost_entries::check_snapshot(&core, codec::decode_marker(&marker)?.last_log_id)?;
         tracing::info!(

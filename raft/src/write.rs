@@ -3,6 +3,10 @@
 //!
 //! A retry is safe because the state machine remembers request ids. The caller gets "not done" only if no
 //! attempt can have reached the log.
+pub(crate) mod batcher;
+pub(crate) mod origins;
+pub(crate) mod proposer;
+
 use std::time::Duration;
 
 use model::command::Reply;
@@ -15,9 +19,9 @@ use tokio::time::Instant;
 use crate::core::{Core, Leadership, leader_replaced};
 use crate::interface::{Error, Proposal, Written};
 use crate::message::{Write, WriteOutcome};
-use crate::position::Position;
-use crate::proposer;
-use crate::write_batcher;
+use crate::read::position::Position;
+use crate::write::batcher;
+use crate::write::proposer;
 
 /// The first pause between two attempts; it doubles up to the heartbeat interval.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -156,7 +160,7 @@ impl RetriedWrite<'_> {
             if leader == self.core.me() {
                 proposer::propose(self.core, self.write.clone(), within).await
             } else {
-                write_batcher::forward(self.core, leader, self.write.clone(), within).await
+                batcher::forward(self.core, leader, self.write.clone(), within).await
             }
         };
         tokio::select! {

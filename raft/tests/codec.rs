@@ -18,7 +18,7 @@ use crate::message::{
     Revoked, SessionAnswer, SessionGrant, SnapshotHead, SnapshotRest, SnapshotTaken, ToldStarts,
     Transfer, Transferred, Write, WriteOutcome, Yielded, decode_append, encode_append,
 };
-use crate::session_lease::SessionKey;
+use crate::read::session_lease::SessionKey;
 use crate::types::{
     CommandBatch, Entry, Member, Membership, StoredMembership, Types, Vote, log_id,
 };

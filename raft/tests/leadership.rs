@@ -8,10 +8,10 @@ use model::id::NodeId;
 use transport::memory::Link;
 use transport::network::PeerId;
 
-use crate::leader_placement::LeaderPlacement;
-use crate::member_survey::{MemberReport, Survey};
-use crate::plan::Standing;
-use crate::round_trips::RoundTrips;
+use crate::members::leader_placement::LeaderPlacement;
+use crate::members::member_survey::{MemberReport, Survey};
+use crate::members::plan::Standing;
+use crate::members::round_trips::RoundTrips;
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::standing::cluster;
 

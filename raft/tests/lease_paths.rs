@@ -7,9 +7,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use crate::message::{Revocation, SessionAnswer, SessionGrant};
-use crate::session_lease::SessionKey;
-use crate::session_lease::holder::{HeldSessions, ReadPermission};
-use crate::session_lease::table::{LeaseTable, Revocations, TakenQuestion};
+use crate::read::session_lease::SessionKey;
+use crate::read::session_lease::holder::{HeldSessions, ReadPermission};
+use crate::read::session_lease::table::{LeaseTable, Revocations, TakenQuestion};
 
 const SESSION: SessionKey = SessionKey(1);
 const TERM: u64 = 1;

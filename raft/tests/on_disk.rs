@@ -13,12 +13,12 @@ use tempfile::TempDir;
 use transport::memory::{Hub, address_of};
 use transport::network::{Network, PeerId};
 
-use crate::clock::SystemClock;
 use crate::interface::{Consistency, Error, Role, Written};
 use crate::options::{Limits, Options, Parts, Timing};
 use crate::replica::Replica;
 use crate::tests::support::wait::until;
 use crate::tests::support::words;
+use crate::time::clock::SystemClock;
 
 const WITHIN: Duration = Duration::from_secs(20);
 

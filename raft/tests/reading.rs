@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use transport::network::Network;
 
 use crate::interface::{Consistency, Error};
-use crate::position::{Invalid, Position};
+use crate::read::position::{Invalid, Position};
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::words::{EPOCH, POSITION_KEY};
 

@@ -11,7 +11,7 @@ use transport::memory::address_of;
 use transport::network::PeerId;
 
 use crate::interface::{Consistency, Role};
-use crate::refounding::{Replay, ReplayTarget, found};
+use crate::recovery::refounding::{Replay, ReplayTarget, found};
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::wait::until;
 

@@ -20,8 +20,8 @@ use transport::network::{self, Network as _, PeerId};
 use crate::codec;
 use crate::interface::{Consistency, Error};
 use crate::options::{Blocking, Limits, Options};
-use crate::snapshot::{self, Builder, Durability, SnapshotData};
-use crate::snapshot_transfer::{self, ArrivedPart, IncomingSnapshots, OutgoingSnapshots};
+use crate::store::snapshot::{self, Builder, Durability, SnapshotData};
+use crate::store::snapshot_transfer::{self, ArrivedPart, IncomingSnapshots, OutgoingSnapshots};
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::wait::{eventually, until};
 use crate::types::{LogId, StoredMembership, log_id};
@@ -66,7 +66,7 @@ async fn build(durability: &Arc<Durability>) {
     use openraft::storage::RaftSnapshotBuilder as _;
     let mut builder = Builder {
         durability: Arc::clone(durability),
-        guard: crate::shutdown::channel().0,
+        guard: crate::recovery::shutdown::channel().0,
     };
     builder.build_snapshot().await.unwrap();
 }

@@ -12,11 +12,11 @@ use storage::state::rocks::RocksState;
 use tempfile::TempDir;
 use tokio::sync::broadcast;
 
-use crate::log_store::Log;
 use crate::options::Blocking;
-use crate::shutdown;
-use crate::snapshot::Durability;
-use crate::state_machine::{AppliedState, StateMachine};
+use crate::recovery::shutdown;
+use crate::store::log_store::Log;
+use crate::store::snapshot::Durability;
+use crate::store::state_machine::{AppliedState, StateMachine};
 use crate::types::Types;
 
 /// The adapters on `log` and `state`.

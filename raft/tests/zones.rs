@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use model::id::NodeId;
 
-use crate::plan::{self, Standing, Step};
-use crate::role_reason::explain;
+use crate::members::plan::{self, Standing, Step};
+use crate::members::role_reason::explain;
 use crate::tests::support::standing::cluster;
 
 /// The most steps from any voters to the best ones.

@@ -2,20 +2,20 @@
 //! nearly full, or it has no vote any more. Also checks this node's disk and all other members regularly.
 //!
 //! Raft itself does not need this, but a leader that cannot write stops all writes. A wrong wall clock is no
-//! reason: a leader does not rely on it (see [`crate::stamp`]).
+//! reason: a leader does not rely on it (see [`crate::time::stamp`]).
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use crate::cluster_upkeep;
 use crate::core::{Core, Raft};
 use crate::interface::Error;
-use crate::member_survey::{self, Members, Survey, SurveyResult};
-use crate::membership;
+use crate::members::maintenance;
+use crate::members::member_survey::{self, Members, Survey, SurveyResult};
+use crate::members::membership;
 use crate::message::{Admin, AdminOutcome};
 use crate::status;
-use crate::wrong_clock::WrongClock;
+use crate::time::wrong_clock::WrongClock;
 
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(10);
 
@@ -87,7 +87,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
     }
     // Until it has recovered, this node may know an old log time and an old level.
     if *core.is_recovered.borrow() {
-        cluster_upkeep::act(core, leadership.term, &surveyed).await;
+        maintenance::act(core, leadership.term, &surveyed).await;
     }
     check_quorum(core, &members, &surveyed.survey);
     if let Some((why, fit)) = unfit(core, &members, &surveyed.survey) {

@@ -20,8 +20,8 @@ use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, timeout};
 
 use crate::core::{Core, Raft};
+use crate::recovery::cancel_safety::uncancelled;
 use crate::types::{Types, Vote};
-use crate::uncancelled::uncancelled;
 
 /// A disk usually syncs within this time. Then openraft's own answer costs least.
 const SYNC_TIME: Duration = Duration::from_millis(5);

@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use model::id::NodeId;
 
-use crate::member_survey::Survey;
+use crate::members::member_survey::Survey;
+use crate::members::plan::Standing;
+use crate::members::round_trips::RoundTrips;
 use crate::options::Timing;
-use crate::plan::Standing;
-use crate::round_trips::RoundTrips;
 
 /// A move must save this much of the mean time of a write, and at least a fifth of it.
 const SAVING_MIN: Duration = Duration::from_millis(10);

@@ -9,11 +9,11 @@ use model::time::{self, Timestamp};
 use crate::core::Core;
 use crate::interface::{Consistency, Error};
 use crate::leader_breaker::Asker;
-use crate::member_survey::{self, Members, SurveyResult};
+use crate::members::member_survey::{self, Members, SurveyResult};
 use crate::message::{AdminOutcome, WriteOutcome};
-use crate::proposer;
 use crate::read;
-use crate::stamp::ClockReading;
+use crate::time::stamp::ClockReading;
+use crate::write::proposer;
 
 /// Acts on what the members answered in `term`.
 pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {

@@ -2,7 +2,7 @@
 //! know, whether their disks have room.
 //!
 //! Every node does so every two seconds (`Timing::watch_ms`). The leader acts on the answers
-//! ([`crate::health`], [`crate::cluster_upkeep`]); every node shows them to operators.
+//! ([`crate::members::health`], [`crate::members::maintenance`]); every node shows them to operators.
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use transport::network::PeerId;
 
 use crate::core::Core;
 use crate::message::{About, service};
-use crate::stamp::{ClockReading, MajorityClocks};
+use crate::time::stamp::{ClockReading, MajorityClocks};
 
 /// After a longer round trip, an answer says too little about the other clock. Only nodes that are far apart
 /// get more time, as much as for a vote.

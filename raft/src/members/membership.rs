@@ -12,17 +12,17 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError,
 use tokio::time::Instant;
 use transport::network::{Error as NetworkError, PeerId};
 
-use crate::cluster_upkeep;
 use crate::codec;
 use crate::core::{Core, Raft};
 use crate::interface::Error;
-use crate::member_survey::{self, Members};
+use crate::members::maintenance;
+use crate::members::member_survey::{self, Members};
 use crate::message::{Admin, AdminOutcome, service};
-use crate::session_lease;
-use crate::snapshot_schedule;
-use crate::stamp::ClockReading;
+use crate::read::session_lease;
+use crate::recovery::cancel_safety::uncancelled;
+use crate::store::snapshot_schedule;
+use crate::time::stamp::ClockReading;
 use crate::types::{Member, Types, index_of};
-use crate::uncancelled::uncancelled;
 
 /// How long a change may take: a new voter first needs the entries that it lacks.
 const WITHIN: Duration = Duration::from_secs(30);
@@ -164,7 +164,7 @@ async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
     let done = match admin {
         Admin::TransferLeader { to } => return transfer(core, raft, to).await,
         Admin::AcceptClocks => {
-            return cluster_upkeep::accept_clocks(core, &members_of(raft)).await;
+            return maintenance::accept_clocks(core, &members_of(raft)).await;
         }
         Admin::AddLearner { node, address } => {
             // openraft would keep the old address of a member.

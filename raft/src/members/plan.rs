@@ -2,7 +2,7 @@
 //!
 //! Only the leader acts on it. A silent node loses its vote only when a live learner takes its place, or when
 //! the node is certainly gone: an operator retired it, or another node has its address or name. How votes are
-//! spread over zones is in [`crate::spread`].
+//! spread over zones is in [`crate::members::zone_spread`].
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -11,7 +11,7 @@ use model::id::NodeId;
 use model::view::View;
 
 use crate::interface::{Role, Status};
-use crate::round_trips::RoundTrips;
+use crate::members::round_trips::RoundTrips;
 
 /// Which members are alive and where they are, as one node hears it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,9 +1,9 @@
-//! Says why a node votes, or why not, for `yin status`. The rules are in [`crate::plan`].
+//! Says why a node votes, or why not, for `yin status`. The rules are in [`crate::members::plan`].
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::id::NodeId;
 
-use crate::plan::{self, Standing, Step};
+use crate::members::plan::{self, Standing, Step};
 
 /// Returns the reason for the role of each member, e.g. `votes: the only node of zone eu`, or
 /// `learner: 12,000 entries behind`.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::id::NodeId;
 
-use crate::plan::{Standing, Step};
+use crate::members::plan::{Standing, Step};
 
 /// How good a set of voters is. The first field that differs decides, and greater is better.
 ///

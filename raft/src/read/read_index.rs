@@ -4,7 +4,7 @@
 //! Reads share rounds. In each round this node asks the leader once, for all reads that wait. A
 //! read that arrives during a round takes part in the next one, because the leader may have chosen
 //! its index before that read began. Rounds only overlap if the leader is far away
-//! ([`crate::pacer`]). An example with two readers on node 2:
+//! ([`crate::read::pacer`]). An example with two readers on node 2:
 //!
 //! ```text
 //! node 1 (leader)                       node 2
@@ -34,9 +34,9 @@ use crate::codec;
 use crate::core::{Core, Raft};
 use crate::interface::Error;
 use crate::message::{ReadIndex, service};
-use crate::pacer::Pacer;
-use crate::uncancelled::uncancelled;
-use crate::waiting::QueuedRead;
+use crate::queued::QueuedRead;
+use crate::read::pacer::Pacer;
+use crate::recovery::cancel_safety::uncancelled;
 
 /// Reads that may wait for the next round; more are refused.
 pub(crate) const WAITING_MAX: usize = 16_384;

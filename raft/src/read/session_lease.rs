@@ -31,7 +31,7 @@ use self::holder::HeldSessions;
 use self::member::QueuedSession;
 use self::opening::HeardLeaders;
 use self::table::LeaseTable;
-use crate::clock::Clock;
+use crate::time::clock::Clock;
 
 pub(crate) mod holder;
 pub(crate) mod leader;

@@ -18,8 +18,8 @@ use tokio::sync::oneshot;
 
 use crate::codec::{self, SequenceBuilder};
 use crate::options::Blocking;
-use crate::reconcile;
-use crate::snapshot::{self, Durability};
+use crate::store::reconcile;
+use crate::store::snapshot::{self, Durability};
 use crate::types::{CommandBatch, Entry, Member, Membership, Payload, Vote, index_of, log_id};
 
 /// Bytes that are read at once.

@@ -15,7 +15,7 @@ use storage::log::LogStore;
 use storage::state::StateStore;
 
 use crate::codec;
-use crate::state_machine;
+use crate::store::state_machine;
 use crate::types::{Entry, LogId, Member, Membership, Payload, StoredMembership, Vote, index_of};
 
 /// The last entry that a [`Replay`] applies.

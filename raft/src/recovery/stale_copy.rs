@@ -34,8 +34,8 @@ use transport::network::{Error, HandlerError, PeerId};
 use crate::codec;
 use crate::core::Core;
 use crate::message::{Heard, Start, ToldStarts, service};
-use crate::reconcile;
 use crate::status;
+use crate::store::reconcile;
 use crate::types::index_of;
 
 /// A node tells this many starts by name. If a copy was started more often since it was made, it passes for

@@ -17,13 +17,13 @@ use transport::network::PeerId;
 use crate::config::config;
 use crate::core::{Core, Leadership, Raft, Running};
 use crate::interface::Error;
-use crate::log_store::Log;
 use crate::network::Peers;
-use crate::reconcile;
-use crate::shutdown::{self, Shutdown};
-use crate::snapshot;
-use crate::state_machine::StateMachine;
+use crate::recovery::shutdown::{self, Shutdown};
 use crate::status;
+use crate::store::log_store::Log;
+use crate::store::reconcile;
+use crate::store::snapshot;
+use crate::store::state_machine::StateMachine;
 
 /// After this many deaths within [`DEATHS_WITHIN`], the replica stays stopped.
 const DEATHS_MAX: usize = 3;

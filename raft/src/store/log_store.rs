@@ -12,9 +12,9 @@ use openraft::{LogIdOptionExt, OptionalSend};
 use storage::log::LogStore;
 
 use crate::codec;
-use crate::entry_times::{EntryMoment, EntryTimes};
-use crate::shutdown::ShutdownGuard;
-use crate::snapshot::Durability;
+use crate::recovery::shutdown::ShutdownGuard;
+use crate::store::snapshot::Durability;
+use crate::time::entry_times::{EntryMoment, EntryTimes};
 use crate::types::{Entry, LogId, Types, Vote};
 
 /// Bytes that are read at once.

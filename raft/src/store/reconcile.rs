@@ -11,7 +11,7 @@ use std::sync::Arc;
 use storage::log::LogStore;
 
 use crate::codec;
-use crate::snapshot::Durability;
+use crate::store::snapshot::Durability;
 use crate::types::{LogId, index_of};
 
 /// Has the disk confirm what the log holds, before openraft tells other nodes about it.

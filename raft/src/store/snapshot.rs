@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::codec;
 use crate::options::Blocking;
-use crate::shutdown::ShutdownGuard;
+use crate::recovery::shutdown::ShutdownGuard;
 use crate::types::{LogId, SnapshotMeta, StoredMembership, Types, index_of};
 
 /// The first and the longest pause before a failed snapshot is tried again.
@@ -311,7 +311,7 @@ impl Builder {
 /// Installs a snapshot that was received in full before this process began, but not installed.
 ///
 /// openraft would install it at its start too, but keep entries that were never committed and differ from the
-/// snapshot's. [`crate::reconcile`] cuts them off in between.
+/// snapshot's. [`crate::store::reconcile`] cuts them off in between.
 ///
 /// # Errors
 /// When the disk fails.

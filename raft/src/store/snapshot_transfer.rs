@@ -22,7 +22,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use transport::network::{self, PeerId};
 
-use crate::snapshot::{Durability, SnapshotData};
+use crate::store::snapshot::{Durability, SnapshotData};
 
 /// Received bytes that are written at once: switching threads for each small chunk would cost more than the
 /// writing.

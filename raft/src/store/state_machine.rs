@@ -20,12 +20,12 @@ use storage::state::StateStore;
 use tokio::sync::broadcast;
 
 use crate::codec;
-use crate::entry_times::{EntryMoment, EntryTimes};
 use crate::interface::Applied;
 use crate::options::Room;
-use crate::progress::Progress;
-use crate::shutdown::ShutdownGuard;
-use crate::snapshot::{Builder, Durability, SnapshotData, SnapshotOf};
+use crate::read::progress::Progress;
+use crate::recovery::shutdown::ShutdownGuard;
+use crate::store::snapshot::{Builder, Durability, SnapshotData, SnapshotOf};
+use crate::time::entry_times::{EntryMoment, EntryTimes};
 use crate::types::{
     CommandBatch, Entry, LogId, Payload, Replies, SnapshotMeta, StoredMembership, Types, index_of,
 };

@@ -16,15 +16,15 @@
 //!
 //! While a node leads, its stamps gain at most 30 minutes on its boot clock. When it begins to lead, the
 //! clocks may be further ahead, for example after a weekend without power. Then log time jumps, by a command
-//! that goes before all writes: see [`crate::cluster_upkeep`].
+//! that goes before all writes: see [`crate::members::maintenance`].
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use model::time::Timestamp;
 use tokio::sync::Notify;
 
-use crate::clock::Clock;
 use crate::interface::Error;
+use crate::time::clock::Clock;
 
 /// By how much stamps may gain on the boot clock while one leader leads, in milliseconds.
 const GAIN_MS_MAX: u64 = 30 * 60 * 1000;

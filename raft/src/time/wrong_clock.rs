@@ -3,7 +3,7 @@
 use model::id::NodeId;
 
 use crate::core::Core;
-use crate::member_survey::Survey;
+use crate::members::member_survey::Survey;
 
 /// Log time is further than this from the clocks only while it waits for an operator, or for them. Less is
 /// harmless: a wrong clock may have moved it by half an hour, and it is as old as the last command.

@@ -14,7 +14,7 @@ use transport::network::{Error as NetworkError, PeerId};
 use crate::codec::{self, SequenceBuilder};
 use crate::core::{Core, leader_replaced, yield_to_others};
 use crate::message::{Write, WriteOutcome, service};
-use crate::waiting::{Missing, OutgoingWrite, Why, queued_write};
+use crate::queued::{Missing, OutgoingWrite, Why, queued_write};
 
 /// Sends `write` to `leader`, and waits at most `within` for its outcome.
 pub(crate) async fn forward(

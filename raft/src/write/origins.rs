@@ -1,5 +1,5 @@
 //! Counts the writes at the leader by the node that got them from a client. Leadership follows them: see
-//! [`crate::leader_placement`].
+//! [`crate::members::leader_placement`].
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 

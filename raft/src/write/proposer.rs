@@ -21,15 +21,15 @@ use tokio::time::Instant;
 
 use crate::codec::SequenceBuilder;
 use crate::core::{Core, yield_to_others};
-use crate::entry_times::EntryMoment;
 use crate::interface::Error;
 use crate::message::{Write, WriteOutcome};
-use crate::session_lease::SessionKey;
-use crate::session_lease::leader::take_back;
+use crate::queued::{Missing, OutcomeReceiver, QueuedWrite, Why, queued_write};
+use crate::read::session_lease::SessionKey;
+use crate::read::session_lease::leader::take_back;
+use crate::recovery::cancel_safety::uncancelled;
 use crate::status;
+use crate::time::entry_times::EntryMoment;
 use crate::types::{CommandBatch, Types};
-use crate::uncancelled::uncancelled;
-use crate::waiting::{Missing, OutcomeReceiver, QueuedWrite, Why, queued_write};
 
 /// If log time is this far behind the leader's stamps, the cluster was asleep; in milliseconds.
 const SLEEP_MS_MIN: u64 = REPEAT_HORIZON_MS / 2;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use model::time::Timestamp;
 use tokio::time::Instant;
 
-use crate::clock::Clock;
+use crate::time::clock::Clock;
 
 /// Some day in 2027.
 const EPOCH_MS: i64 = 1_800_000_000_000;

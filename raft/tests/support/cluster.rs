@@ -277,7 +277,7 @@ async fn start(hub: &Hub, options: Options, log: MemoryLog, place: Place) -> Nod
             failures: Arc::clone(&failures),
             builds: Arc::clone(&builds),
         }),
-        clock: Arc::clone(&clock) as Arc<dyn crate::clock::Clock>,
+        clock: Arc::clone(&clock) as Arc<dyn crate::time::clock::Clock>,
         room: Some(room),
         metadata: Arc::new(metadata.clone()),
         start: STARTS.fetch_add(1, Ordering::Relaxed),

@@ -1,7 +1,7 @@
 //! Clusters for the membership plan, as one line of text.
 use model::id::NodeId;
 
-use crate::plan::Standing;
+use crate::members::plan::Standing;
 
 /// Returns a healthy cluster that wants three voters. `text` has the zones of the voters and, behind `|`, of
 /// the learners, e.g. `eu us | eu`. The nodes are counted from 1, and node 1 leads. `-` is a node without a

@@ -232,7 +232,7 @@ fn a_strange_word_is_seen() {
     );
     assert_eq!(
         strange_words(
-            "raft/src/state_machine.rs",
+            "raft/src/store/state_machine.rs",
             "fn a(b: Operation) { match b { Operation::Like(_) => {} } }"
         )
         .len(),

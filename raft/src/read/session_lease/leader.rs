@@ -18,7 +18,7 @@ use super::{LedTerm, SessionKey, TermTable, member};
 use crate::codec;
 use crate::core::Core;
 use crate::message::{Revocation, Revoked, SessionAnswer, SessionGrant, Yielded, service};
-use crate::read_index;
+use crate::read::read_index;
 
 /// Answers a question of `node` about these sorted `sessions`, within the time `left`.
 pub(crate) async fn answer(

@@ -23,7 +23,7 @@ use crate::leader_breaker::{self, Asker};
 use crate::message::{
     ReadIndex, Revocation, Revoked, SessionAnswer, SessionGrant, Yielded, service,
 };
-use crate::pacer::Pacer;
+use crate::read::pacer::Pacer;
 
 /// Reads that may wait for a question; more are refused.
 pub(crate) const WAITING_MAX: usize = 16_384;

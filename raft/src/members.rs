@@ -1,0 +1,12 @@
+//! Cluster membership: membership changes, placement of voters and the leader, and health checks.
+pub(crate) mod health;
+pub(crate) mod heartbeat;
+pub mod leader_placement;
+pub(crate) mod maintenance;
+pub mod member_survey;
+pub(crate) mod membership;
+pub mod plan;
+pub mod role_reason;
+pub mod round_trips;
+pub(crate) mod voter_check;
+pub(crate) mod zone_spread;

@@ -1,0 +1,8 @@
+//! Failure handling: restarting openraft, detecting stale or lost data, and disaster recovery.
+pub(crate) mod cancel_safety;
+pub(crate) mod lost_entries;
+pub mod quorum_recovery;
+pub mod refounding;
+pub(crate) mod shutdown;
+pub(crate) mod stale_copy;
+pub(crate) mod supervisor;
