@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use model::cluster;
+use model::command::RequestId;
 use model::error::Fault;
 use model::level;
 use model::time::{self, Timestamp};
@@ -102,6 +103,8 @@ pub(crate) struct Core {
     /// Numbers the commands that this node itself proposes. It starts at the uptime in nanoseconds, so a
     /// leader that restarts in the same term repeats no number.
     pub(crate) own_requests: AtomicU64,
+    /// The random number that identifies this start of the node.
+    start: u64,
     /// The members' answers to the latest check.
     pub(crate) survey: Mutex<Arc<Survey>>,
     seal: Mutex<Option<Seal>>,
@@ -175,10 +178,18 @@ impl Core {
             proofs: Proofs::default(),
             stopping: watch::Sender::default(),
             position_cache: PositionCache::default(),
+            start: parts.start,
             own_requests: AtomicU64::new(u64::try_from(started).unwrap_or(0)),
             survey: Mutex::default(),
             seal: Mutex::default(),
         }
+    }
+
+    /// Returns a new request id: this start's random number, the node's id and a counter.
+    pub(crate) fn next_request(&self) -> RequestId {
+        let number = self.own_requests.fetch_add(1, Ordering::Relaxed);
+        let prefix = u128::from(self.start) << 64 | u128::from(self.me() & 0xffff) << 48;
+        RequestId((prefix | u128::from(number & 0xffff_ffff_ffff)).to_be_bytes())
     }
 
     pub(crate) fn me(&self) -> u64 {

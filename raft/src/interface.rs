@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use model::command::{Operation, Reply, RequestId};
-use model::event::Event;
 use model::id::NodeId;
 use model::time::Timestamp;
 use model::token::TokenHash;
@@ -118,17 +117,6 @@ pub struct Status {
     /// This node has applied everything that was committed before it started: local reads do not go back in
     /// time.
     pub is_recovered: bool,
-}
-
-/// The events of one batch of applied entries, in log order.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Applied {
-    /// The last index of the batch. A view that is read now is at least this new.
-    pub index: u64,
-    pub events: Vec<Event>,
-    /// A snapshot has replaced the state. Every cache of it must be dropped, as the changes in between have
-    /// no events.
-    pub is_replaced: bool,
 }
 
 impl Status {

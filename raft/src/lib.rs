@@ -21,6 +21,7 @@ pub mod replica;
 mod server;
 mod status;
 mod store;
+pub mod subscriber;
 mod time;
 mod types;
 mod write;

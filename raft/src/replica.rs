@@ -5,16 +5,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use model::command::{Operation, Reply};
 use model::id::NodeId;
 use model::token::TokenHash;
 use storage::breaker::CircuitBreaker;
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use transport::network::Handlers;
 
 use crate::core::{Core, Running};
 use crate::gauges;
-use crate::interface::{Applied, Consistency, Error, Proposal, Reading, Status, Written};
+use crate::interface::{Consistency, Error, Proposal, Reading, Status, Written};
 use crate::leader_breaker;
 use crate::leader_breaker::Asker;
 use crate::members::health;
@@ -33,6 +34,7 @@ use crate::recovery::supervisor;
 use crate::server;
 use crate::status;
 use crate::store::snapshot_schedule;
+use crate::subscriber::Subscriber;
 use crate::time::entry_times::EntryStep;
 use crate::write;
 use crate::write::batcher;
@@ -162,6 +164,21 @@ impl Replica {
         leader_breaker::ask(core, self.asker, writing).await
     }
 
+    /// Like [`Replica::write`], for an operation of the node itself: it has no actor, and gets a new request
+    /// id.
+    ///
+    /// # Errors
+    /// As [`Replica::write`].
+    pub async fn propose(&self, operation: Operation, within: Duration) -> Result<Reply, Error> {
+        let proposal = Proposal {
+            request: self.shared.core.next_request(),
+            issued: None,
+            actor: None,
+            operation,
+        };
+        Ok(self.write(proposal, within).await?.reply)
+    }
+
     /// Returns a view that is as fresh as `consistency` asks for, or an error; never an older view.
     ///
     /// # Errors
@@ -242,9 +259,15 @@ impl Replica {
         self.shared.core.status.subscribe()
     }
 
-    /// Returns the events from now on, in log order. The queue is bounded: a listener that lags gets an
-    /// error, and must then drop what it derived from events.
-    pub fn events(&self) -> broadcast::Receiver<Arc<Applied>> {
+    /// Returns a stream of this node's changes, for maintaining derived data.
+    #[must_use]
+    pub fn subscribe(&self) -> Subscriber {
+        Subscriber::new(&self.shared.core)
+    }
+
+    /// Returns the raw commits, in which consecutive snapshots are not merged into one rebuild.
+    #[cfg(test)]
+    pub(crate) fn commits(&self) -> tokio::sync::broadcast::Receiver<crate::subscriber::Applied> {
         self.shared.core.applied.events.subscribe()
     }
 

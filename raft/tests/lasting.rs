@@ -15,7 +15,7 @@ use crate::tests::support::wait::{eventually, until};
 use crate::tests::support::words;
 use crate::types::{Entry, Payload, log_id};
 
-fn short_log(node: model::id::NodeId) -> Options {
+pub(super) fn short_log(node: model::id::NodeId) -> Options {
     Options {
         limits: Limits {
             keep_entries: 5,
@@ -162,13 +162,10 @@ async fn a_node_behind_a_purged_log_gets_a_snapshot() {
         until("purged", replica, |it| it.purged_index > 40).await;
     }
     let before = cluster.node(behind).replica.status().applied_index;
-    let mut events = cluster.node(behind).replica.events();
     cluster.hub.heal();
     assert_eq!(cluster.settled().await.len(), 60);
     let status = cluster.node(behind).replica.status();
     assert!(status.snapshot_index > before, "{status:?}");
-    let replaced = std::iter::from_fn(|| events.try_recv().ok()).find(|it| it.is_replaced);
-    assert!(replaced.is_some_and(|it| it.index > before));
     // The node works from then on.
     cluster.restart(behind).await;
     cluster.say(behind, "back").await.unwrap();

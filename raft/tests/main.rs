@@ -20,6 +20,7 @@ mod reading;
 mod refounding;
 mod slow_leader;
 mod snapshots;
+mod subscriber;
 mod suite;
 pub(crate) mod support;
 mod zones;

@@ -266,7 +266,7 @@ async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
     until("purged", &first.replica, |it| it.purged_index > 20).await;
     let before = first.replica.status().snapshot_index;
 
-    let mut events = cluster.node(4).replica.events();
+    let mut events = cluster.node(4).replica.commits();
     let transfers = || first.network.sent().transfers;
     let tried = transfers();
     cluster.hub.heal();
@@ -289,7 +289,7 @@ async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
     let moved = first.replica.status().snapshot_index - before;
     until("caught up", learner, |it| it.applied_index >= written).await;
     let installed = std::iter::from_fn(|| events.try_recv().ok());
-    (installed.filter(|it| it.is_replaced).count(), moved)
+    (installed.filter(|it| it.events.is_none()).count(), moved)
 }
 
 /// The leader's next snapshot was due after 50 entries. Then the log behind the first one would have been gone,

@@ -7,10 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use model::event::Event;
 use model::id::UserId;
-use raft::interface::Applied;
 use raft::replica::Replica;
-use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
+use raft::subscriber::{Subscriber, Update};
 use tokio::sync::watch;
 
 /// The sender and the receiver of a message.
@@ -50,8 +48,7 @@ impl LongPolls {
         let arrived = sender.subscribe();
         if !waiting.is_listening {
             waiting.is_listening = true;
-            let events = replica.events();
-            tokio::spawn(self.clone().listen(events));
+            tokio::spawn(self.clone().listen(replica.subscribe()));
         }
         LongPoll {
             long_polls: self.clone(),
@@ -61,15 +58,15 @@ impl LongPolls {
     }
 
     /// Wakes polls until none waits any more.
-    async fn listen(self, mut events: Receiver<Arc<Applied>>) {
+    async fn listen(self, mut updates: Subscriber) {
         loop {
-            let heard = events.recv().await;
-            let is_last = matches!(heard, Err(RecvError::Closed));
+            let update = updates.next().await;
+            let is_last = update.is_err();
             let mut waiting = self.lock();
-            match heard {
-                Ok(applied) if !applied.is_replaced => waiting.wake(&applied.events),
-                // What was missed may concern any poll.
-                Ok(_) | Err(RecvError::Lagged(_) | RecvError::Closed) => waiting.wake_all(),
+            match update {
+                Ok(Update::Events(events)) => waiting.wake(&events),
+                // The missed events may concern any poll.
+                Ok(Update::Rebuild(_)) | Err(_) => waiting.wake_all(),
             }
             if is_last || waiting.count == 0 {
                 waiting.is_listening = false;

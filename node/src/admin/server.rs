@@ -17,9 +17,9 @@ use axum::serve::IncomingStream;
 use axum::{Json, Router};
 use gossip::members::MemberList;
 use metrics_exporter_prometheus::PrometheusHandle;
-use model::command::{Operation, Reply, RequestId};
+use model::command::{Operation, Reply};
 use model::id::NodeId;
-use raft::interface::{Consistency, Proposal};
+use raft::interface::Consistency;
 use raft::replica::Replica;
 use storage::breaker::CircuitBreaker;
 use storage::free_space::Reserve;
@@ -39,7 +39,6 @@ use crate::backup::job::Backups;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::DataDirectory;
 use crate::membership::observer::Observer;
-use crate::random;
 use crate::serve::settings::ClusterSettings;
 use crate::traces::cluster::ClusterTraces;
 
@@ -107,13 +106,7 @@ impl AdminContext {
 /// # Errors
 /// When the cluster does not answer in time.
 pub(crate) async fn write(replica: &Replica, operation: Operation) -> anyhow::Result<Reply> {
-    let proposal = Proposal {
-        request: RequestId(random::bytes()),
-        issued: None,
-        actor: None,
-        operation,
-    };
-    Ok(replica.write(proposal, WITHIN).await?.reply)
+    Ok(replica.propose(operation, WITHIN).await?)
 }
 
 /// The user at the other end of the socket.

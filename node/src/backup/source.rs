@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use model::backup::{BackupEvent, ReportBackup};
-use model::command::{Operation, Reply, RequestId};
+use model::command::{Operation, Reply};
 use model::id::NodeId;
-use raft::interface::{Consistency, Proposal, Reading};
+use raft::interface::{Consistency, Reading};
 use raft::replica::Replica;
 use storage::blob::Blobs;
 use storage::free_space::Reserve;
@@ -17,7 +17,6 @@ use crate::backup::store::{BackupAccess, BackupStore};
 use crate::data::directory::DataDirectory;
 use crate::data::disk_space;
 use crate::data::log_and_state::LogAndState;
-use crate::random;
 
 /// How long to wait for a quorum. Backups also work without one.
 const QUORUM_WITHIN: Duration = Duration::from_secs(2);
@@ -97,13 +96,7 @@ impl BackupSource {
     /// # Errors
     /// As [`BackupSource::report`].
     pub(crate) async fn write(&self, operation: Operation) -> Result<()> {
-        let proposal = Proposal {
-            request: RequestId(random::bytes()),
-            issued: None,
-            actor: None,
-            operation,
-        };
-        match self.replica.write(proposal, WRITE_WITHIN).await?.reply {
+        match self.replica.propose(operation, WRITE_WITHIN).await? {
             Reply::Rejected(rejection) => bail!(rejection),
             _ => Ok(()),
         }

@@ -11,16 +11,16 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use model::cluster::{RenewNode, Renewal};
-use model::command::{Operation, Reply, RequestId};
+use model::command::{Operation, Reply};
 use model::error::Fault;
 use model::event::Event;
 use model::id::NodeId;
 use model::level;
 use model::time::Timestamp;
 use model::view::View;
-use raft::interface::{Applied, Consistency, Proposal};
+use raft::interface::Consistency;
+use raft::subscriber::Update;
 use serde::{Deserialize, Serialize};
-use tokio::sync::broadcast::error::RecvError;
 use transport::access::Access;
 use transport::endpoint::Endpoint;
 use transport::identity::{self, Authority, CertificateRequest};
@@ -29,7 +29,6 @@ use transport::proof::{self, Proof};
 
 use crate::data::directory::{Base64, StoredIdentity};
 use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, refuse};
-use crate::random;
 use crate::serve::background::BackgroundTasks;
 
 /// Asks a voter for this node's next certificate.
@@ -129,14 +128,9 @@ impl RenewalHandler {
         let now = date(model::time::log_time(&view).map_err(refuse)?);
         let certificate = authority.renew(&request.csr, PeerId(node.0), request.renewals, now);
         let certificate = certificate.map_err(refuse)?;
-        let proposal = Proposal {
-            request: RequestId(random::bytes()),
-            issued: None,
-            actor: None,
-            operation: Operation::RenewNode(RenewNode { node, renewal }),
-        };
-        let written = replica.write(proposal, WITHIN).await.map_err(refuse)?;
-        if let Reply::Rejected(rejection) = written.reply {
+        let operation = Operation::RenewNode(RenewNode { node, renewal });
+        let reply = replica.propose(operation, WITHIN).await.map_err(refuse)?;
+        if let Reply::Rejected(rejection) = reply {
             return Err(refuse(rejection));
         }
         // Two requests with different keys may have come at once. The log contains only one of them.
@@ -178,16 +172,15 @@ pub(crate) fn access(
     })
 }
 
-/// Returns whether these entries may have changed which nodes are accepted.
-fn concerns_nodes(applied: &Applied) -> bool {
-    let mut events = applied.events.iter();
-    applied.is_replaced || events.any(|it| matches!(it, Event::NodeRetired | Event::NodeRenewed))
+/// Returns whether the event may change which nodes are accepted.
+fn concerns_nodes(event: &Event) -> bool {
+    matches!(event, Event::NodeRetired | Event::NodeRenewed)
 }
 
 impl BackgroundTasks {
     /// Refuses retired nodes and replaced certificates as soon as the log entry is applied.
     pub(crate) async fn keep_access_current(self, endpoint: Arc<Endpoint>) {
-        let mut events = self.replica.events();
+        let mut updates = self.replica.subscribe();
         let mut status = self.replica.watch();
         loop {
             let members = status.borrow_and_update().addresses.clone();
@@ -207,11 +200,11 @@ impl BackgroundTasks {
             loop {
                 tokio::select! {
                     () = self.stop.cancelled() => return,
-                    applied = events.recv() => match applied {
-                        Ok(applied) if !concerns_nodes(&applied) => continue,
-                        Ok(_) | Err(RecvError::Lagged(_)) => {}
-                        Err(RecvError::Closed) => return,
-                    },
+                    update = updates.next(), if is_read => {
+                        if matches!(update, Ok(Update::Events(it)) if !it.iter().any(concerns_nodes)) {
+                            continue;
+                        }
+                    }
                     changed = status.changed() => {
                         if changed.is_err() {
                             return;

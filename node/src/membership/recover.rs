@@ -15,7 +15,6 @@ use model::command::{Operation, RequestId};
 use model::id::NodeId;
 use model::timeline::{self, Cause, StartTimeline};
 use model::{backup, level, setting};
-use raft::interface::Proposal;
 use raft::quorum_recovery::{self, LogExtent, Members, QuorumRecovery};
 use raft::refounding::ReplayTarget;
 use raft::replica::Replica;
@@ -430,13 +429,8 @@ pub(crate) async fn retire_former(
         return directory.remove("former.json");
     }
     for node in former {
-        let proposal = Proposal {
-            request: RequestId(random::bytes()),
-            issued: None,
-            actor: None,
-            operation: Operation::RetireNode(RetireNode { node: NodeId(node) }),
-        };
-        let written = replica.write(proposal, WITHIN).await;
+        let operation = Operation::RetireNode(RetireNode { node: NodeId(node) });
+        let written = replica.propose(operation, WITHIN).await;
         written.with_context(|| format!("retiring the former voter {node}"))?;
         tracing::warn!(target: "audit", peer = node, "a node was retired: `yin recover` went on without it");
     }

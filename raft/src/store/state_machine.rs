@@ -20,11 +20,11 @@ use storage::state::StateStore;
 use tokio::sync::broadcast;
 
 use crate::codec;
-use crate::interface::Applied;
 use crate::options::Room;
 use crate::read::progress::Progress;
 use crate::recovery::shutdown::ShutdownGuard;
 use crate::store::snapshot::{Builder, Durability, SnapshotData, SnapshotOf};
+use crate::subscriber::Applied;
 use crate::time::entry_times::{EntryMoment, EntryTimes};
 use crate::types::{
     CommandBatch, Entry, LogId, Payload, Replies, SnapshotMeta, StoredMembership, Types, index_of,
@@ -42,7 +42,7 @@ pub(crate) struct AppliedState {
     pub(crate) state: Arc<dyn StateStore>,
     pub(crate) durability: Arc<Durability>,
     pub(crate) progress: Progress,
-    pub(crate) events: broadcast::Sender<Arc<Applied>>,
+    pub(crate) events: broadcast::Sender<Applied>,
     pub(crate) room: Option<Room>,
     /// Bytes of all commands that this node has applied since it started.
     pub(crate) applied_bytes: AtomicU64,
@@ -108,20 +108,15 @@ impl StateMachine {
             .fetch_add(bytes, Ordering::Relaxed);
         self.applied.times.note(entries, EntryMoment::Applied);
         self.applied.progress.advance(last.index());
-        self.publish(last.index(), done.events, false);
+        if !done.events.is_empty() {
+            self.publish(last.index(), Some(done.events.into()));
+        }
         answer(round.responders, done.replies)
     }
 
-    fn publish(&self, index: u64, events: Vec<Event>, is_replaced: bool) {
-        if events.is_empty() && !is_replaced {
-            return;
-        }
-        // No listener is no error.
-        let _ = self.applied.events.send(Arc::new(Applied {
-            index,
-            events,
-            is_replaced,
-        }));
+    fn publish(&self, index: u64, events: Option<Arc<[Event]>>) {
+        // This fails only if there is no subscriber.
+        let _ = self.applied.events.send(Applied { index, events });
     }
 
     fn builder(&self) -> Builder {
@@ -197,7 +192,7 @@ impl RaftStateMachine<Types> for StateMachine {
         tracing::info!(snapshot = id, index, "snapshot installed");
         metrics::counter!("yin_raft_snapshots_installed_total").increment(1);
         self.applied.progress.advance(index);
-        self.publish(index, Vec::new(), true);
+        self.publish(index, None);
         Ok(())
     }
 
