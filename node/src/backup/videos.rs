@@ -29,11 +29,8 @@ pub(crate) fn named_by(view: &SharedView) -> Result<Vec<StoredFile>> {
         if next.is_empty() {
             return Ok(files);
         }
-        for (key, id) in next {
-            let blobs = video::blobs(view, id)?;
-            let (video, cover) = blobs.with_context(|| format!("{key} belongs to no video"))?;
-            let blob = if video.key == key { video } else { cover };
-            files.push(StoredFile::of_blob(&blob));
+        for (key, owner) in next {
+            files.push(StoredFile::of_blob(&bucket::blob(view, &key, owner)?));
         }
     }
 }

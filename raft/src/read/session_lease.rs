@@ -23,7 +23,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use model::token::TokenHash;
+use model::token::{SessionId, TokenHash};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -94,10 +94,8 @@ struct LedTerm {
 }
 
 impl From<TokenHash> for SessionKey {
-    fn from(TokenHash(hash): TokenHash) -> Self {
-        let mut first = [0; 8];
-        first.copy_from_slice(&hash[..8]);
-        Self(u64::from_be_bytes(first))
+    fn from(token: TokenHash) -> Self {
+        Self(SessionId::from(token).0)
     }
 }
 

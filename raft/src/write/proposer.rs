@@ -51,7 +51,7 @@ pub(crate) async fn propose_all(
     within: Duration,
 ) -> Vec<WriteOutcome> {
     let deadline = Instant::now() + within;
-    let sessions = SessionKey::sorted(writes.iter().filter_map(|write| write.actor));
+    let mut sessions = SessionKey::sorted(writes.iter().filter_map(|write| write.actor));
     // All enter the queue before the first outcome is awaited, so that they share an entry.
     let entered: Vec<_> = writes.into_iter().map(|it| enqueue(core, it)).collect();
     if !entered.iter().any(ControlFlow::is_continue) {
@@ -63,6 +63,18 @@ pub(crate) async fn propose_all(
         take_back(core, node, &sessions, deadline),
     )
     .await;
+    // The holder of an ended session must learn of that before its next read.
+    for outcome in &outcomes {
+        if let WriteOutcome::Done {
+            reply: Reply::SessionsEnded { sessions: ended },
+            ..
+        } = outcome
+        {
+            sessions.extend(ended.iter().map(|id| SessionKey(id.0)));
+            sessions.sort_unstable();
+            sessions.dedup();
+        }
+    }
     let is_done = |outcome: &WriteOutcome| matches!(outcome, WriteOutcome::Done { .. });
     // Again, because a node may have got one of them in between, without the writes.
     if outcomes.iter().any(is_done) && !take_back(core, node, &sessions, deadline).await {

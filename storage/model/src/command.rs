@@ -3,11 +3,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::comment::PostedComment;
 use crate::error::Rejection;
-use crate::id::{MessageId, NodeId, UserId, VideoId};
+use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::IdempotencyKey;
 use crate::import::ImportResult;
 use crate::time::Timestamp;
-use crate::token::TokenHash;
+use crate::token::{SessionId, TokenHash};
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
@@ -106,6 +106,20 @@ commands! {
     import::Import since IMPORTS,
     timeline::StartTimeline since TIMELINES,
     backup::ReportBackup since TIMELINES,
+    user::SignUp since ACCOUNTS,
+    user::SignIn since ACCOUNTS,
+    token::EndSession since ACCOUNTS,
+    profile::EditProfile since ACCOUNTS,
+    profile::SetAvatar since ACCOUNTS,
+    account::ChangePassword since ACCOUNTS,
+    account::SetRecoveryCodes since ACCOUNTS,
+    account::SetEmail since ACCOUNTS,
+    account::VerifyEmail since ACCOUNTS,
+    account::IssueResetCode since ACCOUNTS,
+    account::ResetPassword since ACCOUNTS,
+    comment::AddReply since REPLIES,
+    video::EditVideo since VIDEO_EDITING,
+    conversation::MarkRead since UNREAD_COUNTS,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.
@@ -147,5 +161,14 @@ pub enum Reply {
     /// One result for each record, in the same order.
     Imported {
         results: Vec<ImportResult>,
+    },
+    /// The leader revokes the read leases of these sessions before it acknowledges the write.
+    SessionsEnded {
+        sessions: Vec<SessionId>,
+    },
+    Replied {
+        comment: PostedComment,
+        /// The top-level comment of the thread.
+        reply_to: CommentId,
     },
 }

@@ -49,6 +49,16 @@ pub enum Rejection {
     LeapTooLong,
     #[error("this Idempotency-Key belongs to another request: make a new key for each")]
     KeyReused,
+    #[error("the code is wrong, expired or already used")]
+    InvalidCode,
+    #[error(
+        "too many codes were requested for this account: use the latest one, or try again later"
+    )]
+    TooManyCodes,
+    #[error("no such session")]
+    SessionNotFound,
+    #[error("this comment has the maximum number of replies: post a new comment instead")]
+    ThreadFull,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

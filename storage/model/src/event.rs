@@ -10,6 +10,16 @@ pub enum Event {
     UserRegistered {
         user: UserId,
     },
+    ProfileEdited {
+        user: UserId,
+    },
+    VideoEdited {
+        video: VideoId,
+    },
+    MessagesRead {
+        user: UserId,
+        peer: UserId,
+    },
     VideoPublished {
         video: VideoId,
         author: UserId,

@@ -43,13 +43,27 @@ pub fn liked_by(
     after: Option<VideoId>,
     limit: usize,
 ) -> Result<Option<Vec<VideoItem>>, Fault> {
-    if !user::exists(view, user)? {
-        return Ok(None);
-    }
     let place = match after {
         Some(video) => place(view, user, video)?,
         None => None,
     };
+    liked_before(view, viewer, user, place, limit)
+}
+
+/// Like [`liked_by`], but continues below a [`place`], even if that video was liked again since.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn liked_before(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+    place: Option<u64>,
+    limit: usize,
+) -> Result<Option<Vec<VideoItem>>, Fault> {
+    if !user::exists(view, user)? {
+        return Ok(None);
+    }
     let after = place.map(|sequence| key::FavoriteBy {
         user,
         sequence: Newest(sequence),

@@ -8,6 +8,7 @@
 //! Tags are permanent: never renumber a tag, never reuse one, never change the parts of its key.
 use smallvec::SmallVec;
 
+use crate::account::Recovery;
 use crate::backup::BackupStatus;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
@@ -15,14 +16,16 @@ use crate::command::{Reply, RequestId};
 use crate::error::Fault;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::{IdempotencyKey, KeyedReply};
+use crate::profile::AvatarId;
 use crate::record::{
-    Account, Comment, Conversation, Expiring, JoinToken, Message, Record, Setting, SettingChange,
-    Token, Totals, User, UserCounts, Video, VideoCounts,
+    Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
+    SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
 };
 use crate::time::Timestamp;
 use crate::timeline::Timeline;
 use crate::token::TokenHash;
 use crate::traffic::Traffic;
+use crate::video::BlobRef;
 
 /// The stored form of a key. Up to 48 bytes need no allocation, which is enough for all keys of a like.
 pub type KeyBytes = SmallVec<[u8; 48]>;
@@ -236,6 +239,14 @@ keys! {
     0x16 Expiry { expires: Timestamp, token: TokenHash } => Expiring;
     /// The reply to a write with a client's own key; swept together with its `Request`.
     0x17 UsedKey { user: UserId, key: IdempotencyKey } => KeyedReply;
+    /// When and by which client a session was created; absent for sessions from before level 7.
+    0x18 SessionStart { token: TokenHash } => SessionOrigin;
+    /// A user's recovery codes, reset codes and email address; absent: none.
+    0x19 RecoveryOf { user: UserId } => Recovery;
+    /// Each avatar that a user has had.
+    0x1a AvatarOf { user: UserId, tag: u64 } => BlobRef;
+    /// A blob that is an avatar.
+    0x1b UsedAvatar { key: String } => AvatarId;
 
     /// A video's record.
     0x20 VideoById { video: VideoId } => Video;
@@ -258,6 +269,8 @@ keys! {
     0x32 FavoriteEnded { video: VideoId, user: UserId } => u64;
     /// A comment under a video, newest first.
     0x38 CommentOn { video: VideoId, comment: Newest<CommentId> } => Comment;
+    /// The replies to a top-level comment, oldest first; each is also a `CommentOn`.
+    0x39 ReplyTo { video: VideoId, parent: CommentId, reply: CommentId } => ();
 
     /// `follower` follows `followee`; the value is the edge's sequence.
     0x40 Follows { follower: UserId, followee: UserId } => u64;
@@ -276,6 +289,8 @@ keys! {
     0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message;
     /// A user's conversations by their last message, latest first.
     0x52 Inbox { user: UserId, last: Newest<MessageId> } => UserId;
+    /// The messages from `peer` that `user` has not read; absent: none.
+    0x53 UnreadFrom { user: UserId, peer: UserId } => Unread;
 
     /// Feeds that clients got from a node in an hour, by place; swept after 30 days.
     0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic;

@@ -18,7 +18,7 @@ use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The highest level that this build knows.
-pub const LATEST: u32 = TIMELINES;
+pub const LATEST: u32 = ACCOUNTS;
 
 /// The level of a new cluster, and of the commands that every build knows.
 pub const INITIAL: u32 = 0;
@@ -62,6 +62,18 @@ pub const TIMELINES: u32 = 6;
 
 /// From this level on, a run of white space in a name counts as one space.
 pub const SINGLE_SPACES: u32 = 6;
+
+/// From this level on, users can edit their profiles, manage their sessions and recover their accounts.
+pub const ACCOUNTS: u32 = 7;
+
+/// From this level on, comments can have replies.
+pub const REPLIES: u32 = 7;
+
+/// From this level on, authors can edit their videos.
+pub const VIDEO_EDITING: u32 = 7;
+
+/// From this level on, new messages count as unread until their recipient marks them.
+pub const UNREAD_COUNTS: u32 = 7;
 
 /// Raises the level to `to`. The leader proposes it when every member's build knows that level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,6 +6,7 @@
 //!
 //! Read [`key`] first (it lists what is stored), then one noun, for example [`favorite`], then
 //! [`mod@apply`].
+pub mod account;
 pub mod adjacency;
 pub mod apply;
 pub mod backup;
@@ -13,6 +14,7 @@ pub mod bucket;
 pub mod cluster;
 pub mod command;
 pub mod comment;
+pub mod conversation;
 pub mod error;
 pub mod event;
 pub mod favorite;
@@ -26,6 +28,7 @@ pub mod marks;
 pub mod memory;
 pub mod message;
 pub mod overlay;
+pub mod profile;
 pub mod read;
 pub mod record;
 pub mod refounding;

@@ -35,6 +35,18 @@ pub fn follows(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec
     })
 }
 
+/// Returns for each of `users`, in the same order, whether they follow `viewer`.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn followed_by(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<bool>, Fault> {
+    let edges = view.read_many(users.iter().map(|&follower| key::Follows {
+        follower,
+        followee: viewer,
+    }))?;
+    Ok(edges.iter().map(Option::is_some).collect())
+}
+
 /// Reads the viewer's list `L` or single `edge` keys. Both contain the same facts.
 fn among<L, E, T>(
     view: &impl View,

@@ -3,6 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster;
 use crate::command::Reply;
+use crate::conversation;
 use crate::error::{Fault, Rejection};
 use crate::event::Event;
 use crate::id::{MessageId, UserId};
@@ -40,6 +41,8 @@ pub enum Part {
     Latest,
     /// The latest messages of both users that have a smaller id. Ids increase within a conversation.
     Before(MessageId),
+    /// The earliest messages of both users that have a greater id.
+    Since(MessageId),
     /// Created strictly after `time`, oldest first.
     After { time: Timestamp, includes_own: bool },
 }
@@ -74,6 +77,10 @@ pub fn between(
     let (first, last, includes_own) = match part {
         Part::Latest => ending_at(head.messages),
         Part::Before(id) => ending_at(first_with(view, pair, head, |it, _| it >= id)? - 1),
+        Part::Since(id) => {
+            let first = first_with(view, pair, head, |it, _| it > id)?;
+            (first, head.messages, true)
+        }
         Part::After { time, includes_own } => {
             let first = first_with(view, pair, head, |_, created| created > time)?;
             (first, head.messages, includes_own)
@@ -134,27 +141,27 @@ pub(crate) fn last_of(
 
 /// Two users, the smaller id first.
 #[derive(Clone, Copy)]
-struct UserPair {
+pub(crate) struct UserPair {
     low: UserId,
     high: UserId,
 }
 
 impl UserPair {
-    fn of(one: UserId, other: UserId) -> Self {
+    pub(crate) fn of(one: UserId, other: UserId) -> Self {
         Self {
             low: one.min(other),
             high: one.max(other),
         }
     }
 
-    fn head(self) -> key::ConversationOf {
+    pub(crate) fn head(self) -> key::ConversationOf {
         key::ConversationOf {
             low: self.low,
             high: self.high,
         }
     }
 
-    fn message(self, number: u64) -> key::MessageIn {
+    pub(crate) fn message(self, number: u64) -> key::MessageIn {
         key::MessageIn {
             low: self.low,
             high: self.high,
@@ -169,7 +176,7 @@ impl UserPair {
         ))
     }
 
-    fn chat_message(self, message: record::Message) -> ChatMessage {
+    pub(crate) fn chat_message(self, message: record::Message) -> ChatMessage {
         let record::Message {
             id,
             from,
@@ -196,7 +203,7 @@ impl UserPair {
 ///
 /// Ids and times increase with the numbers. So the search steps back from the end, in steps that double,
 /// and then halves the last step. A poll that finds nothing new reads only the head.
-fn first_with(
+pub(crate) fn first_with(
     view: &impl View,
     pair: UserPair,
     head: record::Conversation,
@@ -283,6 +290,7 @@ impl SendMessage {
             last_created: created,
         };
         at.db.put(&pair.head(), &head);
+        conversation::count_unread(at, to, from, number)?;
         at.emit(Event::MessagePosted {
             message: id,
             from,

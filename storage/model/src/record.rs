@@ -5,14 +5,17 @@
 //! bytes.
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
+use crate::account::Recovery;
 use crate::backup::BackupStatus;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::Reply;
 use crate::error::Fault;
-use crate::id::{MessageId, UserId, VideoId};
+use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::idempotency::KeyedReply;
+use crate::profile::AvatarId;
 use crate::time::Timestamp;
 use crate::timeline::Timeline;
 use crate::traffic::Traffic;
@@ -84,9 +87,49 @@ macro_rules! records {
 
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
-    Account, Bucket, Comment, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
-    BackupStatus, Timeline, Token, Traffic, User, UserCounts, Video, VideoCounts,
+    Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
+    BackupStatus, Timeline, Token, Traffic, UserCounts, Video, VideoCounts,
+    AvatarId, BlobRef, Recovery, SessionOrigin, Unread,
 }
+
+/// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type
+/// whose default is one zero byte in postcard. While all have their defaults, version 1 is written, so
+/// the stored bytes change only once a command of the new feature level sets one.
+macro_rules! extended_record {
+    ($type:ty: $($field:ident),+) => {
+        impl Record for $type {
+            const VERSION: u8 = 2;
+
+            fn encode(&self) -> Vec<u8> {
+                let are_defaults = [$(is_default(&self.$field)),+];
+                if are_defaults.contains(&false) {
+                    return encode_as(Self::VERSION, self);
+                }
+                let mut bytes = encode_as(1, self);
+                bytes.truncate(bytes.len() - are_defaults.len());
+                bytes
+            }
+
+            fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+                if version != 1 {
+                    return Err(unknown_version(version, Self::VERSION));
+                }
+                // Version 1 stays common, so short records are converted without an allocation.
+                let mut padded = SmallVec::<[u8; 256]>::from_slice(body);
+                padded.resize(body.len() + [$(stringify!($field)),+].len(), 0);
+                read_body(&padded)
+            }
+        }
+    };
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+extended_record!(Comment: reply_to, reply_count);
+extended_record!(SettingChange: author, reason);
+extended_record!(User: display_name, bio, avatar);
 
 /// What nearly every command changes: one record, so one put.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,6 +200,40 @@ const TOTALS_ADDED: usize = 3;
 pub struct User {
     pub name: String,
     pub registered: Timestamp,
+    /// Empty if unset. This field and the following ones came with version 2.
+    pub display_name: String,
+    pub bio: String,
+    /// The [`AvatarId::tag`] of the uploaded avatar.
+    pub avatar: Option<u64>,
+}
+
+impl User {
+    /// Returns the record of a user with an empty profile.
+    #[must_use]
+    pub fn new(name: String, registered: Timestamp) -> Self {
+        Self {
+            name,
+            registered,
+            display_name: String::new(),
+            bio: String::new(),
+            avatar: None,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionOrigin {
+    pub created: Timestamp,
+    /// The client's `User-Agent` header, truncated by the entry node; may be empty.
+    pub user_agent: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unread {
+    /// Messages with a smaller number are read.
+    pub first: u64,
+    /// The number of messages from the peer, from `first` on. Never zero.
+    pub count: u64,
 }
 
 /// Each is the size of a set that is stored as well.
@@ -213,6 +290,9 @@ pub struct Comment {
     pub author: UserId,
     pub text: String,
     pub created: Timestamp,
+    /// The top-level comment, if this is a reply. This field and the next one came with version 2.
+    pub reply_to: Option<CommentId>,
+    pub reply_count: u64,
 }
 
 /// The summary of a conversation.
@@ -257,28 +337,3 @@ pub struct SettingChange {
     pub author: String,
     pub reason: String,
 }
-
-/// Builds before level 5 know only version 1, so it is written while both new fields are empty. Each of
-/// them is one zero byte then.
-impl Record for SettingChange {
-    const VERSION: u8 = 2;
-
-    fn encode(&self) -> Vec<u8> {
-        if !self.author.is_empty() || !self.reason.is_empty() {
-            return encode_as(Self::VERSION, self);
-        }
-        let mut bytes = encode_as(1, self);
-        bytes.truncate(bytes.len() - SETTING_CHANGE_ADDED);
-        bytes
-    }
-
-    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
-        if version != 1 {
-            return Err(unknown_version(version, Self::VERSION));
-        }
-        read_body(&[body, &[0; SETTING_CHANGE_ADDED]].concat())
-    }
-}
-
-/// How many fields version 2 of [`SettingChange`] added at the end.
-const SETTING_CHANGE_ADDED: usize = 2;

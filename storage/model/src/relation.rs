@@ -59,13 +59,27 @@ pub fn following(
     after: Option<UserId>,
     limit: usize,
 ) -> Result<Option<Vec<Profile>>, Fault> {
-    if !user::exists(view, user)? {
-        return Ok(None);
-    }
     let place = match after {
         Some(followee) => place(view, user, followee)?,
         None => None,
     };
+    following_before(view, viewer, user, place, limit)
+}
+
+/// Like [`following`], but continues below a [`place`], even if that follow was renewed since.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn following_before(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+    place: Option<u64>,
+    limit: usize,
+) -> Result<Option<Vec<Profile>>, Fault> {
+    if !user::exists(view, user)? {
+        return Ok(None);
+    }
     let after = place.map(|sequence| key::Following {
         user,
         sequence: Newest(sequence),
@@ -88,13 +102,27 @@ pub fn followers(
     after: Option<UserId>,
     limit: usize,
 ) -> Result<Option<Vec<Profile>>, Fault> {
-    if !user::exists(view, user)? {
-        return Ok(None);
-    }
     let place = match after {
         Some(follower) => place(view, follower, user)?,
         None => None,
     };
+    followers_before(view, viewer, user, place, limit)
+}
+
+/// Like [`followers`], but continues below a [`place`], even if that follow was renewed since.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn followers_before(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+    place: Option<u64>,
+    limit: usize,
+) -> Result<Option<Vec<Profile>>, Fault> {
+    if !user::exists(view, user)? {
+        return Ok(None);
+    }
     let after = place.map(|sequence| key::Follower {
         user,
         sequence: Newest(sequence),

@@ -2,6 +2,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::apply::is_forgotten;
+use crate::bucket;
 use crate::command::Reply;
 use crate::error::Fault;
 use crate::event::Event;
@@ -33,7 +34,7 @@ pub struct RetireBlob {
 impl RetireBlob {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let key = self.key;
-        if at.db.has(&key::UsedBlob { key: key.clone() })? {
+        if bucket::is_used(&at.db, &key)? {
             return Ok(Reply::Swept { removed: 0 });
         }
         // A retired key gets the same reply again: the sweeper may have stopped before it deleted
@@ -133,7 +134,7 @@ fn end_session(at: &mut Transaction<'_, impl View>, key: &key::Expiry) -> Result
             session.user
         ))
     })?;
-    token::remove(at, token, &session);
+    token::remove(at, token, &session)?;
     account.tokens = account.tokens.saturating_sub(1);
     at.db.put(&account_key, &account);
     Ok(())

@@ -1,13 +1,15 @@
 //! Session tokens: opaque to the client, stored as a hash, valid on every node, revocable.
 use serde::{Deserialize, Serialize};
 
+use crate::account;
+use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
 use crate::key;
 use crate::read::{MultiGet, Read};
-use crate::record::{Expiring, Token};
+use crate::record::{Expiring, SessionOrigin, Token};
 use crate::time::Timestamp;
-use crate::transaction::Transaction;
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// How many sessions a user may have. One more ends the session that expires first, so that a
@@ -19,6 +21,93 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// SHA-256 of a token's secret bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TokenHash(pub [u8; 32]);
+
+/// The public id of a session: the first 8 bytes of its [`TokenHash`], big-endian.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SessionId(pub u64);
+
+impl From<TokenHash> for SessionId {
+    fn from(TokenHash(hash): TokenHash) -> Self {
+        let mut first = [0; 8];
+        first.copy_from_slice(&hash[..8]);
+        Self(u64::from_be_bytes(first))
+    }
+}
+
+/// Ends one of the actor's sessions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndSession {
+    pub session: SessionId,
+}
+
+/// A session as its user sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SessionItem {
+    pub id: SessionId,
+    pub expires: Timestamp,
+    /// `None` for a session from before [`crate::level::ACCOUNTS`].
+    pub origin: Option<SessionOrigin>,
+}
+
+/// Returns up to `limit` unexpired sessions of `user` in descending order of expiry time and id, starting
+/// below `before`. Reads at most [`SESSIONS_PER_USER_MAX`] keys.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn sessions(
+    view: &impl View,
+    user: UserId,
+    before: Option<(Timestamp, SessionId)>,
+    limit: usize,
+) -> Result<Vec<SessionItem>, Fault> {
+    let now = crate::time::log_time(view)?;
+    let all = view.list::<key::SessionOf>(user, None);
+    let all = all.collect::<Result<Vec<_>, _>>()?;
+    let page = all.into_iter().rev().filter(|(key, ())| {
+        key.expires > now && before.is_none_or(|before| (key.expires, key.token.into()) < before)
+    });
+    page.take(limit)
+        .map(|(key::SessionOf { expires, token, .. }, ())| {
+            Ok(SessionItem {
+                id: token.into(),
+                expires,
+                origin: view.read(&key::SessionStart { token })?,
+            })
+        })
+        .collect()
+}
+
+impl EndSession {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (_, user) = at.token()?;
+        let sessions = end_sessions(at, user, |token| self.session == token.into())?;
+        if sessions.is_empty() {
+            return Err(Rejection::SessionNotFound.into());
+        }
+        Ok(Reply::SessionsEnded { sessions })
+    }
+}
+
+/// Ends the sessions of `user` that `is_ended` selects, and returns their ids.
+pub(crate) fn end_sessions(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    is_ended: impl Fn(TokenHash) -> bool,
+) -> Result<Vec<SessionId>, Fault> {
+    let mut account = account::of(&at.db, user)?;
+    let all = at.db.list::<key::SessionOf>(user, None);
+    let all = all.collect::<Result<Vec<_>, _>>()?;
+    let mut ended = Vec::new();
+    for (key::SessionOf { expires, token, .. }, ()) in all {
+        if is_ended(token) {
+            remove(at, token, &Token { user, expires })?;
+            account.tokens = account.tokens.saturating_sub(1);
+            ended.push(token.into());
+        }
+    }
+    at.db.put(&key::AccountOf { user }, &account);
+    Ok(ended)
+}
 
 /// Returns the user of a token that `view` knows and that has not expired by log time.
 ///
@@ -72,7 +161,7 @@ pub(crate) fn grant(
                     user,
                     expires: session.expires,
                 },
-            );
+            )?;
             count -= 1;
         }
     }
@@ -92,7 +181,11 @@ pub(crate) fn grant(
 }
 
 /// Removes one session. The caller counts it.
-pub(crate) fn remove(at: &mut Transaction<'_, impl View>, token: TokenHash, session: &Token) {
+pub(crate) fn remove(
+    at: &mut Transaction<'_, impl View>,
+    token: TokenHash,
+    session: &Token,
+) -> Result<(), Fault> {
     let Token { user, expires } = *session;
     at.db.delete(&key::Session { token });
     at.db.delete(&key::SessionOf {
@@ -101,4 +194,8 @@ pub(crate) fn remove(at: &mut Transaction<'_, impl View>, token: TokenHash, sess
         token,
     });
     at.db.delete(&key::Expiry { expires, token });
+    if at.db.read_once(&key::SessionStart { token })?.is_some() {
+        at.db.delete(&key::SessionStart { token });
+    }
+    Ok(())
 }

@@ -83,6 +83,11 @@ impl<'a, V: View> Transaction<'a, V> {
         self.stamp = time;
     }
 
+    /// Returns whether the running rule applies an imported record.
+    pub(crate) fn is_import(&self) -> bool {
+        self.acting.is_some()
+    }
+
     /// Counts a new object of one noun and returns its id.
     pub(crate) fn next_id(
         &mut self,

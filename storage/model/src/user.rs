@@ -3,6 +3,7 @@ use caseless::default_case_fold_str;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
+use crate::account::{self, CodeHash, Recovery};
 use crate::cluster;
 use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
@@ -41,6 +42,21 @@ pub struct Login {
     pub token: TokenHash,
 }
 
+/// A [`Register`] that also stores recovery codes and the origin of the session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignUp {
+    pub register: Register,
+    pub user_agent: String,
+    pub recovery_codes: Vec<CodeHash>,
+}
+
+/// A [`Login`] that also stores the origin of the session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignIn {
+    pub login: Login,
+    pub user_agent: String,
+}
+
 /// Revokes the actor's token, or all of the actor's tokens.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Logout {
@@ -52,6 +68,11 @@ pub struct Logout {
 pub struct Profile {
     pub id: UserId,
     pub name: String,
+    /// Empty if unset.
+    pub display_name: String,
+    pub bio: String,
+    /// The [`crate::profile::AvatarId::tag`] of the uploaded avatar.
+    pub avatar: Option<u64>,
     pub follow_count: u64,
     pub follower_count: u64,
     /// Whether the viewer follows this user. False for the own profile and for anonymous viewers.
@@ -132,6 +153,9 @@ pub fn profiles(
             record.map(|record| Profile {
                 id,
                 name: record.name,
+                display_name: record.display_name,
+                bio: record.bio,
+                avatar: record.avatar,
                 follow_count: counts.follow_count,
                 follower_count: counts.follower_count,
                 is_follow,
@@ -173,6 +197,14 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
     }))
 }
 
+/// Returns the user with this name, in any spelling that looks alike.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
+    user_named(view, name, level::LATEST)
+}
+
 pub(crate) fn exists(view: &impl View, user: UserId) -> Result<bool, Fault> {
     view.has(&key::UserById { user })
 }
@@ -192,8 +224,10 @@ pub(crate) fn import(
     let slot = slot::of_name(&folded);
     let user = UserId(at.next_id(|totals| &mut totals.users, slot)?);
     at.db.put(&key::UserByName { folded }, &user);
-    at.db
-        .put(&key::UserById { user }, &record::User { name, registered });
+    at.db.put(
+        &key::UserById { user },
+        &record::User::new(name, registered),
+    );
     let account = record::Account {
         password_hash,
         tokens: 0,
@@ -220,10 +254,7 @@ impl Register {
         let registered = at.stamp;
         at.db.put(
             &key::UserById { user },
-            &record::User {
-                name: self.name,
-                registered,
-            },
+            &record::User::new(self.name, registered),
         );
         let account = record::Account {
             password_hash: self.password_hash,
@@ -262,27 +293,42 @@ impl Login {
 impl Logout {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let (token, user) = at.token()?;
-        let key = key::AccountOf { user };
-        let mut account = at
-            .db
-            .read(&key)?
-            .ok_or_else(|| Fault(format!("user {user} has a session but no account")))?;
-        let sessions = at.db.list::<key::SessionOf>(user, None);
-        let ended = sessions
-            .filter(|session| {
-                let is_ours = |(session, ()): &(key::SessionOf, ())| session.token == token;
-                self.everywhere || session.as_ref().map_or(true, is_ours)
-            })
-            .collect::<Result<Vec<_>, _>>()?;
-
-        for (session, ()) in ended {
-            let expires = session.expires;
-            token::remove(at, session.token, &record::Token { user, expires });
-            account.tokens = account.tokens.saturating_sub(1);
-        }
-        at.db.put(&key, &account);
+        token::end_sessions(at, user, |other| self.everywhere || other == token)?;
         Ok(Reply::Done)
     }
+}
+
+impl SignUp {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let token = self.register.token;
+        let reply = self.register.apply(at)?;
+        record_origin(at, token, self.user_agent);
+        if let Reply::Registered { user } = reply {
+            let recovery = Recovery {
+                codes: self.recovery_codes,
+                ..Recovery::default()
+            };
+            account::store(at, user, &recovery)?;
+        }
+        Ok(reply)
+    }
+}
+
+impl SignIn {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let token = self.login.token;
+        let reply = self.login.apply(at)?;
+        record_origin(at, token, self.user_agent);
+        Ok(reply)
+    }
+}
+
+fn record_origin(at: &mut Transaction<'_, impl View>, token: TokenHash, user_agent: String) {
+    let origin = record::SessionOrigin {
+        created: at.stamp,
+        user_agent,
+    };
+    at.db.put(&key::SessionStart { token }, &origin);
 }
 
 /// Returns the form under which a new name is stored at a feature level.

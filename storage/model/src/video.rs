@@ -3,6 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::bucket;
 use crate::command::Reply;
 use crate::error::{Fault, Rejection};
 use crate::event::Event;
@@ -34,6 +35,13 @@ pub struct Publish {
     pub title: String,
     pub video: BlobRef,
     pub cover: BlobRef,
+}
+
+/// The author edits a video. `None` leaves a field unchanged. The title is already validated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditVideo {
+    pub video: VideoId,
+    pub title: Option<String>,
 }
 
 /// A video as one viewer sees it.
@@ -154,13 +162,7 @@ impl Publish {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let author = at.actor()?;
         for blob in [&self.video, &self.cover] {
-            let key = &blob.key;
-            let is_retired = at.db.has(&key::RetiredBlob { key: key.clone() })?;
-            // A blob belongs to one video: a second one must not name it.
-            let is_used = at.db.has(&key::UsedBlob { key: key.clone() })?;
-            if is_retired || is_used {
-                return Err(Rejection::BlobRetired.into());
-            }
+            bucket::check_unreferenced(&at.db, &blob.key)?;
         }
 
         let published = Timestamp(at.stamp.0.max(at.totals.newest.0.saturating_add(1)));
@@ -207,5 +209,24 @@ impl Publish {
         at.emit(Event::VideoPublished { video, author });
         at.count_user(author, |counts| up(&mut counts.work_count))?;
         Ok(Reply::Published { video, published })
+    }
+}
+
+impl EditVideo {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self { video, title } = self;
+        let actor = at.actor()?;
+        let key = key::VideoById { video };
+        let mut record = at.db.read(&key)?.ok_or(Rejection::VideoNotFound)?;
+        if record.author != actor {
+            return Err(Rejection::NotTheAuthor.into());
+        }
+
+        if let Some(title) = title {
+            record.title = title;
+            at.db.put(&key, &record);
+            at.emit(Event::VideoEdited { video });
+        }
+        Ok(Reply::Done)
     }
 }

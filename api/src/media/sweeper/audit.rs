@@ -1,7 +1,6 @@
 //! Compares the blobs that videos name with the blobs in the bucket.
 use futures_util::{StreamExt, TryStreamExt, stream};
-use model::bucket;
-use model::id::VideoId;
+use model::bucket::{self, BlobOwner};
 use raft::interface::Consistency;
 use storage::blob;
 use storage::state::SharedView;
@@ -23,7 +22,7 @@ pub struct BlobAudit {
     /// How many of them are not in the bucket: these videos don't play, or have no cover.
     pub missing: u64,
     /// The first hundred of those, in the order of their keys.
-    pub missing_keys: Vec<(String, VideoId)>,
+    pub missing_keys: Vec<(String, BlobOwner)>,
     /// Blobs in this cluster's folders that no video names. Sweeps delete them once they are old enough.
     pub orphaned: u64,
 }
@@ -70,19 +69,19 @@ impl Sweeper {
     /// Notes which of these blobs are missing.
     async fn ask_for(
         &self,
-        named: Vec<(String, VideoId)>,
+        named: Vec<(String, BlobOwner)>,
         audit: &mut BlobAudit,
     ) -> Result<(), Error> {
         let mut asked = stream::iter(named)
-            .map(|(key, video)| async move { (self.blobs.size(&key).await, key, video) })
+            .map(|(key, owner)| async move { (self.blobs.size(&key).await, key, owner) })
             .buffered(PARALLEL);
-        while let Some((answer, key, video)) = asked.next().await {
+        while let Some((answer, key, owner)) = asked.next().await {
             match answer {
                 Ok(_) => {}
                 Err(blob::Error::NotFound { .. }) => {
                     audit.missing += 1;
                     if audit.missing_keys.len() < NAMED_MAX {
-                        audit.missing_keys.push((key, video));
+                        audit.missing_keys.push((key, owner));
                     }
                 }
                 Err(error) => return Err(error.into()),
@@ -103,7 +102,7 @@ impl<'a> Pages<'a> {
         Self { view, last: None }
     }
 
-    async fn next(&mut self) -> Result<Option<Vec<(String, VideoId)>>, Error> {
+    async fn next(&mut self) -> Result<Option<Vec<(String, BlobOwner)>>, Error> {
         // Lets other tasks run.
         tokio::task::yield_now().await;
         let page = bucket::used(self.view, self.last.as_deref(), PAGE)?;

@@ -1,0 +1,287 @@
+//! Account credentials: password changes, recovery codes, the email address, and password resets.
+//!
+//! The entry node generates every code and sends any mail after the commit. Only SHA-256 hashes of
+//! codes enter the log. A command that requires the password carries the stored hash against which
+//! the entry node verified it, and is rejected if that hash has changed since.
+use serde::{Deserialize, Serialize};
+
+use crate::command::Reply;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::UserId;
+use crate::key;
+use crate::read::Read;
+use crate::record::Account;
+use crate::time::Timestamp;
+use crate::token;
+use crate::transaction::{RuleResult, Transaction};
+use crate::view::View;
+
+const HOUR_MS: u64 = 60 * 60 * 1000;
+/// Lifetime of a mailed password reset code, in milliseconds.
+pub const MAILED_RESET_MS: u64 = HOUR_MS;
+/// Lifetime of an operator's reset code and of an email verification code, in milliseconds.
+pub const CODE_LIFETIME_MS: u64 = 24 * HOUR_MS;
+/// Maximum number of unexpired codes of one kind. Each is one mail, so this limits the mail rate.
+pub const OPEN_CODES_MAX: usize = 5;
+
+/// SHA-256 of a recovery, reset or verification code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CodeHash(pub [u8; 32]);
+
+/// A single-use code that is valid until log time reaches `expires`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpiringCode {
+    pub hash: CodeHash,
+    pub expires: Timestamp,
+}
+
+/// The ways in which a user can regain an account.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovery {
+    /// Unused recovery codes. They do not expire.
+    pub codes: Vec<CodeHash>,
+    /// Password reset codes, from mail or from an operator.
+    pub resets: Vec<ExpiringCode>,
+    /// The verified address.
+    pub email: Option<String>,
+    /// An address that the last of `verifications` was mailed to.
+    pub pending_email: Option<String>,
+    /// Recently mailed verification codes, oldest first. Only the last one is valid.
+    pub verifications: Vec<ExpiringCode>,
+}
+
+impl Recovery {
+    /// Returns whether `code` can reset the password at log time `now`.
+    #[must_use]
+    pub fn accepts_reset(&self, code: CodeHash, now: Timestamp) -> bool {
+        self.codes.contains(&code) || self.resets.iter().any(|it| it.matches(code, now))
+    }
+
+    /// Returns whether `code` verifies the pending address at log time `now`.
+    #[must_use]
+    pub fn accepts_verification(&self, code: CodeHash, now: Timestamp) -> bool {
+        let last = self.verifications.last();
+        self.pending_email.is_some() && last.is_some_and(|it| it.matches(code, now))
+    }
+}
+
+impl ExpiringCode {
+    fn matches(&self, code: CodeHash, now: Timestamp) -> bool {
+        self.hash == code && self.expires > now
+    }
+}
+
+/// Replaces the actor's password, ends all other sessions, and cancels reset codes and a pending address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangePassword {
+    pub verified_hash: String,
+    pub password_hash: String,
+}
+
+/// Replaces the actor's recovery codes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetRecoveryCodes {
+    pub verified_hash: String,
+    pub codes: Vec<CodeHash>,
+}
+
+/// Records an address that awaits verification with the given code. A verified address stays in use
+/// until then. `None` removes both addresses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetEmail {
+    pub verified_hash: String,
+    pub pending: Option<(String, CodeHash)>,
+}
+
+/// Makes the pending address the verified one. Needs no session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VerifyEmail {
+    pub user: UserId,
+    pub code: CodeHash,
+}
+
+/// Adds a password reset code. Needs no session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IssueResetCode {
+    pub user: UserId,
+    pub code: CodeHash,
+    /// The address that the code is mailed to, which must be the verified one. Earlier codes stay
+    /// valid, because anybody can request a mail. `None`: an operator's code, which replaces them.
+    pub mailed_to: Option<String>,
+}
+
+/// Uses up a recovery or reset code, replaces the password, and ends all sessions. Needs no session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResetPassword {
+    pub user: UserId,
+    pub code: CodeHash,
+    pub password_hash: String,
+}
+
+/// Returns the recovery data of `user`, which is empty if there is no such user.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn recovery(view: &impl View, user: UserId) -> Result<Recovery, Fault> {
+    Ok(view.read(&key::RecoveryOf { user })?.unwrap_or_default())
+}
+
+/// Returns the stored password hash of `user`, as a PHC string.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn password_hash(view: &impl View, user: UserId) -> Result<Option<String>, Fault> {
+    let account = view.read(&key::AccountOf { user })?;
+    Ok(account.map(|account| account.password_hash))
+}
+
+impl ChangePassword {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = verified_actor(at, &self.verified_hash)?;
+        let (current, _) = at.token()?;
+        let recovery = recovery(&at.db, user)?;
+
+        set_password(at, user, self.password_hash, recovery)?;
+        let sessions = token::end_sessions(at, user, |token| token != current)?;
+        Ok(Reply::SessionsEnded { sessions })
+    }
+}
+
+impl SetRecoveryCodes {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = verified_actor(at, &self.verified_hash)?;
+        let mut recovery = recovery(&at.db, user)?;
+
+        recovery.codes = self.codes;
+        store(at, user, &recovery)?;
+        Ok(Reply::Done)
+    }
+}
+
+impl SetEmail {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = verified_actor(at, &self.verified_hash)?;
+        let mut recovery = recovery(&at.db, user)?;
+
+        if let Some((address, code)) = self.pending {
+            add_code(&mut recovery.verifications, code, at.now, CODE_LIFETIME_MS)?;
+            recovery.pending_email = Some(address);
+        } else {
+            (recovery.email, recovery.pending_email) = (None, None);
+            recovery.resets.clear();
+        }
+        store(at, user, &recovery)?;
+        Ok(Reply::Done)
+    }
+}
+
+impl VerifyEmail {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut recovery = recovery(&at.db, self.user)?;
+        if !recovery.accepts_verification(self.code, at.now) {
+            return Err(Rejection::InvalidCode.into());
+        }
+
+        recovery.email = recovery.pending_email.take();
+        // They were mailed to the previous address.
+        recovery.resets.clear();
+        store(at, self.user, &recovery)?;
+        Ok(Reply::Done)
+    }
+}
+
+impl IssueResetCode {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = self.user;
+        let mut recovery = recovery(&at.db, user)?;
+        let is_other_address = self.mailed_to.is_some() && self.mailed_to != recovery.email;
+        if is_other_address || !at.db.has(&key::AccountOf { user })? {
+            return Err(Rejection::UserNotFound.into());
+        }
+
+        let lifetime_ms = if self.mailed_to.is_some() {
+            MAILED_RESET_MS
+        } else {
+            recovery.resets.clear();
+            CODE_LIFETIME_MS
+        };
+        add_code(&mut recovery.resets, self.code, at.now, lifetime_ms)?;
+        store(at, user, &recovery)?;
+        Ok(Reply::Done)
+    }
+}
+
+impl ResetPassword {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut recovery = recovery(&at.db, self.user)?;
+        if !recovery.accepts_reset(self.code, at.now) {
+            return Err(Rejection::InvalidCode.into());
+        }
+
+        recovery.codes.retain(|code| *code != self.code);
+        set_password(at, self.user, self.password_hash, recovery)?;
+        let sessions = token::end_sessions(at, self.user, |_| true)?;
+        Ok(Reply::SessionsEnded { sessions })
+    }
+}
+
+/// Returns the account of a user that another record refers to.
+pub(crate) fn of(view: &impl View, user: UserId) -> Result<Account, Fault> {
+    view.read(&key::AccountOf { user })?
+        .ok_or_else(|| Fault(format!("user {user} is referenced but has no account")))
+}
+
+/// Writes the recovery data. An empty record is not stored.
+pub(crate) fn store(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    recovery: &Recovery,
+) -> Result<(), Fault> {
+    let key = key::RecoveryOf { user };
+    if *recovery != Recovery::default() {
+        at.db.put(&key, recovery);
+    } else if at.db.has(&key)? {
+        at.db.delete(&key);
+    }
+    Ok(())
+}
+
+fn verified_actor(at: &Transaction<'_, impl View>, verified_hash: &str) -> Result<UserId, Error> {
+    let (_, user) = at.token()?;
+    if of(&at.db, user)?.password_hash != verified_hash {
+        return Err(Rejection::PasswordChanged.into());
+    }
+    Ok(user)
+}
+
+/// Stores a new password, and cancels whatever a holder of the old one may have started.
+fn set_password(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    password_hash: String,
+    mut recovery: Recovery,
+) -> Result<(), Fault> {
+    let account = Account {
+        password_hash,
+        ..of(&at.db, user)?
+    };
+    at.db.put(&key::AccountOf { user }, &account);
+    recovery.resets.clear();
+    recovery.pending_email = None;
+    store(at, user, &recovery)
+}
+
+fn add_code(
+    codes: &mut Vec<ExpiringCode>,
+    hash: CodeHash,
+    now: Timestamp,
+    lifetime_ms: u64,
+) -> Result<(), Rejection> {
+    codes.retain(|code| code.expires > now);
+    if codes.len() >= OPEN_CODES_MAX {
+        return Err(Rejection::TooManyCodes);
+    }
+    let expires = Timestamp(now.0.saturating_add(lifetime_ms));
+    codes.push(ExpiringCode { hash, expires });
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! A user's list of conversations, and unread counts.
+//!
+//! Messages from before [`level::UNREAD_COUNTS`] and imported messages count as read.
+use serde::{Deserialize, Serialize};
+
+use crate::command::Reply;
+use crate::error::{Fault, Rejection};
+use crate::event::Event;
+use crate::id::{MessageId, UserId};
+use crate::key::{self, Newest};
+use crate::level;
+use crate::message::{self, ChatMessage, UserPair};
+use crate::read::Read;
+use crate::record::Unread;
+use crate::transaction::{RuleResult, Transaction};
+use crate::user::{self, Profile};
+use crate::view::View;
+
+/// Maximum number of messages that one [`MarkRead`] reads.
+pub const MARK_SCAN_MAX: u64 = 1_000;
+
+/// The actor marks the messages from `peer` as read. The mark never moves backwards.
+///
+/// If more than [`MARK_SCAN_MAX`] messages follow `up_to`, the mark advances by at most that many.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MarkRead {
+    pub peer: UserId,
+    /// The last message that was read. `None`: all.
+    pub up_to: Option<MessageId>,
+}
+
+/// A conversation as one of its two users sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConversationItem {
+    pub peer: Profile,
+    pub last: ChatMessage,
+    /// The number of messages from `peer` that are not marked as read.
+    pub unread_count: u64,
+}
+
+/// Returns up to `limit` conversations of `user` whose last message is older than `before`, most
+/// recent first.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn of_user(
+    view: &impl View,
+    user: UserId,
+    before: Option<MessageId>,
+    limit: usize,
+) -> Result<Vec<ConversationItem>, Fault> {
+    let after = before.map(|last| key::Inbox {
+        user,
+        last: Newest(last),
+    });
+    let listed = view.list(user, after.as_ref()).take(limit);
+    let peers = listed.map(|entry| entry.map(|(_, peer)| peer));
+    let peers = peers.collect::<Result<Vec<_>, _>>()?;
+    let profiles = user::named_profiles(view, Some(user), &peers)?;
+    let last = message::last_of(view, user, &peers)?;
+    let unread = view.read_many(peers.iter().map(|&peer| key::UnreadFrom { user, peer }))?;
+    let rows = profiles.into_iter().zip(last).zip(unread);
+    rows.map(|((peer, last), unread)| {
+        let missing = || Fault(format!("users {user} and {} have no message", peer.id));
+        Ok(ConversationItem {
+            last: UserPair::of(user, peer.id).chat_message(last.ok_or_else(missing)?),
+            unread_count: unread.map_or(0, |unread| unread.count),
+            peer,
+        })
+    })
+    .collect()
+}
+
+/// Counts message `number`, which `peer` has just sent, as unread for `user`.
+pub(crate) fn count_unread(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    peer: UserId,
+    number: u64,
+) -> Result<(), Fault> {
+    if at.totals.level < level::UNREAD_COUNTS {
+        return Ok(());
+    }
+    let key = key::UnreadFrom { user, peer };
+    let unread = match at.db.read(&key)? {
+        // The count must include every message after the mark, even an imported one.
+        Some(Unread { first, count }) => Unread {
+            first,
+            count: count + 1,
+        },
+        None if at.is_import() => return Ok(()),
+        None => Unread {
+            first: number,
+            count: 1,
+        },
+    };
+    at.db.put(&key, &unread);
+    Ok(())
+}
+
+impl MarkRead {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, peer) = (at.actor()?, self.peer);
+        if !user::exists(&at.db, peer)? {
+            return Err(Rejection::UserNotFound.into());
+        }
+        let (key, pair) = (key::UnreadFrom { user, peer }, UserPair::of(user, peer));
+        let (Some(unread), Some(head)) = (at.db.read(&key)?, at.db.read(&pair.head())?) else {
+            return Ok(Reply::Done);
+        };
+        let end = head.messages + 1;
+        let mut first = match self.up_to {
+            Some(last) => message::first_with(&at.db, pair, head, |id, _| id > last)?,
+            None => end,
+        };
+        if first <= unread.first {
+            return Ok(Reply::Done);
+        }
+        let from_peer = |numbers: std::ops::Range<u64>| {
+            let messages = at.db.read_many(numbers.map(|it| pair.message(it)))?;
+            let sent = messages.iter().flatten().filter(|it| it.from == peer);
+            Ok::<_, Fault>(sent.count() as u64)
+        };
+        let count = if end - first <= MARK_SCAN_MAX {
+            from_peer(first..end)?
+        } else {
+            first = first.min(unread.first + MARK_SCAN_MAX);
+            unread.count.saturating_sub(from_peer(unread.first..first)?)
+        };
+
+        if count == 0 {
+            at.db.delete(&key);
+        } else {
+            at.db.put(&key, &Unread { first, count });
+        }
+        at.emit(Event::MessagesRead { user, peer });
+        Ok(Reply::Done)
+    }
+}

@@ -1,0 +1,99 @@
+//! Editing a user's public profile: display name, bio and avatar.
+//!
+//! A replaced avatar is no longer served, but its blob stays referenced and is not swept. A restore
+//! to an earlier time therefore finds it in the bucket.
+use serde::{Deserialize, Serialize};
+
+use crate::bucket;
+use crate::command::Reply;
+use crate::error::{Error, Fault};
+use crate::event::Event;
+use crate::id::UserId;
+use crate::key;
+use crate::read::Read;
+use crate::record;
+use crate::transaction::{RuleResult, Transaction};
+use crate::video::BlobRef;
+use crate::view::View;
+
+/// Identifies an avatar by its user and content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AvatarId {
+    pub user: UserId,
+    /// The first 8 bytes of the image's SHA-256, big-endian.
+    pub tag: u64,
+}
+
+/// Changes the fields that are `Some`; an empty string clears one. The texts are already validated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditProfile {
+    pub display_name: Option<String>,
+    pub bio: Option<String>,
+}
+
+/// Sets the actor's avatar to an image that is already in the bucket. `None` restores the default.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetAvatar {
+    pub image: Option<BlobRef>,
+}
+
+/// Returns the image of an avatar, if it is its user's current one.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn current_avatar(view: &impl View, id: AvatarId) -> Result<Option<BlobRef>, Fault> {
+    let AvatarId { user, tag } = id;
+    let record = view.read(&key::UserById { user })?;
+    if record.is_none_or(|record| record.avatar != Some(tag)) {
+        return Ok(None);
+    }
+    view.read(&key::AvatarOf { user, tag })
+}
+
+/// Returns the [`AvatarId::tag`] of an image.
+#[must_use]
+pub fn avatar_tag(image: &BlobRef) -> u64 {
+    let bytes = image.sha256.iter().take(8);
+    bytes.fold(0, |tag, byte| tag << 8 | u64::from(*byte))
+}
+
+impl EditProfile {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, old) = actor_record(at)?;
+        let new = record::User {
+            display_name: self.display_name.unwrap_or(old.display_name),
+            bio: self.bio.unwrap_or(old.bio),
+            ..old
+        };
+
+        at.db.put(&key::UserById { user }, &new);
+        at.emit(Event::ProfileEdited { user });
+        Ok(Reply::Done)
+    }
+}
+
+impl SetAvatar {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, mut record) = actor_record(at)?;
+        record.avatar = self.image.as_ref().map(avatar_tag);
+        // If the user had this image before, its first blob is used again and the new one is swept.
+        if let Some((image, tag)) = self.image.zip(record.avatar)
+            && !at.db.has(&key::AvatarOf { user, tag })?
+        {
+            bucket::check_unreferenced(&at.db, &image.key)?;
+            at.db.put(&key::AvatarOf { user, tag }, &image);
+            let used = key::UsedAvatar { key: image.key };
+            at.db.put(&used, &AvatarId { user, tag });
+        }
+        at.db.put(&key::UserById { user }, &record);
+        at.emit(Event::ProfileEdited { user });
+        Ok(Reply::Done)
+    }
+}
+
+fn actor_record(at: &Transaction<'_, impl View>) -> Result<(UserId, record::User), Error> {
+    let user = at.actor()?;
+    let record = at.db.read(&key::UserById { user })?;
+    let missing = || Fault(format!("user {user} has a session but no record"));
+    Ok((user, record.ok_or_else(missing)?))
+}
