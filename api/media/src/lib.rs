@@ -7,6 +7,7 @@
 //! Read `clip` (the facts), then `mp4` and `webm` (the parsers), then `cover` and `worker`. [`remux`] says
 //! how a video is stored. This crate knows nothing about users, buckets or HTTP.
 
+mod avatar;
 mod clip;
 mod color;
 mod cover;
@@ -24,6 +25,7 @@ mod webm;
 pub mod worker;
 mod yuv_frame;
 
+pub use avatar::InvalidImage;
 pub use clip::{Clip, VideoLimits, inspect, inspect_file};
 pub use cover::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, CoverError, cover};
 pub use invalid::InvalidVideo;

@@ -19,6 +19,7 @@ use std::process::{ExitCode, Stdio};
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
@@ -26,10 +27,12 @@ use tokio::process::Command;
 use crate::cover::inspect_with_cover;
 use crate::ffmpeg::FfmpegFilters;
 use crate::sandbox::{ResourceLimits, limit_process, sandbox_decoder, sandbox_program};
-use crate::{Clip, Container, CoverError, InvalidVideo, VideoLimits, inspect};
+use crate::{Clip, Container, CoverError, InvalidImage, InvalidVideo, VideoLimits, inspect};
 
 /// Comes before the path of ffmpeg in the child's arguments.
 const FFMPEG: &str = "--ffmpeg";
+/// Tells the child that its input is an image.
+const AVATAR: &str = "--avatar";
 /// Begins each line on a child's standard error that names a protection which is missing on this system.
 const WITHOUT: &str = "cover: without ";
 /// Limit for each of the child's two output streams.
@@ -166,6 +169,18 @@ impl CoverWorker {
         Ok(CoverReport::Clip { clip, cover })
     }
 
+    /// Re-encodes the image `input` as a square JPEG without metadata at `output`. Both paths must be
+    /// absolute. The inner error rejects the image; the outer one is a failure of the child.
+    pub async fn make_avatar(
+        &self,
+        input: &Path,
+        output: &Path,
+    ) -> Result<Result<(), InvalidImage>, CoverWorkerError> {
+        let args = [&self.args[..], &[AVATAR.into()]].concat();
+        let printed = run(&self.program, &args, input, output, self.timeout).await?;
+        parse_report(&printed)
+    }
+
     /// Makes the cover with ffmpeg. A second run follows if the first one fails (then with the simplest
     /// filters), or if it shows how the picture could be better.
     async fn make_cover_with_ffmpeg(
@@ -248,7 +263,10 @@ pub async fn run_cover_child(
     output: &Path,
     timeout: Duration,
 ) -> Result<CoverReport, CoverWorkerError> {
-    let printed = run(program, args, input, output, timeout).await?;
+    parse_report(&run(program, args, input, output, timeout).await?)
+}
+
+fn parse_report<T: DeserializeOwned>(printed: &ChildOutput) -> Result<T, CoverWorkerError> {
     serde_json::from_slice(&printed.stdout).map_err(|error| CoverWorkerError::InvalidReport {
         why: error.to_string(),
     })
@@ -359,6 +377,7 @@ pub fn child_main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
     let done = match &args[..] {
         [input, output] => decode(Path::new(input), Path::new(output)),
+        [flag, input, output] if flag == AVATAR => avatar(Path::new(input), Path::new(output)),
         [flag, ffmpeg, kind, filter, input, output] if flag == FFMPEG => {
             exec_ffmpeg(ffmpeg, kind, filter, input, output)
         }
@@ -407,8 +426,21 @@ fn decode(input: &Path, output: &Path) -> std::io::Result<()> {
         },
         Err(invalid) => CoverReport::Refused(invalid),
     };
+    print_report(&report)
+}
+
+fn avatar(input: &Path, output: &Path) -> std::io::Result<()> {
+    let (input, mut output) = enter_sandbox(input, output)?;
+    let encoded = crate::avatar::encode(std::io::BufReader::new(input));
+    if let Ok(jpeg) = &encoded {
+        output.write_all(jpeg)?;
+    }
+    print_report(&encoded.map(drop))
+}
+
+fn print_report(report: &impl Serialize) -> std::io::Result<()> {
     let mut stdout = std::io::stdout().lock();
-    serde_json::to_writer(&mut stdout, &report)?;
+    serde_json::to_writer(&mut stdout, report)?;
     stdout.flush()
 }
 

@@ -1,0 +1,130 @@
+//! Re-encodes an uploaded image as an avatar. Runs in the sandboxed child process; see [`crate::worker`].
+use std::io::{BufRead, Seek};
+
+use image::codecs::jpeg::JpegEncoder;
+use image::imageops::FilterType;
+use image::metadata::Orientation;
+use image::{DynamicImage, ImageDecoder, ImageError, ImageReader, Rgb, RgbImage};
+use serde::{Deserialize, Serialize};
+
+/// Maximum width and height of an avatar, in pixels. Smaller images are not enlarged.
+const AVATAR_SIDE_MAX: u32 = 400;
+/// Maximum size of the decoded input, in bytes: 130 megapixels in RGB.
+const DECODED_BYTES_MAX: u64 = 400 << 20;
+const JPEG_QUALITY: u8 = 85;
+
+/// Why a file cannot be an avatar. The messages are for the uploader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum InvalidImage {
+    #[error(
+        "the file is not a JPEG, PNG, WebP or GIF image: export HEIC and other formats as JPEG"
+    )]
+    Unsupported,
+    #[error("the image is corrupt or incomplete: export it again")]
+    Corrupt,
+    #[error("the image has too many pixels: scale it down")]
+    TooLarge,
+}
+
+impl From<ImageError> for InvalidImage {
+    fn from(error: ImageError) -> Self {
+        match error {
+            ImageError::Unsupported(_) => Self::Unsupported,
+            ImageError::Limits(_) => Self::TooLarge,
+            _ => Self::Corrupt,
+        }
+    }
+}
+
+/// Returns the centre square of an image as an upright JPEG without metadata. Transparent areas become
+/// white. Of an animation, the first frame is used.
+pub(crate) fn encode(input: impl BufRead + Seek) -> Result<Vec<u8>, InvalidImage> {
+    let reader = ImageReader::new(input).with_guessed_format();
+    let mut decoder = reader.map_err(ImageError::from)?.into_decoder()?;
+    if decoder.total_bytes() > DECODED_BYTES_MAX {
+        return Err(InvalidImage::TooLarge);
+    }
+    // Unreadable Exif data is no reason to reject the pixels.
+    let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
+    let image = DynamicImage::from_decoder(decoder)?;
+    let (width, height) = (image.width(), image.height());
+    let side = width.min(height);
+    if side == 0 {
+        return Err(InvalidImage::Corrupt);
+    }
+    let mut square = image.crop_imm((width - side) / 2, (height - side) / 2, side, side);
+    drop(image);
+    // The fast filter first: the better one would take seconds for a large photo.
+    if side > 2 * AVATAR_SIDE_MAX {
+        square = square.thumbnail_exact(2 * AVATAR_SIDE_MAX, 2 * AVATAR_SIDE_MAX);
+    }
+    square.apply_orientation(orientation);
+    let mut square = DynamicImage::from(on_white(square));
+    if side > AVATAR_SIDE_MAX {
+        square = square.resize_exact(AVATAR_SIDE_MAX, AVATAR_SIDE_MAX, FilterType::Triangle);
+    }
+    let mut jpeg = Vec::new();
+    JpegEncoder::new_with_quality(&mut jpeg, JPEG_QUALITY).encode_image(&square.into_rgb8())?;
+    Ok(jpeg)
+}
+
+fn on_white(image: DynamicImage) -> RgbImage {
+    let image = image.into_rgba8();
+    RgbImage::from_fn(image.width(), image.height(), |x, y| {
+        let [red, green, blue, alpha] = image.get_pixel(x, y).0;
+        Rgb([red, green, blue].map(|sample| {
+            let ink = u16::from(u8::MAX - sample) * u16::from(alpha) / u16::from(u8::MAX);
+            u8::MAX - u8::try_from(ink).unwrap_or(u8::MAX)
+        }))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use image::{ImageEncoder, ImageFormat, Rgba, RgbaImage};
+
+    use super::*;
+
+    fn avatar(file: &[u8]) -> RgbImage {
+        let jpeg = encode(Cursor::new(file)).unwrap();
+        assert!(!jpeg.windows(4).any(|it| it == b"Exif" || it == b"home"));
+        let decoded = image::load_from_memory_with_format(&jpeg, ImageFormat::Jpeg);
+        decoded.unwrap().into_rgb8()
+    }
+
+    #[test]
+    fn a_photo_is_turned_upright_cropped_and_loses_its_metadata() {
+        let dark_left =
+            RgbImage::from_fn(1200, 900, |x, _| Rgb([if x < 600 { 0 } else { 255 }; 3]));
+        // Big-endian TIFF with one tag: orientation 6, a quarter turn clockwise.
+        let exif = b"MM\0*\0\0\0\x08\0\x01\x01\x12\0\x03\0\0\0\x01\0\x06\0\0\0\0\0\0home";
+        let mut file = Vec::new();
+        let mut encoder = JpegEncoder::new(&mut file);
+        encoder.set_exif_metadata(exif.to_vec()).unwrap();
+        encoder.encode_image(&dark_left).unwrap();
+
+        let avatar = avatar(&file);
+        assert_eq!(avatar.dimensions(), (400, 400));
+        assert!(avatar.get_pixel(390, 10)[0] < 20 && avatar.get_pixel(10, 390)[0] > 235);
+    }
+
+    #[test]
+    fn transparency_becomes_white_and_small_images_keep_their_size() {
+        for format in [ImageFormat::Png, ImageFormat::WebP, ImageFormat::Gif] {
+            let mut file = Cursor::new(Vec::new());
+            let clear = RgbaImage::from_pixel(30, 50, Rgba([0; 4]));
+            clear.write_to(&mut file, format).unwrap();
+            let avatar = avatar(file.get_ref());
+            assert_eq!(avatar.dimensions(), (30, 30), "{format:?}");
+            assert!(avatar.get_pixel(15, 15)[0] > 250, "{format:?}");
+
+            let half = &file.get_ref()[..file.get_ref().len() / 2];
+            assert_eq!(encode(Cursor::new(half)), Err(InvalidImage::Corrupt));
+        }
+        for other in [&b""[..], b"<svg/>", b"\0\0\0\x18ftypheic\0\0\0\0mif1heic"] {
+            assert_eq!(encode(Cursor::new(other)), Err(InvalidImage::Unsupported));
+        }
+    }
+}
