@@ -4,9 +4,9 @@
 //! A history is a log of random commands with repeats ([`steps`]). Replicas apply it with different
 //! batches, crashes and snapshots ([`replicas`]), and must give the same replies and end with the
 //! same bytes. An independent oracle must expect each reply ([`oracle`]), and queries must agree
-//! with it ([`questions`]).
+//! with it ([`queries`]).
 mod oracle;
-mod questions;
+mod queries;
 mod replicas;
 mod steps;
 
@@ -16,14 +16,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use harness::rng::Rng;
-use model::command::Reply;
+use model::apply::Outcome;
+use model::command::{Command, Operation, Reply};
+use model::event::Event;
+use model::id::{UserId, VideoId};
+use model::key::{self, Key as _};
 use model::verify;
 use oracle::Oracle;
 use replicas::Replicas;
 use steps::Steps;
 
-/// After this many steps the counters are recounted and questions are asked.
-const LOOK_EVERY: u64 = 16;
+/// The number of steps between two recounts, each followed by random queries.
+const CHECK_EVERY: u64 = 16;
 
 /// A broken law, and where in the history it broke.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +58,7 @@ impl fmt::Display for Violation {
 
 /// Counts of events. A run in which one of them is 0 proves little.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct Stats {
     pub commands: u64,
     pub done: u64,
     pub rejected: u64,
@@ -65,10 +69,12 @@ pub struct Figures {
     pub power_cuts: u64,
     pub replayed: u64,
     pub snapshots: u64,
-    pub questions: u64,
+    pub queries: u64,
+    /// Bit `n` is set if the operation `Operation::NAMES[n]` succeeded.
+    succeeded: u128,
 }
 
-impl AddAssign for Figures {
+impl AddAssign for Stats {
     fn add_assign(&mut self, other: Self) {
         self.commands += other.commands;
         self.done += other.done;
@@ -80,11 +86,20 @@ impl AddAssign for Figures {
         self.power_cuts += other.power_cuts;
         self.replayed += other.replayed;
         self.snapshots += other.snapshots;
-        self.questions += other.questions;
+        self.queries += other.queries;
+        self.succeeded |= other.succeeded;
     }
 }
 
-impl Figures {
+impl Stats {
+    /// Returns the names of the operations that never succeeded.
+    #[must_use]
+    pub fn untested(&self) -> Vec<&'static str> {
+        let names = Operation::NAMES.iter().enumerate();
+        let never = names.filter(|(number, _)| self.succeeded >> number & 1 == 0);
+        never.map(|(_, name)| *name).collect()
+    }
+
     /// Returns the names of the events that never happened.
     #[must_use]
     pub fn gaps(&self) -> Vec<&'static str> {
@@ -98,19 +113,19 @@ impl Figures {
             ("power cuts", self.power_cuts),
             ("replayed", self.replayed),
             ("snapshots", self.snapshots),
-            ("questions", self.questions),
+            ("queries", self.queries),
         ];
         let never = all.into_iter().filter(|(_, count)| *count == 0);
         never.map(|(name, _)| name).collect()
     }
 }
 
-impl fmt::Display for Figures {
+impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "{} commands: {} done, {} rejected, {} repeats, {} expired, {} swept; \
-             {} kills, {} power cuts, {} commands replayed, {} snapshots installed; {} questions",
+             {} kills, {} power cuts, {} commands replayed, {} snapshots installed; {} queries",
             self.commands,
             self.done,
             self.rejected,
@@ -121,7 +136,7 @@ impl fmt::Display for Figures {
             self.power_cuts,
             self.replayed,
             self.snapshots,
-            self.questions
+            self.queries
         )
     }
 }
@@ -133,12 +148,12 @@ type Broken = (&'static str, String);
 ///
 /// # Errors
 /// The first [`Violation`].
-pub fn run_seed(seed: u64, steps: u64) -> Result<Figures, Violation> {
+pub fn run_seed(seed: u64, steps: u64) -> Result<Stats, Violation> {
     let mut history = History::new(seed);
     for at in 0..steps {
         history
             .step()
-            .and_then(|()| history.look(at, steps))
+            .and_then(|()| history.check(at, steps))
             .map_err(|(law, what)| Violation {
                 seed,
                 steps,
@@ -147,16 +162,16 @@ pub fn run_seed(seed: u64, steps: u64) -> Result<Figures, Violation> {
                 what,
             })?;
     }
-    Ok(history.figures)
+    Ok(history.stats)
 }
 
 /// Plays histories from seed `from` on, on all processors, until a law breaks.
 ///
 /// # Errors
 /// The [`Violation`] with the lowest seed among those that were found.
-pub fn run_seeds(from: u64, seeds: u64, steps: u64) -> Result<Figures, Violation> {
+pub fn run_seeds(from: u64, seeds: u64, steps: u64) -> Result<Stats, Violation> {
     let next = AtomicU64::new(0);
-    let results = Mutex::new((Figures::default(), None::<Violation>));
+    let results = Mutex::new((Stats::default(), None::<Violation>));
     let lock = || results.lock().unwrap_or_else(PoisonError::into_inner);
     let play = || {
         loop {
@@ -167,7 +182,7 @@ pub fn run_seeds(from: u64, seeds: u64, steps: u64) -> Result<Figures, Violation
             let played = run_seed(from.wrapping_add(number), steps);
             let mut results = lock();
             match played {
-                Ok(figures) => results.0 += figures,
+                Ok(stats) => results.0 += stats,
                 Err(found) if results.1.as_ref().is_some_and(|it| it.seed < found.seed) => {}
                 Err(found) => results.1 = Some(found),
             }
@@ -179,8 +194,8 @@ pub fn run_seeds(from: u64, seeds: u64, steps: u64) -> Result<Figures, Violation
             scope.spawn(play);
         }
     });
-    let (figures, violation) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
-    violation.map_or(Ok(figures), Err)
+    let (stats, violation) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+    violation.map_or(Ok(stats), Err)
 }
 
 /// A history in progress.
@@ -189,7 +204,10 @@ struct History {
     steps: Steps,
     oracle: Oracle,
     replicas: Replicas,
-    figures: Figures,
+    /// Likes and follows, derived from events alone.
+    likes: Vec<(UserId, VideoId)>,
+    follows: Vec<(UserId, UserId)>,
+    stats: Stats,
 }
 
 impl History {
@@ -199,7 +217,9 @@ impl History {
             steps: Steps::new(&mut rng),
             oracle: Oracle::default(),
             replicas: Replicas::default(),
-            figures: Figures::default(),
+            likes: Vec::new(),
+            follows: Vec::new(),
+            stats: Stats::default(),
             rng,
         }
     }
@@ -207,26 +227,58 @@ impl History {
     fn step(&mut self) -> Result<(), Broken> {
         let command = self.steps.next(&mut self.rng, &self.oracle);
         let is_repeat = self.oracle.remembers(&command);
-        let expected = self.oracle.answer(&command);
-        let reply = self.replicas.first(command, is_repeat)?;
-        self.figures.commands += 1;
-        self.figures.repeats += u64::from(is_repeat);
+        let is_keyed_repeat = self.oracle.remembers_key(&command);
+        let expected = self.oracle.apply(&command);
+        let outcome = self.replicas.first(command.clone())?;
+        check_no_effect(&command, &outcome, is_repeat, is_keyed_repeat)?;
+        self.check_events(&outcome.events)?;
+        let reply = outcome.reply;
+        if !matches!(reply, Reply::Rejected(_)) {
+            let name = command.operation.name();
+            let number = Operation::NAMES.iter().position(|it| *it == name);
+            self.stats.succeeded |= number.map_or(0, |number| 1 << number);
+        }
+        self.stats.commands += 1;
+        self.stats.repeats += u64::from(is_repeat);
         match &reply {
-            Reply::Rejected(model::error::Rejection::RequestExpired) => self.figures.expired += 1,
-            Reply::Rejected(_) => self.figures.rejected += 1,
-            Reply::Swept { removed } => self.figures.swept += removed,
-            _ => self.figures.done += 1,
+            Reply::Rejected(model::error::Rejection::RequestExpired) => self.stats.expired += 1,
+            Reply::Rejected(_) => self.stats.rejected += 1,
+            Reply::Swept { removed } => self.stats.swept += removed,
+            _ => self.stats.done += 1,
         }
         if plain(reply.clone()) != expected {
             let what = format!("the reply was {reply:?}, the oracle expects {expected:?}");
             return Err(("replies", what));
         }
-        self.replicas.second(&mut self.rng, &mut self.figures)
+        self.replicas.second(&mut self.rng, &mut self.stats)
     }
 
-    fn look(&mut self, at: u64, steps: u64) -> Result<(), Broken> {
+    /// Checks that a subscriber can maintain likes and follows from events.
+    fn check_events(&mut self, events: &[Event]) -> Result<(), Broken> {
+        for event in events {
+            let is_on = matches!(event, Event::Liked { .. } | Event::Followed { .. });
+            match *event {
+                Event::Liked { user, video } | Event::Unliked { user, video } => {
+                    oracle::set(&mut self.likes, (user, video), is_on);
+                }
+                Event::Followed { follower, followee }
+                | Event::Unfollowed { follower, followee } => {
+                    oracle::set(&mut self.follows, (follower, followee), is_on);
+                }
+                _ => {}
+            }
+        }
+        same("like-events", &self.likes.as_slice(), &self.oracle.likes())?;
+        same(
+            "follow-events",
+            &self.follows.as_slice(),
+            &self.oracle.follows(),
+        )
+    }
+
+    fn check(&mut self, at: u64, steps: u64) -> Result<(), Broken> {
         let is_last = at + 1 == steps;
-        if !at.is_multiple_of(LOOK_EVERY) && !is_last {
+        if !at.is_multiple_of(CHECK_EVERY) && !is_last {
             return Ok(());
         }
         let state = self.replicas.state();
@@ -234,16 +286,54 @@ impl History {
         if let Some(difference) = report.differences.first() {
             return Err(("recount", format!("{difference:?}")));
         }
+        same("recount", &report, &self.oracle.report())?;
         let count = if is_last { 40 } else { 6 };
         for _ in 0..count {
-            questions::ask(&mut self.rng, &self.oracle, state)?;
-            self.figures.questions += 1;
+            queries::check(&mut self.rng, &self.oracle, state)?;
+            self.stats.queries += 1;
         }
         if is_last {
-            self.replicas.finish(&mut self.rng, &mut self.figures)?;
+            self.replicas.finish(&mut self.rng, &mut self.stats)?;
         }
         Ok(())
     }
+}
+
+fn same<T: fmt::Debug + PartialEq>(law: &'static str, seen: &T, known: &T) -> Result<(), Broken> {
+    if seen == known {
+        return Ok(());
+    }
+    Err((law, format!("got {seen:?}, expected {known:?}")))
+}
+
+/// Checks that repeated and rejected commands emit no events and write only bookkeeping keys.
+fn check_no_effect(
+    command: &Command,
+    outcome: &Outcome,
+    is_repeat: bool,
+    is_keyed_repeat: bool,
+) -> Result<(), Broken> {
+    let (issued, request) = (command.issued, command.request);
+    let own_reply = key::Request { issued, request }.encode();
+    let (law, allowed) = if is_repeat {
+        ("exactly-once", vec![])
+    } else if matches!(outcome.reply, Reply::Rejected(_)) {
+        ("rejections", vec![own_reply])
+    } else if is_keyed_repeat {
+        (
+            "idempotency-keys",
+            vec![own_reply, key::Watermarks {}.encode()],
+        )
+    } else {
+        return Ok(());
+    };
+    if outcome.events.is_empty() && outcome.changes.keys().all(|key| allowed.contains(key)) {
+        return Ok(());
+    }
+    Err((
+        law,
+        format!("this command must have no effect: {command:?}"),
+    ))
 }
 
 /// Removes the error text from a reply, because the oracle does not know it.

@@ -1,9 +1,7 @@
-//! The state machine's rules, written a second time and as simply as possible: lists that are
-//! searched, sets that are counted. No rule is shared with the model, only its types.
-//!
-//! It answers every command first, and the model must answer the same.
+//! The reference model: a second, naive implementation of the state machine's rules, without keys,
+//! indexes or counters. It shares only types with the model, and predicts the reply to every command.
 mod cluster;
-mod things;
+mod social;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +13,9 @@ use model::slot;
 use model::time::Timestamp;
 use model::token::TokenHash;
 use model::user::{Login, Register, fold_name};
+use model::verify::Report;
+
+pub(super) use social::set;
 
 /// Repeats are recognised for an hour, as the contract says.
 const HOUR_MS: u64 = 60 * MINUTE_MS;
@@ -76,8 +77,7 @@ pub(super) struct Oracle {
     level: u32,
     /// The stamp of the last command that succeeded.
     stamped: u64,
-    /// The request time.
-    asked: u64,
+    request_time: u64,
     remembered: BTreeMap<(Timestamp, RequestId), Reply>,
     keyed: BTreeMap<(UserId, IdempotencyKey), KeyedWrite>,
     users: Vec<User>,
@@ -101,33 +101,57 @@ pub(super) struct Oracle {
     revisions: BTreeMap<String, u64>,
 }
 
-type Answer = Result<Reply, Rejection>;
+type Expected = Result<Reply, Rejection>;
 
 impl Oracle {
-    /// Is this a repeat that must get its first answer again?
+    /// Returns whether this request was applied before.
     pub(super) fn remembers(&self, command: &Command) -> bool {
         let key = (command.issued, command.request);
         self.remembered.contains_key(&key)
     }
 
-    /// Carries out a command. Returns the reply that the model must give.
-    pub(super) fn answer(&mut self, command: &Command) -> Reply {
+    /// Returns whether the command's idempotency key was used before.
+    pub(super) fn remembers_key(&self, command: &Command) -> bool {
+        let session = command.actor.and_then(|token| self.sessions.get(&token));
+        match (&command.operation, session) {
+            (Operation::Idempotent(it), Some((user, _))) => {
+                self.keyed.contains_key(&(*user, it.key))
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the totals that a recount must report.
+    pub(super) fn report(&self) -> Report {
+        Report {
+            users: self.users.len() as u64,
+            videos: self.videos.len() as u64,
+            comments: self.comments.len() as u64,
+            follows: self.follows.len() as u64,
+            favorites: self.likes.len() as u64,
+            messages: self.messages.len() as u64,
+            ..Report::default()
+        }
+    }
+
+    /// Applies a command. Returns the reply that the model must give.
+    pub(super) fn apply(&mut self, command: &Command) -> Reply {
         let key = (command.issued, command.request);
         if let Some(reply) = self.remembered.get(&key) {
             return reply.clone();
         }
         let expired = Reply::Rejected(Rejection::RequestExpired);
         let issued = command.issued.0;
-        if issued + HOUR_MS < self.asked {
+        if issued + HOUR_MS < self.request_time {
             return expired;
         }
         let now = self.clock.max(command.stamp.0);
-        let asked = if self.level == 0 {
+        let request_time = if self.level == 0 {
             now
         } else {
-            self.asked + command.stamp.0.saturating_sub(self.stamped).min(MINUTE_MS)
+            self.request_time + command.stamp.0.saturating_sub(self.stamped).min(MINUTE_MS)
         };
-        let is_off = issued + HOUR_MS < asked || asked + HOUR_MS < issued;
+        let is_off = issued + HOUR_MS < request_time || request_time + HOUR_MS < issued;
         let is_early = self.level < command.operation.level();
         let reply = if is_early {
             Reply::Rejected(Rejection::LevelTooLow {
@@ -136,10 +160,10 @@ impl Oracle {
         } else if is_off {
             expired
         } else {
-            match self.act(command, now, asked) {
+            match self.act(command, now, request_time) {
                 Ok(reply) => {
                     self.clock = self.clock.max(now);
-                    (self.stamped, self.asked) = (command.stamp.0, asked);
+                    (self.stamped, self.request_time) = (command.stamp.0, request_time);
                     reply
                 }
                 Err(no) => Reply::Rejected(no),
@@ -149,7 +173,7 @@ impl Oracle {
         reply
     }
 
-    fn act(&mut self, command: &Command, now: u64, asked: u64) -> Answer {
+    fn act(&mut self, command: &Command, now: u64, request_time: u64) -> Expected {
         let stamp = command.stamp;
         let actor = self.actor(command.actor, now);
         match &command.operation {
@@ -180,26 +204,9 @@ impl Oracle {
                     removed: u64::from(is_free),
                 })
             }
-            Operation::Sweep(it) => Ok(self.sweep(it.limit, now, asked)),
-            Operation::Found(_)
-            | Operation::CreateJoinToken(_)
-            | Operation::AdmitNode(_)
-            | Operation::RetireNode(_)
-            | Operation::Configure(_)
-            | Operation::RaiseLevel(_)
-            | Operation::AdvanceClock(_)
-            | Operation::MarkBucket(_)
-            | Operation::ClaimBucket(_)
-            | Operation::RenewNode(_)
-            | Operation::WithdrawJoinToken(_)
-            | Operation::ChangeSettings(_) => self.act_on_cluster(&command.operation, now),
-            Operation::Idempotent(it) => self.act_once(command, it, actor?, now, asked),
-            Operation::ReportTraffic(_)
-            | Operation::Import(_)
-            | Operation::StartTimeline(_)
-            | Operation::ReportBackup(_) => {
-                unreachable!("random histories have no traffic, imports or backups")
-            }
+            Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
+            Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
+            other => self.act_on_cluster(other, now),
         }
     }
 
@@ -209,8 +216,8 @@ impl Oracle {
         it: &Idempotent,
         user: UserId,
         now: u64,
-        asked: u64,
-    ) -> Answer {
+        request_time: u64,
+    ) -> Expected {
         let key = (user, it.key);
         if let Some(first) = self.keyed.get(&key) {
             let is_repeat = is_same(&first.operation, &it.operation);
@@ -222,7 +229,7 @@ impl Oracle {
             operation: operation.clone(),
             ..command.clone()
         };
-        let reply = self.act(&inner, now, asked)?;
+        let reply = self.act(&inner, now, request_time)?;
         let first = KeyedWrite {
             operation,
             reply: reply.clone(),
@@ -251,7 +258,7 @@ impl Oracle {
         self.sessions.insert(token, (user, now + days * DAY_MS));
     }
 
-    fn register(&mut self, it: &Register, now: u64) -> Answer {
+    fn register(&mut self, it: &Register, now: u64) -> Expected {
         let folded = fold_name(&it.name);
         let is_taken = |user: &User| fold_name(&user.name) == folded;
         if self.users.iter().any(is_taken) {
@@ -268,7 +275,7 @@ impl Oracle {
         Ok(Reply::Registered { user: id })
     }
 
-    fn login(&mut self, it: &Login, now: u64) -> Answer {
+    fn login(&mut self, it: &Login, now: u64) -> Expected {
         let user = self.users.iter().position(|user| user.id == it.user);
         let place = user.ok_or(Rejection::UserNotFound)?;
         if self.users[place].password != it.verified_hash {
@@ -283,11 +290,11 @@ impl Oracle {
     }
 
     /// Expired requests first, then tokens of both kinds; oldest first.
-    fn sweep(&mut self, limit: u32, now: u64, asked: u64) -> Reply {
+    fn sweep(&mut self, limit: u32, now: u64, request_time: u64) -> Reply {
         let limit = limit as usize;
         let due = self.remembered.keys();
         let due: Vec<_> = due
-            .filter(|(issued, _)| issued.0 + HOUR_MS < asked)
+            .filter(|(issued, _)| issued.0 + HOUR_MS < request_time)
             .take(limit)
             .copied()
             .collect();
@@ -312,7 +319,7 @@ impl Oracle {
 
     /// The time that an entry node gives a request, from level 1 on.
     pub(super) fn request_time(&self) -> Option<u64> {
-        (self.level > 0).then_some(self.asked)
+        (self.level > 0).then_some(self.request_time)
     }
 
     fn has_user(&self, user: UserId) -> bool {

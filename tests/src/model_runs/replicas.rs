@@ -5,7 +5,7 @@
 //! replaces it.
 use bytes::Bytes;
 use harness::rng::Rng;
-use model::apply::{apply, apply_all};
+use model::apply::{Outcome, apply, apply_all};
 use model::command::{Command, Reply};
 use model::error::Fault;
 use model::event::Event;
@@ -13,7 +13,7 @@ use model::memory::Memory;
 use storage::state::StateStore as _;
 use storage::state::memory::MemoryState;
 
-use super::{Broken, Figures};
+use super::{Broken, Stats};
 
 const BATCH_MAX: u64 = 9;
 
@@ -34,7 +34,7 @@ struct Entry {
     events: Vec<Event>,
 }
 
-fn faulty(fault: Fault) -> Broken {
+pub(super) fn faulty(fault: Fault) -> Broken {
     ("no-fault", fault.to_string())
 }
 
@@ -45,46 +45,41 @@ impl Replicas {
     }
 
     /// Appends a command and applies it at the first replica.
-    pub(super) fn first(&mut self, command: Command, is_repeat: bool) -> Result<Reply, Broken> {
+    pub(super) fn first(&mut self, command: Command) -> Result<Outcome, Broken> {
         let outcome = apply(&self.first, command.clone()).map_err(faulty)?;
-        if is_repeat && !(outcome.changes.is_empty() && outcome.events.is_empty()) {
-            let what = format!("a repeat changed something: {command:?}");
-            return Err(("exactly-once", what));
-        }
-        self.first.commit(outcome.changes);
-        let reply = outcome.reply.clone();
+        self.first.commit(outcome.changes.clone());
         self.log.push(Entry {
             command,
-            reply: outcome.reply,
-            events: outcome.events,
+            reply: outcome.reply.clone(),
+            events: outcome.events.clone(),
         });
-        Ok(reply)
+        Ok(outcome)
     }
 
     /// Lets the second replica do something, in most cases nothing.
-    pub(super) fn second(&mut self, rng: &mut Rng, figures: &mut Figures) -> Result<(), Broken> {
+    pub(super) fn second(&mut self, rng: &mut Rng, stats: &mut Stats) -> Result<(), Broken> {
         if rng.in_thousand(150) {
-            self.catch_up(rng, figures)?;
+            self.catch_up(rng, stats)?;
         }
         match rng.below(100) {
             0 => {
                 // Some of its commits had already left the write buffers.
                 self.second = self.second.crash_leaving(rng.below(20));
-                figures.kills += 1;
+                stats.kills += 1;
                 self.restart()?;
             }
             1 | 2 => {
                 self.second = self.second.crash();
-                figures.power_cuts += 1;
+                stats.power_cuts += 1;
                 self.restart()?;
             }
             3..=5 => {
                 self.second.make_durable().map_err(faulty)?;
             }
             6 | 7 => {
-                self.catch_up(rng, figures)?;
+                self.catch_up(rng, stats)?;
                 self.replace(rng)?;
-                figures.snapshots += 1;
+                stats.snapshots += 1;
                 self.compare()?;
             }
             _ => {}
@@ -94,8 +89,8 @@ impl Replicas {
 
     /// Lets the second replica apply the whole log. Then all replicas must be equal, also a third
     /// one that gets the log in one batch.
-    pub(super) fn finish(&mut self, rng: &mut Rng, figures: &mut Figures) -> Result<(), Broken> {
-        self.catch_up(rng, figures)?;
+    pub(super) fn finish(&mut self, rng: &mut Rng, stats: &mut Stats) -> Result<(), Broken> {
+        self.catch_up(rng, stats)?;
         self.compare()?;
         let mut third = Memory::default();
         let commands = self.log.iter().map(|entry| entry.command.clone());
@@ -122,7 +117,7 @@ impl Replicas {
         Ok(())
     }
 
-    fn catch_up(&mut self, rng: &mut Rng, figures: &mut Figures) -> Result<(), Broken> {
+    fn catch_up(&mut self, rng: &mut Rng, stats: &mut Stats) -> Result<(), Broken> {
         while self.applied < self.log.len() {
             let left = self.log.len() - self.applied;
             let size = left.min(1 + rng.index(usize::try_from(BATCH_MAX).unwrap_or(1)));
@@ -144,7 +139,7 @@ impl Replicas {
             let marker = Bytes::copy_from_slice(&(end as u64).to_be_bytes());
             self.second.commit(batch.changes, marker).map_err(faulty)?;
             let again = self.ever.min(end).saturating_sub(self.applied);
-            figures.replayed += again as u64;
+            stats.replayed += again as u64;
             self.applied = end;
             self.ever = self.ever.max(end);
         }

@@ -81,7 +81,10 @@ impl Steps {
         }
         let actor = self.actor(rng, oracle);
         let mut operation = self.operation(rng, oracle);
-        if rng.in_thousand(200) {
+        if self.sent.is_empty() && rng.in_thousand(500) {
+            // Half of the histories start like a new cluster. The others upgrade on the way.
+            operation = level::raise(level::LATEST);
+        } else if rng.in_thousand(200) {
             operation = Operation::Idempotent(Idempotent {
                 key: IdempotencyKey(u128::from(rng.below(60)).to_be_bytes()),
                 operation: Box::new(operation),
@@ -184,7 +187,7 @@ impl Steps {
             92..96 => Operation::Sweep(Sweep {
                 limit: [0, 1, 5, 200][rng.index(4)],
             }),
-            _ => self.of_the_cluster(rng, oracle),
+            _ => self.cluster_operation(rng, oracle),
         }
     }
 
@@ -237,7 +240,7 @@ impl Steps {
         }
     }
 
-    fn of_the_cluster(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
+    fn cluster_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
         let node = || NodeInfo {
             incarnation: [1; 16],
             zone: String::new(),

@@ -109,9 +109,9 @@ fn records_are_encoded_as_ever() {
 
 fn backups(out: &mut String) {
     let mut world = World::at(1000);
-    world.ask("", level::raise(level::TIMELINES));
-    world.ask("", Operation::StartTimeline(samples::start_timeline(2)));
-    world.ask("", Operation::ReportBackup(samples::report_backup()));
+    world.run("", level::raise(level::TIMELINES));
+    world.run("", Operation::StartTimeline(samples::start_timeline(2)));
+    world.run("", Operation::ReportBackup(samples::report_backup()));
     line(out, "Timeline", &timeline::current(&world.memory).unwrap());
     line(out, "BackupStatus", &backup::status(&world.memory).unwrap());
 }

@@ -23,7 +23,7 @@ fn login(world: &mut World, user: UserId, label: &str) -> Reply {
         rehashed: None,
         token: token_of(label),
     };
-    world.ask("nobody", Operation::Login(login))
+    world.run("nobody", Operation::Login(login))
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn one_session_too_many_ends_the_first() {
 fn a_sweep_is_bounded_and_ends() {
     let mut world = World::at(1);
     for _ in 0..SWEEP_MAX + 5 {
-        world.ask(
+        world.run(
             "nobody",
             Operation::Like(Like {
                 video: model::id::VideoId(1),
@@ -73,7 +73,7 @@ fn a_sweep_is_bounded_and_ends() {
         );
     }
     world.now += 4_000_000;
-    let mut sweep = || world.ask("nobody", Operation::Sweep(Sweep { limit: u32::MAX }));
+    let mut sweep = || world.run("nobody", Operation::Sweep(Sweep { limit: u32::MAX }));
     assert_eq!(
         sweep(),
         Reply::Swept {
@@ -88,7 +88,7 @@ fn a_sweep_is_bounded_and_ends() {
 #[test]
 fn a_long_reason_counts_for_each_edit() {
     let mut world = World::default();
-    world.ask("nobody", level::raise(level::CLUSTER_SETTINGS));
+    world.run("nobody", level::raise(level::CLUSTER_SETTINGS));
     let mut change = |reason_bytes: usize| {
         let edits = (0..100).map(|number| SettingEdit {
             name: format!("setting{number}"),
@@ -100,7 +100,7 @@ fn a_long_reason_counts_for_each_edit() {
             author: "anna".to_owned(),
             reason: "r".repeat(reason_bytes),
         };
-        let reply = world.ask("nobody", Operation::ChangeSettings(change));
+        let reply = world.run("nobody", Operation::ChangeSettings(change));
         (reply, setting::revision(&world.memory).unwrap())
     };
     let (refused, revision) = change(11_000);
@@ -117,7 +117,7 @@ fn a_counter_below_its_set_stops_the_replica() {
     let mut world = World::default();
     world.register("alice");
     let video = world.publish("alice", "one");
-    world.ask("alice", Operation::Like(Like { video }));
+    world.run("alice", Operation::Like(Like { video }));
     let wrong = VideoCounts {
         favorite_count: 0,
         comment_count: 0,

@@ -4,8 +4,7 @@
     reason = "a helper of a test fails its test: the lint only knows functions marked as tests"
 )]
 
-mod agree;
-mod damage;
+mod corruption;
 mod formats;
 mod keys;
 mod laws;
@@ -13,7 +12,6 @@ mod limits;
 mod marks;
 mod names;
 mod overlay;
-mod reference;
 mod refounding;
 mod samples;
 mod scripts;

@@ -109,8 +109,8 @@ fn a_list_and_single_keys_say_the_same() {
         // At first only some; later so many that the list is too long to be packed.
         let is_tied = number % 3 == 0 || number > 100;
         if is_tied {
-            world.ask("viewer", Operation::Like(Like { video }));
-            world.ask("viewer", Operation::Follow(Follow { user }));
+            world.run("viewer", Operation::Like(Like { video }));
+            world.run("viewer", Operation::Follow(Follow { user }));
         }
         videos.push((video, is_tied));
         users.push((user, is_tied));

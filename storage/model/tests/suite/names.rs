@@ -12,7 +12,7 @@ fn a_name_that_looks_the_same_is_taken() {
     // Before the level, these were two names, and both users must still get in.
     let anna = world.register("anna");
     let joined = world.register("an\u{200d}na");
-    world.ask("", level::raise(level::VISIBLE_NAMES));
+    world.run("", level::raise(level::VISIBLE_NAMES));
     let berta = world.register("ber\u{2060}ta");
     for taken in [
         "anna",
@@ -28,7 +28,7 @@ fn a_name_that_looks_the_same_is_taken() {
             password_hash: "$h".to_owned(),
             token: token("new"),
         };
-        let reply = world.ask("", Operation::Register(register));
+        let reply = world.run("", Operation::Register(register));
         assert_eq!(reply, Reply::Rejected(Rejection::NameTaken), "{taken:?}");
     }
     for (name, owner) in [
@@ -47,10 +47,10 @@ fn a_name_that_looks_the_same_is_taken() {
 #[test]
 fn a_run_of_spaces_counts_as_one() {
     let mut world = World::at(1000);
-    world.ask("", level::raise(level::SINGLE_SPACES - 1));
+    world.run("", level::raise(level::SINGLE_SPACES - 1));
     // Before the level, these were two names, and both users must still log in.
     let (one, two) = (world.register("anna lee"), world.register("anna  lee"));
-    world.ask("", level::raise(level::SINGLE_SPACES));
+    world.run("", level::raise(level::SINGLE_SPACES));
     let ben = world.register("ben   ali");
     for (name, owner) in [
         ("anna lee", one),
@@ -65,7 +65,7 @@ fn a_run_of_spaces_counts_as_one() {
             password_hash: "$h".to_owned(),
             token: token("new"),
         };
-        let reply = world.ask("", Operation::Register(register));
+        let reply = world.run("", Operation::Register(register));
         assert_eq!(reply, Reply::Rejected(Rejection::NameTaken), "{name:?}");
         let account = user::account(&world.memory, name).unwrap();
         assert_eq!(account.map(|it| it.id), Some(owner), "{name:?}");

@@ -17,13 +17,13 @@ fn users_stay_and_nodes_go() {
         identity: identity.clone(),
         node: info,
     };
-    world.ask("", Operation::Found(found));
+    world.run("", Operation::Found(found));
     let ticket = CreateJoinToken {
         token: token("join"),
         expires: Timestamp(1_000_000),
         uses: 3,
     };
-    world.ask("", Operation::CreateJoinToken(ticket));
+    world.run("", Operation::CreateJoinToken(ticket));
     let anna = world.register("anna");
     let video = world.publish("anna", "one");
 
@@ -45,7 +45,7 @@ fn users_stay_and_nodes_go() {
     assert_eq!(retired, [true, false]);
     assert!(cluster::tickets(&world.memory).unwrap().is_empty());
     // The old token still works, and no id comes twice, not even one of the old cluster's next ones.
-    let liked = world.ask("anna", Operation::Like(Like { video }));
+    let liked = world.run("anna", Operation::Like(Like { video }));
     assert_eq!(liked, Reply::Done);
     let ben = world.register("ben");
     assert!(ben.0 >> 10 > (anna.0 >> 10) + 1_000_000, "{ben}");

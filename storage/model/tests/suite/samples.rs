@@ -26,40 +26,16 @@ use model::traffic::{Place, ReportTraffic, Traffic};
 use model::user::{Login, Logout, Register};
 use model::video::{BlobRef, Publish};
 
-/// Returns the word for an operation in scripts. A new operation does not compile without one.
-pub(crate) fn word(operation: &Operation) -> &'static str {
-    match operation {
-        Operation::Register(_) => "register",
-        Operation::Login(_) => "login",
-        Operation::Logout(_) => "logout",
-        Operation::Publish(_) => "publish",
-        Operation::Like(_) => "like",
-        Operation::Unlike(_) => "unlike",
-        Operation::AddComment(_) => "add_comment",
-        Operation::DeleteComment(_) => "delete_comment",
-        Operation::Follow(_) => "follow",
-        Operation::Unfollow(_) => "unfollow",
-        Operation::SendMessage(_) => "send_message",
-        Operation::RetireBlob(_) => "retire_blob",
-        Operation::Sweep(_) => "sweep",
-        Operation::Found(_) => "found",
-        Operation::CreateJoinToken(_) => "create_join_token",
-        Operation::AdmitNode(_) => "admit_node",
-        Operation::RetireNode(_) => "retire_node",
-        Operation::Configure(_) => "configure",
-        Operation::RaiseLevel(_) => "raise_level",
-        Operation::AdvanceClock(_) => "advance_clock",
-        Operation::MarkBucket(_) => "mark_bucket",
-        Operation::ClaimBucket(_) => "claim_bucket",
-        Operation::RenewNode(_) => "renew_node",
-        Operation::WithdrawJoinToken(_) => "withdraw_join_token",
-        Operation::Idempotent(_) => "idempotent",
-        Operation::ReportTraffic(_) => "report_traffic",
-        Operation::ChangeSettings(_) => "change_settings",
-        Operation::Import(_) => "import",
-        Operation::StartTimeline(_) => "start_timeline",
-        Operation::ReportBackup(_) => "report_backup",
+/// Returns an operation's name in scripts, for example `add_comment`.
+pub(crate) fn word(operation: &Operation) -> String {
+    let mut word = String::new();
+    for letter in operation.name().chars() {
+        if letter.is_uppercase() && !word.is_empty() {
+            word.push('_');
+        }
+        word.push(letter.to_ascii_lowercase());
     }
+    word
 }
 
 pub(crate) fn blob(key: &str, content_type: &str) -> BlobRef {

@@ -69,7 +69,7 @@ fn every_operation_has_a_script() {
     }
     for operation in samples::operations() {
         let word = samples::word(&operation);
-        assert!(played.contains(word), "no script plays `{word}`");
+        assert!(played.contains(&word), "no script plays `{word}`");
     }
 }
 
@@ -81,7 +81,7 @@ fn every_rejection_has_a_script() {
         let name = name.split(['(', ' ']).next().unwrap();
         assert!(
             all.contains(&format!("rejected {name}")),
-            "no script is refused as {name}"
+            "no script is rejected with {name}"
         );
     }
 }

@@ -15,7 +15,7 @@ const DAY_MS: u64 = 24 * 3_600_000;
 /// Makes a cluster at the latest level, with a user and a video.
 fn raised() -> (World, VideoId) {
     let mut world = World::at(100 * DAY_MS);
-    world.ask("nobody", level::raise(level::LATEST));
+    world.run("nobody", level::raise(level::LATEST));
     world.register("alice");
     let video = world.publish("alice", "one");
     (world, video)
@@ -72,11 +72,11 @@ fn two_wrong_leaps_are_not_more_than_one() {
     let right = world.now;
     let leap = |world: &mut World, days: u64| {
         let to = Timestamp(right + days * DAY_MS);
-        world.ask("nobody", advance(level::LATEST, to, false))
+        world.run("nobody", advance(level::LATEST, to, false))
     };
     assert_eq!(leap(&mut world, 6), Reply::Done);
     assert_eq!(log_time(&world.memory).unwrap().0, right + 6 * DAY_MS);
-    world.ask("alice", Operation::Like(Like { video }));
+    world.run("alice", Operation::Like(Like { video }));
     assert_eq!(
         leap(&mut world, 12),
         Reply::Rejected(Rejection::LeapTooLong)

@@ -74,7 +74,7 @@ impl World {
     }
 
     /// Runs `operation` for `actor`, one millisecond later.
-    pub(crate) fn ask(&mut self, actor: &str, operation: Operation) -> Reply {
+    pub(crate) fn run(&mut self, actor: &str, operation: Operation) -> Reply {
         self.now += 1;
         let command = self.command(Some(actor), operation);
         self.apply(command).reply
@@ -87,7 +87,7 @@ impl World {
             password_hash: "$h".to_owned(),
             token: token(name),
         };
-        match self.ask("nobody", Operation::Register(register)) {
+        match self.run("nobody", Operation::Register(register)) {
             Reply::Registered { user } => user,
             other => panic!("{name} was not registered: {other:?}"),
         }
@@ -99,7 +99,7 @@ impl World {
             video: blob(&format!("{title}.mp4"), "video/mp4"),
             cover: blob(&format!("{title}.jpg"), "image/jpeg"),
         };
-        match self.ask(actor, Operation::Publish(publish)) {
+        match self.run(actor, Operation::Publish(publish)) {
             Reply::Published { video, .. } => video,
             other => panic!("{title} was not published: {other:?}"),
         }

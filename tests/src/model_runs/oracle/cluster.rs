@@ -5,13 +5,13 @@ use model::id::NodeId;
 use model::setting::ChangeSettings;
 use model::token::TokenHash;
 
-use super::{Answer, DAY_MS, Oracle, Ticket};
+use super::{DAY_MS, Expected, Oracle, Ticket};
 
 /// The settings that commands read.
 const SETTINGS: [&str; 3] = ["chat.friends_only", "token.lifetime_days", "cluster.voters"];
 
 impl Oracle {
-    pub(super) fn act_on_cluster(&mut self, operation: &Operation, now: u64) -> Answer {
+    pub(super) fn act_on_cluster(&mut self, operation: &Operation, now: u64) -> Expected {
         match operation {
             Operation::Found(_) => {
                 if std::mem::replace(&mut self.is_founded, true) {
@@ -66,7 +66,7 @@ impl Oracle {
                     .map(|_| Reply::Done)
                     .ok_or(Rejection::InvalidJoinToken)
             }
-            _ => unreachable!("only what concerns the cluster comes here"),
+            other => unreachable!("the oracle has no rule for {}", other.name()),
         }
     }
 
@@ -75,7 +75,7 @@ impl Oracle {
         token: Option<TokenHash>,
         replaces: Option<NodeId>,
         now: u64,
-    ) -> Answer {
+    ) -> Expected {
         let is_valid = |ticket: &Ticket| ticket.uses > 0 && ticket.expires > now;
         if let Some(token) = token
             && !self.tickets.get(&token).is_some_and(is_valid)
@@ -116,10 +116,10 @@ impl Oracle {
     }
 
     /// Changes all of them or none.
-    fn change_settings(&mut self, it: &ChangeSettings) -> Answer {
+    fn change_settings(&mut self, it: &ChangeSettings) -> Expected {
         let before = (self.settings.clone(), self.revisions.clone());
         for edit in &it.edits {
-            let answer = if self.revision(&edit.name) != edit.seen {
+            let result = if self.revision(&edit.name) != edit.seen {
                 Err(Rejection::InvalidSetting(String::new()))
             } else if edit.value.is_empty() {
                 self.set(&edit.name, None);
@@ -127,15 +127,15 @@ impl Oracle {
             } else {
                 self.configure(&edit.name, edit.value.trim())
             };
-            if answer.is_err() {
+            if result.is_err() {
                 (self.settings, self.revisions) = before;
-                return answer;
+                return result;
             }
         }
         Ok(Reply::Done)
     }
 
-    fn configure(&mut self, name: &str, value: &str) -> Answer {
+    fn configure(&mut self, name: &str, value: &str) -> Expected {
         let is_fitting = match name {
             "chat.friends_only" => value == "true" || value == "false",
             "token.lifetime_days" => value

@@ -8,10 +8,10 @@ use model::slot;
 use model::time::Timestamp;
 use model::video::Publish;
 
-use super::{Answer, Comment, Message, Oracle, Video, numbered};
+use super::{Comment, Expected, Message, Oracle, Video, numbered};
 
 impl Oracle {
-    pub(super) fn publish(&mut self, author: UserId, it: &Publish, stamp: Timestamp) -> Answer {
+    pub(super) fn publish(&mut self, author: UserId, it: &Publish, stamp: Timestamp) -> Expected {
         let keys = [&it.video.key, &it.cover.key];
         let is_gone = |key: &&String| self.used.contains(*key) || self.retired.contains(*key);
         if keys.iter().any(is_gone) {
@@ -34,7 +34,7 @@ impl Oracle {
         is_there.then_some(()).ok_or(Rejection::VideoNotFound)
     }
 
-    pub(super) fn like(&mut self, user: UserId, video: VideoId, is_on: bool) -> Answer {
+    pub(super) fn like(&mut self, user: UserId, video: VideoId, is_on: bool) -> Expected {
         self.has_video(video)?;
         set(&mut self.likes, (user, video), is_on);
         Ok(Reply::Done)
@@ -45,7 +45,7 @@ impl Oracle {
         author: UserId,
         it: &AddComment,
         stamp: Timestamp,
-    ) -> Answer {
+    ) -> Expected {
         self.has_video(it.video)?;
         let id = CommentId(numbered(self.ever.len() + 1, slot::of_id(it.video.0)));
         self.ever.push((it.video, id));
@@ -65,7 +65,7 @@ impl Oracle {
         Ok(Reply::Commented { comment })
     }
 
-    pub(super) fn delete_comment(&mut self, actor: UserId, it: &DeleteComment) -> Answer {
+    pub(super) fn delete_comment(&mut self, actor: UserId, it: &DeleteComment) -> Expected {
         let is_it = |comment: &Comment| comment.id == it.comment && comment.video == it.video;
         let place = self.comments.iter().position(is_it);
         let place = place.ok_or(Rejection::CommentNotFound)?;
@@ -78,7 +78,7 @@ impl Oracle {
         Ok(Reply::Done)
     }
 
-    pub(super) fn follow(&mut self, actor: UserId, user: UserId, is_on: bool) -> Answer {
+    pub(super) fn follow(&mut self, actor: UserId, user: UserId, is_on: bool) -> Expected {
         if actor == user {
             return Err(Rejection::CannotFollowSelf);
         }
@@ -89,7 +89,7 @@ impl Oracle {
         Ok(Reply::Done)
     }
 
-    pub(super) fn send(&mut self, from: UserId, it: &SendMessage, stamp: Timestamp) -> Answer {
+    pub(super) fn send(&mut self, from: UserId, it: &SendMessage, stamp: Timestamp) -> Expected {
         let to = it.to;
         if from == to {
             return Err(Rejection::CannotMessageSelf);
@@ -119,6 +119,17 @@ impl Oracle {
 
     pub(in super::super) fn are_friends(&self, one: UserId, other: UserId) -> bool {
         self.follows.contains(&(one, other)) && self.follows.contains(&(other, one))
+    }
+
+    /// Returns the friends of `user`, latest friendship first.
+    pub(in super::super) fn friends(&self, user: UserId) -> Vec<UserId> {
+        let completes = |&(index, &(from, to)): &(usize, &(UserId, UserId))| {
+            (from == user || to == user) && self.follows[..index].contains(&(to, from))
+        };
+        let edges = self.follows.iter().enumerate().rev().filter(completes);
+        edges
+            .map(|(_, &(from, to))| if from == user { to } else { from })
+            .collect()
     }
 
     /// Returns the messages between two users.
@@ -152,7 +163,7 @@ impl Oracle {
 }
 
 /// Adds an edge at the end unless it is there, or removes it.
-fn set<T: PartialEq>(edges: &mut Vec<T>, edge: T, is_on: bool) {
+pub(in super::super) fn set<T: PartialEq>(edges: &mut Vec<T>, edge: T, is_on: bool) {
     if !is_on {
         edges.retain(|other| *other != edge);
     } else if !edges.contains(&edge) {

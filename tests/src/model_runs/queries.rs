@@ -1,0 +1,304 @@
+//! Runs random queries (profiles, lists and pages) on the model, and compares the results with the
+//! oracle. Pages may start after an element that has since been deleted.
+use std::cmp::Reverse;
+
+use harness::rng::Rng;
+use model::id::{UserId, VideoId};
+use model::memory::Memory;
+use model::message::{self, Part};
+use model::time::Timestamp;
+use model::user::{self, Profile};
+use model::{comment, error::Fault, favorite, feed, relation, video};
+
+use super::oracle::Oracle;
+use super::replicas::faulty;
+use super::{Broken, same};
+
+/// A limit that no list reaches.
+const ALL: usize = 10_000;
+
+/// Checks one random query.
+pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(), Broken> {
+    let ids = oracle.user_ids();
+    let (Some(&me), Some(&other)) = (rng.choose(&ids), rng.choose(&ids)) else {
+        return Ok(());
+    };
+    let viewer = rng.in_thousand(850).then_some(me);
+    let limit = [1, 2, 3, 4, ALL][rng.index(5)];
+    let query = Query {
+        oracle,
+        view,
+        viewer,
+        user: other,
+        limit,
+    };
+    match rng.below(9) {
+        0 => query.profile(),
+        1 => query.follows(rng),
+        2 => query.friends(if rng.in_thousand(700) { other } else { me }),
+        3 => query.liked(rng),
+        4 => query.feed(rng),
+        5 => query.published(rng),
+        6 => query.comments(rng),
+        7 => query.unknown(),
+        _ => query.messages(rng, me),
+    }
+}
+
+/// A query by `viewer` about `user`.
+struct Query<'a> {
+    oracle: &'a Oracle,
+    view: &'a Memory,
+    viewer: Option<UserId>,
+    user: UserId,
+    limit: usize,
+}
+
+type Checked = Result<(), Broken>;
+
+/// Maps the items of a list that must exist.
+fn listed<T, U>(
+    list: Result<Option<Vec<T>>, Fault>,
+    map: impl FnMut(T) -> U,
+) -> Result<Vec<U>, Broken> {
+    let list = list
+        .map_err(faulty)?
+        .ok_or_else(|| ("lists", "a list is missing".to_owned()))?;
+    Ok(list.into_iter().map(map).collect())
+}
+
+fn count<T>(all: &[T], is_one: impl Fn(&T) -> bool) -> u64 {
+    all.iter().filter(|it| is_one(it)).count() as u64
+}
+
+/// Returns the part of a list after an element. `all` has the newest first.
+fn page<T: Copy + PartialEq>(all: &[T], after: Option<T>, limit: usize) -> Vec<T> {
+    let start = after.and_then(|after| all.iter().position(|it| *it == after));
+    let skipped = start.map_or(0, |place| place + 1);
+    all.iter().skip(skipped).take(limit).copied().collect()
+}
+
+impl Query<'_> {
+    fn known_profile(&self, id: UserId) -> Option<Profile> {
+        let (likes, follows, videos) = (
+            self.oracle.likes(),
+            self.oracle.follows(),
+            self.oracle.videos(),
+        );
+        let is_own = |video| videos.iter().any(|it| it.id == video && it.author == id);
+        let user = self.oracle.users().iter().find(|user| user.id == id)?;
+        Some(Profile {
+            id,
+            name: user.name.clone(),
+            follow_count: count(follows, |it| it.0 == id),
+            follower_count: count(follows, |it| it.1 == id),
+            is_follow: self.viewer.is_some_and(|me| follows.contains(&(me, id))),
+            total_favorited: count(likes, |it| is_own(it.1)),
+            work_count: count(videos, |it| it.author == id),
+            favorite_count: count(likes, |it| it.0 == id),
+        })
+    }
+
+    fn profile(&self) -> Checked {
+        let seen = user::profile(self.view, self.viewer, self.user).map_err(faulty)?;
+        same("profiles", &seen, &self.known_profile(self.user))?;
+        let name = seen.map(|it| it.name.to_uppercase()).unwrap_or_default();
+        let account = user::account(self.view, &name).map_err(faulty)?;
+        same("accounts", &account.map(|it| it.id), &Some(self.user))
+    }
+
+    /// No object has an id below 1024.
+    fn unknown(&self) -> Checked {
+        let Self { view, viewer, .. } = *self;
+        same(
+            "profiles",
+            &user::profile(view, viewer, UserId(1)),
+            &Ok(None),
+        )?;
+        same(
+            "accounts",
+            &user::account(view, "nobody").map(|it| it.is_none()),
+            &Ok(true),
+        )?;
+        same("videos", &video::item(view, viewer, VideoId(2)), &Ok(None))
+    }
+
+    fn follows(&self, rng: &mut Rng) -> Checked {
+        let Self {
+            view,
+            viewer,
+            user,
+            limit,
+            ..
+        } = *self;
+        let edges = || self.oracle.follows().iter().rev();
+        let known: Vec<_> = edges().filter(|it| it.0 == user).map(|it| it.1).collect();
+        let after = cursor(rng, &known);
+        let seen = listed(
+            relation::following(view, viewer, user, after, limit),
+            |it| it.id,
+        )?;
+        same("following", &seen, &page(&known, after, limit))?;
+        let known: Vec<_> = edges().filter(|it| it.1 == user).map(|it| it.0).collect();
+        let after = cursor(rng, &known);
+        let seen = listed(
+            relation::followers(view, viewer, user, after, limit),
+            |it| it.id,
+        )?;
+        same("followers", &seen, &page(&known, after, limit))
+    }
+
+    /// Only the user's own list shows messages and is ordered by them.
+    fn friends(&self, viewer: UserId) -> Checked {
+        let user = self.user;
+        let last = |friend| {
+            self.oracle
+                .between(user, friend)
+                .pop()
+                .filter(|_| viewer == user)
+        };
+        let mut friends = self.oracle.friends(user);
+        // The sort is stable: friends without messages keep the order of their friendship.
+        friends.sort_by_key(|friend| Reverse(last(*friend).map(|it| it.id)));
+        let known = friends
+            .into_iter()
+            .take(self.limit)
+            .map(|friend| match last(friend) {
+                Some(it) => (friend, it.text.clone(), it.from == user),
+                None => (friend, String::new(), false),
+            });
+        let seen = relation::friends(self.view, viewer, user, self.limit);
+        let seen = listed(seen, |it| (it.profile.id, it.message, it.is_sent))?;
+        same("friends", &seen, &known.collect())
+    }
+
+    fn liked(&self, rng: &mut Rng) -> Checked {
+        let Self {
+            view,
+            viewer,
+            user,
+            limit,
+            ..
+        } = *self;
+        let edges = self.oracle.likes().iter().rev();
+        let known: Vec<_> = edges.filter(|it| it.0 == user).map(|it| it.1).collect();
+        let after = cursor(rng, &known);
+        let seen = listed(favorite::liked_by(view, viewer, user, after, limit), |it| {
+            it.id
+        })?;
+        same("likes", &seen, &page(&known, after, limit))
+    }
+
+    fn feed(&self, rng: &mut Rng) -> Checked {
+        let Self {
+            oracle,
+            view,
+            viewer,
+            limit,
+            ..
+        } = *self;
+        let times: Vec<_> = oracle.videos().iter().map(|it| it.published).collect();
+        same("feed", &feed::newest(view), &Ok(times.last().copied()))?;
+        let bound = cursor(rng, &times);
+        let shown = feed::before(view, viewer, bound, limit).map_err(faulty)?;
+        let newest = oracle.videos().iter().rev();
+        let known = newest.filter(|it| bound.is_none_or(|bound| it.published < bound));
+        let known = known.take(limit).map(|it| {
+            let likes = count(oracle.likes(), |like| like.1 == it.id);
+            let comments = count(oracle.comments(), |comment| comment.video == it.id);
+            let is_favorite = viewer.is_some_and(|me| oracle.likes().contains(&(me, it.id)));
+            (
+                it.id,
+                it.published,
+                self.known_profile(it.author),
+                likes,
+                comments,
+                is_favorite,
+            )
+        });
+        let seen = shown.iter().map(|it| {
+            let author = Some(it.author.clone());
+            (
+                it.id,
+                it.published,
+                author,
+                it.favorite_count,
+                it.comment_count,
+                it.is_favorite,
+            )
+        });
+        same("feed", &seen.collect::<Vec<_>>(), &known.collect())?;
+        let Some(item) = rng.choose(&shown) else {
+            return Ok(());
+        };
+        same(
+            "videos",
+            &video::item(view, viewer, item.id),
+            &Ok(Some(item.clone())),
+        )?;
+        let blobs = (item.video.clone(), item.cover.clone());
+        same("videos", &video::blobs(view, item.id), &Ok(Some(blobs)))
+    }
+
+    fn published(&self, rng: &mut Rng) -> Checked {
+        let Self {
+            view,
+            viewer,
+            user,
+            limit,
+            ..
+        } = *self;
+        let newest = self.oracle.videos().iter().rev();
+        let known: Vec<_> = newest
+            .filter(|it| it.author == user)
+            .map(|it| it.id)
+            .collect();
+        let after = cursor(rng, &known);
+        let seen = listed(
+            video::published_by(view, viewer, user, after, limit),
+            |it| it.id,
+        )?;
+        same("published", &seen, &page(&known, after, limit))
+    }
+
+    fn comments(&self, rng: &mut Rng) -> Checked {
+        let Some(&(video, last)) = rng.choose(self.oracle.comments_ever()) else {
+            return Ok(());
+        };
+        let after = rng.in_thousand(800).then_some(last);
+        let seen = comment::of_video(self.view, self.viewer, video, after, self.limit);
+        let seen = listed(seen, |it| (it.id, it.author.id, it.text))?;
+        let newest = self.oracle.comments().iter().rev();
+        let known = newest
+            .filter(|it| it.video == video && after.is_none_or(|after| it.id < after))
+            .take(self.limit)
+            .map(|it| (it.id, it.author, it.text.clone()));
+        same("comments", &seen, &known.collect())
+    }
+
+    fn messages(&self, rng: &mut Rng, me: UserId) -> Checked {
+        let Self {
+            view, user, limit, ..
+        } = *self;
+        let all = self.oracle.between(me, user).into_iter();
+        let all: Vec<_> = all.map(|it| (it.id, it.from, it.to, it.created)).collect();
+        let read = |part| {
+            let seen = message::between(view, me, user, part, limit);
+            listed(seen, |it| (it.id, it.from, it.to, it.created))
+        };
+        let time = rng.choose(&all).map_or(Timestamp(0), |it| it.3);
+        let includes_own = rng.in_thousand(500);
+        let later = all
+            .iter()
+            .filter(|it| it.3 > time && (includes_own || it.1 != me));
+        let seen = read(Part::After { time, includes_own })?;
+        same("messages", &seen, &later.take(limit).copied().collect())?;
+        let latest = all[all.len().saturating_sub(limit)..].to_vec();
+        same("latest-messages", &read(Part::Latest)?, &latest)
+    }
+}
+
+/// Returns a random element to start a page after; sometimes `None`, for the first page.
+fn cursor<T: Copy>(rng: &mut Rng, all: &[T]) -> Option<T> {
+    rng.choose(all).copied().filter(|_| rng.in_thousand(800))
+}
