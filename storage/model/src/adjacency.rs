@@ -1,8 +1,7 @@
 //! Packs all likes or all follows of one user into one value, which an engine can cache.
 //!
-//! A page needs to know which of thirty videos and thirty authors its reader likes or follows. As
-//! single keys these are sixty reads, mostly for missing keys. As the reader's two lists they are
-//! two.
+//! A feed page must know which of 30 videos the viewer likes and which of 30 authors they follow.
+//! That takes 60 point reads, mostly of missing keys, or two reads of packed lists.
 use crate::error::Fault;
 use crate::key::{FavoriteBy, Following, Key as _};
 use crate::view::Pair;

@@ -2,9 +2,9 @@
 //!
 //! Every command takes the same steps:
 //! 1. A repeat of a request gets the remembered reply.
-//! 2. A request that is older than this memory is refused.
-//! 3. The rule of the command's noun makes all its checks, and only then its writes. The changes of
-//!    a refused command are dropped.
+//! 2. A request that is too old to be deduplicated is rejected.
+//! 3. The operation's rule makes all its checks, and only then its writes. The changes of
+//!    a rejected command are dropped.
 //! 4. The reply is remembered.
 //!
 //! [`mod@crate::idempotency`] recognises repeats that come as new requests.
@@ -45,7 +45,7 @@ pub struct Batch {
 /// rejected command stores only its own reply.
 ///
 /// # Errors
-/// [`Fault`] when this machine cannot read its state; the replica must stop.
+/// [`Fault`] when the state cannot be read; the replica must stop.
 pub fn apply(view: &impl View, command: Command) -> Result<Outcome, Fault> {
     let mut events = Vec::new();
     let (db, reply) = apply_on(Overlay::new(view), command, &mut events)?;
@@ -59,7 +59,7 @@ pub fn apply(view: &impl View, command: Command) -> Result<Outcome, Fault> {
 /// Applies `commands` one after the other, as one batch.
 ///
 /// # Errors
-/// [`Fault`] when this machine cannot read its state. Then the whole batch is void.
+/// [`Fault`] when the state cannot be read. Then the whole batch is discarded.
 pub fn apply_all(
     view: &impl View,
     commands: impl IntoIterator<Item = Command>,
@@ -89,13 +89,13 @@ fn apply_on<'a, V: View>(
         operation,
     } = command;
     let memory = key::Request { issued, request };
-    // Repeats are rare, so the engine need not cache this answer.
+    // Repeats are rare, so the engine need not cache this read.
     if let Some(reply) = db.read_once(&memory)? {
         return Ok((db, reply.into_client_reply()));
     }
     let totals = db.read(&key::Watermarks {})?.unwrap_or_default();
     if is_forgotten(issued, totals.request_time) {
-        // Not remembered: request time does not run back, so every repeat is refused here again.
+        // Not remembered: request time never decreases, so every repeat is rejected here again.
         return Ok((db, Reply::Rejected(Rejection::RequestExpired)));
     }
     let mut transaction = Transaction::new(db, totals, stamp, actor);
@@ -119,7 +119,7 @@ fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         return Err(Rejection::LevelTooLow { needed }.into());
     }
     let now = at.request_time;
-    // A request from far in the future would be remembered for ever, so it is refused too. From
+    // A request from far in the future would be remembered for ever, so it is rejected too. From
     // level 1 on no entry node makes such requests.
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());

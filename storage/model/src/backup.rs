@@ -1,7 +1,7 @@
 //! The state of the cluster's backups.
 //!
-//! The node that writes to the backup location reports each result through the log. Every node therefore
-//! gives the same answer to "up to which moment can we restore?", also after that node is gone.
+//! The node that writes to the backup location reports each result through the log. Every node
+//! therefore reports the same latest restore point, even after that node is gone.
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -43,14 +43,14 @@ pub enum BackupEvent {
     },
 }
 
-/// What can fail. The order of variants is a stored format: append only.
+/// A task that can fail. The order of variants is a stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum BackupTask {
     Backup,
     Archive,
     Drill,
     Prune,
-    /// Being the only cluster that uses the location.
+    /// Exclusive use of the location by this cluster.
     Ownership,
 }
 
@@ -109,7 +109,7 @@ pub struct BackupStatus {
 /// Returns what the log knows about backups.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn status(view: &impl View) -> Result<BackupStatus, Fault> {
     Ok(view.read(&key::Backups {})?.unwrap_or_default())
 }
@@ -117,7 +117,7 @@ pub fn status(view: &impl View) -> Result<BackupStatus, Fault> {
 /// Returns whether the backup with this id was started in the history of `view`.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn is_own(view: &impl View, id: u64) -> Result<bool, Fault> {
     view.has(&key::OwnBackup { id })
 }
@@ -127,7 +127,7 @@ impl ReportTime {
     /// advances even after the clocks were set back, so the larger difference is used.
     ///
     /// # Errors
-    /// [`Fault`] when this machine could not read its state.
+    /// [`Fault`] when the state cannot be read.
     pub fn elapsed_ms(self, view: &impl View) -> Result<u64, Fault> {
         let now = view.read(&key::Watermarks {})?.unwrap_or_default();
         let by_stamps = now.stamped.0.saturating_sub(self.stamp.0);

@@ -29,8 +29,8 @@ pub struct Found {
 pub struct Identity {
     /// Lower-case hexadecimal, 32 digits.
     pub cluster_id: String,
-    /// Rises when the cluster is restored from a backup. Then session positions from before are
-    /// refused.
+    /// Increases when the cluster is restored from a backup, which invalidates earlier session
+    /// positions.
     pub epoch: u32,
     /// The key of the MAC that protects session positions.
     pub position_key: [u8; 32],
@@ -40,7 +40,7 @@ pub struct Identity {
     pub sealed_ca_key: Vec<u8>,
 }
 
-/// What a node tells about itself when it joins.
+/// What a node reports about itself when it joins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
     /// A random number, made together with the data directory.
@@ -73,8 +73,8 @@ pub struct RetireNode {
     pub node: NodeId,
 }
 
-/// Records a node's next certificate. Certificates that are older by more than one are refused from
-/// then on. A repeat after a lost answer changes nothing.
+/// Records a node's next certificate. From then on, only this and the previous certificate are
+/// accepted. Repeating the command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenewNode {
     pub node: NodeId,
@@ -90,7 +90,7 @@ pub struct Renewal {
     pub key: [u8; 32],
 }
 
-/// Ends a join token before it expires.
+/// Revokes a join token before it expires.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WithdrawJoinToken {
     pub token: TokenHash,
@@ -142,7 +142,7 @@ pub struct SettingRevision {
     pub name: String,
     /// `None`: the setting had its default.
     pub old: Option<String>,
-    /// Empty: the default holds again.
+    /// Empty: reset to the default.
     pub new: String,
     pub changed: Timestamp,
     /// The operator; empty if not known.
@@ -153,7 +153,7 @@ pub struct SettingRevision {
 /// Returns the cluster's identity; `None` before the cluster is founded.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn identity(view: &impl View) -> Result<Option<Identity>, Fault> {
     view.read(&key::Founded {})
 }
@@ -161,7 +161,7 @@ pub fn identity(view: &impl View) -> Result<Option<Identity>, Fault> {
 /// Returns the current settings.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn settings(view: &impl View) -> Result<Settings, Fault> {
     Ok(Settings {
         chat_friends_only: chat_friends_only(view)?,
@@ -173,7 +173,7 @@ pub fn settings(view: &impl View) -> Result<Settings, Fault> {
 /// Returns the changes of settings, latest first, at most `limit`.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn history(view: &impl View, limit: usize) -> Result<Vec<SettingRevision>, Fault> {
     let listed = view.list::<key::ConfiguredAt>((), None).take(limit);
     let changes = listed.map(|entry| {
@@ -204,7 +204,7 @@ pub fn history(view: &impl View, limit: usize) -> Result<Vec<SettingRevision>, F
 /// Returns every node that was ever admitted.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn nodes(view: &impl View) -> Result<BTreeMap<NodeId, Node>, Fault> {
     let listed = view.list::<key::Member>((), None);
     listed
@@ -215,7 +215,7 @@ pub fn nodes(view: &impl View) -> Result<BTreeMap<NodeId, Node>, Fault> {
 /// Returns the newest certificate of each node. Nodes that still use their first one are left out.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn renewals(view: &impl View) -> Result<BTreeMap<NodeId, Renewal>, Fault> {
     let listed = view.list::<key::Renewed>((), None);
     listed
@@ -226,7 +226,7 @@ pub fn renewals(view: &impl View) -> Result<BTreeMap<NodeId, Renewal>, Fault> {
 /// Returns the join tokens that are valid now, in no particular order.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn tickets(view: &impl View) -> Result<Vec<Ticket>, Fault> {
     let now = crate::time::log_time(view)?;
     let listed = view.list::<key::Joining>((), None);

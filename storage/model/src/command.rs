@@ -11,7 +11,7 @@ use crate::token::TokenHash;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
-/// The entry node makes it at random, once for all retries of a request.
+/// Identifies a request. The entry node generates it once, for all retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(pub [u8; 16]);
 
@@ -22,7 +22,7 @@ pub struct Command {
     /// Request time ([`crate::time::request_time`]) at the entry node when it first saw the
     /// request. It limits how long repeats are recognised.
     pub issued: Timestamp,
-    /// The leader sets it when it proposes the command, so that only one clock counts.
+    /// The leader sets it when it proposes the command, so that only one clock matters.
     pub stamp: Timestamp,
     /// The hash of the caller's token. It is checked again when the command is applied.
     pub actor: Option<TokenHash>,

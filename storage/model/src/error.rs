@@ -1,14 +1,14 @@
-//! The two ways a command can fail: the rules refuse it, or this replica cannot read its state.
+//! The two ways a command can fail: the rules reject it, or this replica cannot read its state.
 use serde::{Deserialize, Serialize};
 
-/// Why the rules refuse a command. All replicas agree on it, so it is a reply, not a fault.
+/// Why the rules reject a command. All replicas agree on it, so it is a reply, not a fault.
 ///
 /// The order of variants is the log's format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
     #[error("the token is not valid: log in again")]
     InvalidToken,
-    #[error("this user name is taken: choose another")]
+    #[error("this user name is already taken: choose another")]
     NameTaken,
     #[error("no such user")]
     UserNotFound,
@@ -22,32 +22,34 @@ pub enum Rejection {
     CannotFollowSelf,
     #[error("you cannot send a message to yourself")]
     CannotMessageSelf,
-    #[error("messages go to friends only here: follow each other first")]
+    #[error("only friends can exchange messages: follow each other first")]
     FriendsOnly,
-    #[error("the password was changed meanwhile: log in again")]
+    #[error("the password has changed: log in again")]
     PasswordChanged,
-    #[error("this upload took too long and was swept: upload it again")]
+    #[error("this upload took too long and was deleted: upload it again")]
     BlobRetired,
-    #[error("this request is older than the time in which repeats are recognised: send it anew")]
+    #[error("this request has expired: send it again")]
     RequestExpired,
-    #[error("the join token is unknown, used up or expired: make a new one with `yin token`")]
+    #[error("the join token is unknown, used up or expired: create a new one with `yin token`")]
     InvalidJoinToken,
     #[error("no such node")]
     NodeNotFound,
-    #[error("this cluster was founded before")]
+    #[error("this cluster is already initialised")]
     AlreadyFounded,
-    #[error("this setting does not exist or the value does not fit it: {0}")]
+    #[error("invalid setting: {0}")]
     InvalidSetting(String),
     #[error(
         "this command needs feature level {needed}: upgrade every node first, see `yin status`"
     )]
     LevelTooLow { needed: u32 },
     #[error(
-        "the cluster's time would leap by more than 7 days: look whether the clocks are right, then \
+        "the cluster's time would jump by more than 7 days: check that the clocks are correct, then \
          run `yin clock --accept`"
     )]
     LeapTooLong,
-    #[error("this Idempotency-Key belongs to another request: make a new key for each")]
+    #[error(
+        "this Idempotency-Key was used for a different request: use a new key for each request"
+    )]
     KeyReused,
 }
 

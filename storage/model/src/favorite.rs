@@ -31,11 +31,11 @@ pub struct Unlike {
 
 /// Returns the videos that `user` likes, latest like first; `None` when there is no such user.
 ///
-/// `after` is the last video of the previous page. If `user` took that like back since, the list goes
-/// on from where it stood. If `after` has no [`place`], the list begins again.
+/// `after` is the last video of the previous page. If that like was removed, the list continues from
+/// its former position. If it has no [`place`], the list starts from the beginning.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn liked_by(
     view: &impl View,
     viewer: Option<UserId>,
@@ -62,11 +62,11 @@ pub fn liked_by(
     video::named_items(view, viewer, &videos).map(Some)
 }
 
-/// Returns where the like of `video` stands among those of `user`, or where it last stood before it was
-/// taken back. `None` if `user` never liked it, or took that back before [`level::LIST_PLACES`].
+/// Returns the sequence number that positions the like in the user's list, even if it was removed.
+/// `None` if it never existed, or was removed before [`level::LIST_PLACES`].
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn place(view: &impl View, user: UserId, video: VideoId) -> Result<Option<u64>, Fault> {
     let standing = view.read(&key::Favorite { video, user })?;
     if standing.is_some() {
@@ -81,7 +81,7 @@ impl Like {
         let user = at.actor()?;
         let author = author_of(at, video)?;
         let edge = key::Favorite { video, user };
-        // The next lines overwrite this key, so the engine need not cache the answer.
+        // The next lines overwrite this key, so the engine need not cache this read.
         if at.db.read_once(&edge)?.is_some() {
             return Ok(Reply::Done);
         }

@@ -13,7 +13,7 @@ use crate::view::View;
 /// every video once.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn before(
     view: &impl View,
     viewer: Option<UserId>,
@@ -32,7 +32,7 @@ pub fn before(
 /// Returns the publish time of the last video that [`before`] returns.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn last_time(
     view: &impl View,
     bound: Option<Timestamp>,
@@ -67,7 +67,7 @@ impl Head {
     /// Returns whether this head has the newest videos of `view`.
     ///
     /// # Errors
-    /// [`Fault`] when this machine could not read its state.
+    /// [`Fault`] when the state cannot be read.
     pub fn covers(&self, view: &impl View) -> Result<bool, Fault> {
         Ok(newest(view)?.is_none_or(|newest| newest <= self.newest))
     }
@@ -76,7 +76,7 @@ impl Head {
     /// only the new ones.
     ///
     /// # Errors
-    /// [`Fault`] when this machine could not read its state.
+    /// [`Fault`] when the state cannot be read.
     pub fn advance(&self, view: &impl View, keep: usize) -> Result<Self, Fault> {
         let mut head = Self {
             newest: newest(view)?.unwrap_or_default(),
@@ -125,7 +125,7 @@ impl Head {
 /// Like [`before`], for a view that `head` covers.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn before_by(
     head: &Head,
     view: &impl View,
@@ -145,7 +145,7 @@ pub fn before_by(
 /// Returns the latest publish time in `view`.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn newest(view: &impl View) -> Result<Option<Timestamp>, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     Ok((totals.videos > 0).then_some(totals.newest))

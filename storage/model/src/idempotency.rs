@@ -1,12 +1,12 @@
-//! Clients' own keys: a write that is sent again with the same key happens once.
+//! Idempotency keys: a write that a client repeats with the same key is applied once.
 //!
 //! A request id recognises the retries of one entry node, see [`mod@crate::apply`]. A client that
-//! got no answer sends a new request, perhaps to another node. Only its key shows the repeat.
+//! got no response sends a new request, perhaps to another node. Only its key shows the repeat.
 //!
 //! ```text
-//! node 1   key "k"   comment "hi"    Commented c1, but the answer is lost
-//! node 2   key "k"   comment "hi"    Commented c1, from the memory
-//! node 2   key "k"   comment "ho"    refused: KeyReused
+//! node 1   key "k"   comment "hi"    Commented c1, but the response is lost
+//! node 2   key "k"   comment "hi"    Commented c1, the stored reply
+//! node 2   key "k"   comment "ho"    rejected: KeyReused
 //! ```
 use serde::{Deserialize, Serialize};
 
@@ -18,14 +18,14 @@ use crate::slot;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
-/// A hash of the key that a client chose. Each user has keys of its own.
+/// A hash of the key that a client chose. Keys are scoped to the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IdempotencyKey(pub [u8; 16]);
 
 /// Runs `operation`, unless the actor has used `key` within the last hour. Then nothing happens, and
 /// the reply is the first one.
 ///
-/// A refused write does not use up its key.
+/// A rejected write does not use up its key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Idempotent {
     pub key: IdempotencyKey,
@@ -35,7 +35,7 @@ pub struct Idempotent {
 /// The reply to the first write with a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyedReply {
-    /// Tells a repeat from another write.
+    /// Distinguishes a retry from a different write.
     pub fingerprint: u64,
     pub reply: Reply,
 }
@@ -46,7 +46,7 @@ impl Idempotent {
         let user = at.actor()?;
         let used = key::UsedKey { user, key };
         let fingerprint = fingerprint(&operation);
-        // Repeats are rare, so the engine need not cache this answer.
+        // Repeats are rare, so the engine need not cache this read.
         if let Some(first) = at.db.read_once(&used)? {
             if first.fingerprint != fingerprint {
                 return Err(Rejection::KeyReused.into());

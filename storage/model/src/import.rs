@@ -1,9 +1,8 @@
-//! Records of another system, which keep the order and the times that they had there.
+//! Imports records from another system, preserving their order and timestamps.
 //!
-//! `yin import` sends them in batches, oldest first. Each new object gets an id as if a user made it
-//! now, because old ids may be too large for clients. The state remembers which old id became which
-//! new one. So later records can name an object by its old id, and a second import finds what is
-//! there already:
+//! `yin import` sends them in batches, oldest first. Each object gets a new id, because old ids may
+//! be too large for clients. The state maps old ids to new ones, so later records can refer to an
+//! object by its old id, and a repeated import skips existing records:
 //!
 //! ```text
 //! user 77, "ann"            Taken: 77 is user 1536 from now on
@@ -11,7 +10,7 @@
 //! user 77, "ann"            Known
 //! ```
 //!
-//! The rules are those for writes of users. Only the user and the time come from the record.
+//! The rules for ordinary writes apply. Only the actor and the timestamp come from the record.
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Operation, Reply};
@@ -33,8 +32,7 @@ use crate::view::View;
 /// conversation's messages must differ, so some move by a few milliseconds.
 const LATE_MS: u64 = 1_000;
 
-/// Takes records over, one after the other. Each has its own result, and a refused one does not stop
-/// the rest.
+/// Imports records in order. Each has its own result, and a rejected record does not stop the rest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Import {
     pub records: Vec<OldRecord>,
@@ -55,7 +53,7 @@ pub enum OldRecord {
 pub struct OldUser {
     pub old: u64,
     pub name: String,
-    /// What a login is checked against. The entry node made it from the old hash.
+    /// The password hash, derived from the old one by the entry node.
     pub password_hash: String,
     pub registered: Timestamp,
 }
@@ -88,14 +86,14 @@ pub struct OldMessage {
     pub created: Timestamp,
 }
 
-/// What became of one record.
+/// The result of importing one record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ImportResult {
     Taken,
-    /// Taken, but dated later than in the other system: newer videos, or newer messages of the same
-    /// conversation, were here already.
+    /// Imported with a later timestamp, because newer videos, or newer messages in the same
+    /// conversation, already exist.
     Late,
-    /// It was here before, or its user took it back since.
+    /// It already exists, or its user has since removed it.
     Known,
     Refused(Rejection),
 }
@@ -112,7 +110,7 @@ pub enum OldNoun {
 /// Returns for each of the ids `old` whether such an object was imported.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn known(view: &impl View, noun: OldNoun, old: &[u64]) -> Result<Vec<bool>, Fault> {
     let keys = old.iter().map(|&old| noun.key(old));
     let found = view.read_many(keys)?;
@@ -141,7 +139,7 @@ impl Import {
         let stamp = at.stamp;
         let mut results = Vec::with_capacity(self.records.len());
         for record in self.records {
-            // Every rule makes all its checks before its first write. So a refusal leaves nothing behind.
+            // Every rule makes all checks before its first write, so a rejection leaves no changes.
             let result = match take(at, record, stamp) {
                 Ok(result) => result,
                 Err(Error::Rejected(why)) => ImportResult::Refused(why),
@@ -154,7 +152,7 @@ impl Import {
     }
 }
 
-/// Takes one record over. No object gets a time after `stamp`, whatever the other system's clock said.
+/// Imports one record. Timestamps are capped at `stamp`.
 fn take(
     at: &mut Transaction<'_, impl View>,
     record: OldRecord,

@@ -23,7 +23,7 @@ pub const LATEST: u32 = TIMELINES;
 /// The level of a new cluster, and of the commands that every build knows.
 pub const INITIAL: u32 = 0;
 
-/// From this level on no wall clock makes a request expire, and a command of its own moves log
+/// From this level on no wall clock makes a request expire, and a dedicated command moves log
 /// time.
 pub const CLOCKS: u32 = 1;
 
@@ -34,21 +34,21 @@ pub const BUCKET_MARKS: u32 = 1;
 /// From this level on nodes renew their certificates, and join tokens can be withdrawn.
 pub const RENEWALS: u32 = 2;
 
-/// From this level on a client's own key makes a write happen once.
+/// From this level on idempotency keys are supported.
 pub const IDEMPOTENCY_KEYS: u32 = 3;
 
-/// From this level on, characters that cannot be seen make no other name: see [`crate::text`].
+/// From this level on, invisible characters do not distinguish names: see [`crate::text`].
 pub const VISIBLE_NAMES: u32 = 4;
 
-/// From this level on the log remembers where a like or follow stood that was taken back. So a page
-/// that ended there is followed by the right one.
+/// From this level on the position of a removed like or follow is kept, so that paging can continue
+/// after it.
 pub const LIST_PLACES: u32 = 4;
 
 /// From this level on every node knows session leases, so the leader grants them. Commands do not
 /// change.
 pub const SESSION_LEASES: u32 = 4;
 
-/// From this level on nodes report where and when clients ask for feeds.
+/// From this level on nodes report feed requests by hour and location.
 pub const TRAFFIC: u32 = 5;
 
 /// From this level on operators change the settings of the whole cluster.
@@ -72,7 +72,7 @@ pub struct RaiseLevel {
 /// Returns the level that holds in `view`; 0 if it was never raised.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn of(view: &impl View) -> Result<u32, Fault> {
     let totals = view.read(&key::Watermarks {})?;
     Ok(totals.unwrap_or_default().level)

@@ -1,10 +1,10 @@
 //! The replicated state machine, as pure functions.
 //!
 //! Every replica passes the same commands, in the same order, to [`apply::apply`] and gets the same
-//! bytes. Nothing here reads a clock, a random source, a file or a socket. The state machine counts
-//! ids itself; times and hashes are part of the command.
+//! bytes. Nothing here reads a clock, a random source, a file or a socket. The state machine
+//! allocates ids itself; times and hashes are part of the command.
 //!
-//! Read [`key`] first (it lists what is stored), then one noun, for example [`favorite`], then
+//! Read [`key`] first (it lists what is stored), then the rules of one entity, for example [`favorite`], then
 //! [`mod@apply`].
 pub mod adjacency;
 pub mod apply;

@@ -6,13 +6,13 @@ use crate::read::{Read, decode};
 use crate::record::Record;
 use crate::view::View;
 
-/// From this many questions on, the viewer's whole list is read instead of single keys.
+/// For this many ids or more, the viewer's whole list is read instead of single keys.
 const LIST_FROM: usize = 8;
 
 /// Returns for each of `videos`, in the same order, whether `viewer` likes it.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn likes(view: &impl View, viewer: UserId, videos: &[VideoId]) -> Result<Vec<bool>, Fault> {
     among::<key::FavoriteBy, _, _>(view, viewer, videos, |video| key::Favorite {
         video,
@@ -23,7 +23,7 @@ pub fn likes(view: &impl View, viewer: UserId, videos: &[VideoId]) -> Result<Vec
 /// Returns for each of `users`, in the same order, whether `viewer` follows them.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn follows(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<bool>, Fault> {
     // Most requests are for the viewer's own profile, and users cannot follow themselves.
     if users == [viewer] {

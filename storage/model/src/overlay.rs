@@ -32,7 +32,7 @@ impl<'a, V: View> Overlay<'a, V> {
         }
     }
 
-    /// Adds `changes`. They replace pending changes of the same keys, and no rollback takes them back.
+    /// Adds `changes`. They replace pending changes to the same keys, and survive a rollback.
     pub fn absorb(&mut self, changes: Changes) {
         self.changes.extend(changes);
     }
@@ -55,7 +55,7 @@ impl<'a, V: View> Overlay<'a, V> {
         self.undo.clear();
     }
 
-    /// Takes back all puts and deletes since the savepoint.
+    /// Undoes all puts and deletes since the savepoint.
     pub(crate) fn roll_back(&mut self) {
         while let Some((key, before)) = self.undo.pop() {
             match before {
@@ -115,7 +115,7 @@ impl<V: View> View for Overlay<'_, V> {
             Some(pending) => Ok(pending.clone()),
             None => stored
                 .next()
-                .ok_or_else(|| Fault("the view answered with too few values".to_owned())),
+                .ok_or_else(|| Fault("the storage engine returned too few values".to_owned())),
         });
         values.collect()
     }

@@ -86,7 +86,7 @@ pub(crate) struct MultiGet {
     keys: Vec<Vec<u8>>,
 }
 
-/// Stands for the answers to one call of [`MultiGet::add`]. Take them in the order of the calls.
+/// A handle to the results of one call of [`MultiGet::add`]. Take them in the order of the calls.
 #[derive(Debug)]
 pub(crate) struct Pending<K> {
     count: usize,
@@ -114,7 +114,7 @@ impl MultiGet {
             let read = view.get_many(keys)?;
             if read.len() != keys.len() {
                 return Err(Fault(
-                    "the view answered with another number of values".to_owned(),
+                    "the storage engine returned the wrong number of values".to_owned(),
                 ));
             }
             values.extend(read);

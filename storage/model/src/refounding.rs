@@ -1,6 +1,6 @@
-//! Makes the state of a new cluster out of a copy of another cluster's state, for `yin restore`.
+//! Converts a copy of one cluster's state into the state of a new cluster, for `yin restore`.
 //!
-//! This is no command of the log: it happens once, before the first node of the new cluster starts. All
+//! This is not a log command: it runs once, before the first node of the new cluster starts. The
 //! other nodes then copy the result.
 use crate::backup::BackupStatus;
 use crate::bucket::Bucket;
@@ -16,7 +16,7 @@ use crate::view::View;
 /// Returns the id of the node that founds the new cluster: one that the old cluster never used.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn founder(view: &impl View) -> Result<NodeId, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     Ok(NodeId(totals.nodes + 1))
@@ -29,7 +29,7 @@ pub fn founder(view: &impl View) -> Result<NodeId, Fault> {
 /// the [`founder`].
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn refound(
     view: &impl View,
     identity: &Identity,
@@ -42,7 +42,7 @@ pub fn refound(
     timeline.start(&mut db, &mut totals)?;
     db.put(&key::Backups {}, &BackupStatus::default());
     db.put(&key::Founded {}, identity);
-    // Marks and claims speak of the blobs of the old cluster.
+    // Marks and claims refer to the old cluster's blobs.
     db.put(&key::BucketKnown {}, &Bucket::default());
     for (node, mut old) in cluster::nodes(view)? {
         old.is_retired = true;

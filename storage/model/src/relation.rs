@@ -17,9 +17,9 @@ use crate::view::View;
 
 /// How many conversations are checked for friends in one read.
 const INBOX_STEP: usize = 64;
-/// With more friends than this, the list comes from the inbox, which is already in order. But each
-/// message moves its conversation there, and the engine steps over all old places until a
-/// compaction removes them. After a million messages a list of one friend took 14 ms.
+/// Above this many friends, the list is read from the inbox, which is already sorted. Short lists
+/// avoid the inbox because every message leaves a tombstone there until compaction: after a million
+/// messages, a list of one friend took 14 ms.
 const FRIENDS_SORTED_MAX: usize = 512;
 
 /// The actor follows `user`. Following twice changes nothing.
@@ -47,11 +47,11 @@ pub struct FriendItem {
 
 /// Returns the users that `user` follows, latest first; `None` when there is no such user.
 ///
-/// `after` is the last user of the previous page. If `user` no longer follows them, the list goes on
-/// from where they stood. If there is no such [`place`], the list begins again.
+/// `after` is the last user of the previous page. If that follow has ended, the list continues from
+/// its former position. If it has no [`place`], the list starts from the beginning.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn following(
     view: &impl View,
     viewer: Option<UserId>,
@@ -80,7 +80,7 @@ pub fn following(
 /// [`following`].
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn followers(
     view: &impl View,
     viewer: Option<UserId>,
@@ -105,11 +105,11 @@ pub fn followers(
     user::named_profiles(view, viewer, &users).map(Some)
 }
 
-/// Returns where a follow stands in the lists of both users, or where it last stood before it ended.
-/// `None` if there never was one, or it ended before [`level::LIST_PLACES`].
+/// Returns the sequence number that positions a follow in both users' lists, even if the follow has
+/// ended. `None` if it never existed, or ended before [`level::LIST_PLACES`].
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn place(view: &impl View, follower: UserId, followee: UserId) -> Result<Option<u64>, Fault> {
     let standing = view.read(&key::Follows { follower, followee })?;
     if standing.is_some() {
@@ -124,7 +124,7 @@ pub fn place(view: &impl View, follower: UserId, followee: UserId) -> Result<Opt
 /// Another user's list shows the latest friendships first, and no messages.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn friends(
     view: &impl View,
     viewer: UserId,
@@ -138,7 +138,7 @@ pub fn friends(
 /// would have. If the two never had a [`friendship_place`], the list begins again.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn friends_after(
     view: &impl View,
     viewer: UserId,
@@ -206,11 +206,11 @@ pub fn friends_after(
     Ok(Some(items.collect()))
 }
 
-/// Returns where a friendship stands in the lists of both users, or stood before it ended. `None` unless both
+/// Returns the current or former position of a friendship in both users' lists. `None` unless both
 /// follows have a [`place`].
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn friendship_place(
     view: &impl View,
     one: UserId,

@@ -1,12 +1,11 @@
-//! Settings of the whole cluster: what they may be, how they change, and what is stored of them.
+//! Cluster settings: their allowed values, their changes, and their history.
 //!
 //! Commands read the few settings in [`APPLIED`]. All replicas must agree on them, so they are
-//! checked here, when a change is applied. All other settings only say how nodes behave. Their table
-//! is in the package `node`, and the node that proposes a change checks it. So a new setting of that
-//! kind needs no feature level, and an older build merely stores it.
+//! validated here, when a change is applied. The other settings only control node behaviour. Their
+//! table is in the `node` package, and the proposing node validates them. A new setting of that
+//! kind needs no feature level, because an older build simply stores it.
 //!
-//! A value may hold for one node only, which tries it before the others. It is stored under the name
-//! `NAME@NODE`.
+//! A value can be limited to one node, as a canary. It is stored under the name `NAME@NODE`.
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
@@ -27,7 +26,7 @@ pub const VALUE_BYTES_MAX: usize = 64 << 10;
 /// The most that one change may store in all.
 const CHANGE_BYTES_MAX: usize = 1 << 20;
 
-/// Changes settings: all of them, or none.
+/// Changes several settings atomically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeSettings {
     pub edits: Vec<SettingEdit>,
@@ -41,19 +40,19 @@ pub struct ChangeSettings {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingEdit {
     pub name: String,
-    /// Empty: the default holds again.
+    /// Empty: reset to the default.
     pub value: String,
-    /// The revision of the value that the author saw; 0 if there was none. If it is not the latest,
-    /// the change is refused, so that no author overwrites another one unseen.
+    /// The revision that the author last saw; 0 if there was none. The change is rejected unless it
+    /// is still the latest, so concurrent changes cannot overwrite each other.
     pub seen: u64,
 }
 
-/// What a setting may be.
+/// The type and range of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SettingKind {
     /// `true` or `false`.
     Switch,
-    /// A whole number between these two, or one of them.
+    /// An integer in this inclusive range.
     Number { min: u64, max: u64 },
     /// One of these numbers.
     Choice(&'static [u64]),
@@ -83,21 +82,21 @@ pub(crate) const CHAT_FRIENDS_ONLY: SettingSpec = SettingSpec {
     kind: SettingKind::Switch,
     unit: "",
     default: Some("false"),
-    purpose: "Only friends can send each other messages.",
+    purpose: "Allow direct messages only between users who follow each other.",
 };
 pub(crate) const VOTERS: SettingSpec = SettingSpec {
     name: "cluster.voters",
     kind: SettingKind::Choice(&[1, 3, 5]),
     unit: "",
     default: Some("3"),
-    purpose: "How many nodes vote, if there are enough.",
+    purpose: "The number of voters, if enough nodes are available.",
 };
 pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
     name: "token.lifetime_days",
     kind: SettingKind::Number { min: 1, max: 3650 },
     unit: "days",
     default: Some("90"),
-    purpose: "How long a login is valid.",
+    purpose: "The lifetime of new session tokens.",
 };
 
 /// The settings that commands or the leader's plan read from the state. They are the same on every
@@ -135,8 +134,8 @@ impl SettingKind {
         }
     }
 
-    /// Says what is allowed, for example `1 to 3650`. Replies in the log contain this text, so it
-    /// never changes for the kinds that [`APPLIED`] has.
+    /// Describes the allowed values, for example `1 to 3650`. Stored replies contain this text, so
+    /// it must never change for the kinds that [`APPLIED`] uses.
     #[must_use]
     pub fn range(self) -> String {
         match self {
@@ -147,7 +146,7 @@ impl SettingKind {
                 either(&texts)
             }
             Self::Rate { max } => format!(
-                "RATE/BURST: so many per second, and so many at once; each 0 to {max}, and a rate of 0 is no \
+                "RATE/BURST: the rate per second and the burst size, each 0 to {max}; rate 0 disables the \
                  limit"
             ),
             Self::Text { bytes_max } => format!("one line of 1 to {bytes_max} bytes"),
@@ -184,7 +183,7 @@ pub fn split_node(name: &str) -> (&str, Option<NodeId>) {
 /// Returns how often settings were changed. Each change has the next number as its revision.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn revision(view: &impl View) -> Result<u64, Fault> {
     let totals = view.read(&key::Watermarks {})?;
     Ok(totals.unwrap_or_default().revision)
@@ -193,7 +192,7 @@ pub fn revision(view: &impl View) -> Result<u64, Fault> {
 /// Returns every setting that was ever changed, by its stored name. An empty value is the default.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn stored(view: &impl View) -> Result<BTreeMap<String, record::Setting>, Fault> {
     let listed = view.list::<key::Configured>((), None);
     listed
@@ -204,7 +203,7 @@ pub fn stored(view: &impl View) -> Result<BTreeMap<String, record::Setting>, Fau
 /// Returns the values that were set when `revision` was the latest, by their stored names.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn as_of(view: &impl View, revision: u64) -> Result<BTreeMap<String, String>, Fault> {
     let mut values = BTreeMap::new();
     for entry in view.list::<key::ConfiguredAt>((), None) {
@@ -221,7 +220,7 @@ pub fn as_of(view: &impl View, revision: u64) -> Result<BTreeMap<String, String>
 /// Returns the latest value of a setting, by its stored name, that passes `test`.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn latest_that(
     view: &impl View,
     name: &str,
@@ -247,7 +246,8 @@ pub(crate) fn applied<T: FromStr>(view: &impl View, spec: &SettingSpec) -> Resul
     value.parse().map_err(fault)
 }
 
-/// Checks a value of one of the settings in [`APPLIED`], and returns its standard spelling.
+/// Validates a value for a setting in [`APPLIED`], and returns its canonical form. The texts of
+/// rejections are stored in replies: never change them.
 pub(crate) fn check_applied(name: &str, value: &str) -> Result<String, Rejection> {
     let refuse = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
     let spec = APPLIED.iter().find(|spec| spec.name == name);
@@ -256,8 +256,8 @@ pub(crate) fn check_applied(name: &str, value: &str) -> Result<String, Rejection
     checked.ok_or_else(|| refuse(&format!("is {}", kind.range())))
 }
 
-/// Stores a value that differs from the one before. Each setting keeps its record for ever, so that its
-/// revision is known, even when the default holds again.
+/// Stores a changed value. The record is kept even after a reset to the default, to preserve its
+/// revision.
 pub(crate) fn store(at: &mut Transaction<'_, impl View>, change: record::SettingChange) {
     at.totals.revision += 1;
     let revision = at.totals.revision;

@@ -1,7 +1,7 @@
 //! The slot of an object: a frozen 10-bit hash, kept in the low bits of ids.
 //!
-//! Today there is one log; slots allow to split it later. Related objects share a slot: a user's
-//! videos and their comments, both sides of a conversation.
+//! Slots would allow the single log to be sharded later. Related objects share a slot: a user's
+//! videos and their comments, and both sides of a conversation.
 use crate::error::Fault;
 use crate::id::{ID_MAX, SLOT_BITS, UserId};
 
@@ -33,7 +33,7 @@ pub fn of_id(id: u64) -> u64 {
 /// [`Fault`] when all 2^43 ids of this noun are used up.
 pub(crate) fn id(count: u64, slot: u64) -> Result<u64, Fault> {
     if count > ID_MAX >> SLOT_BITS {
-        return Err(Fault("all ids of this kind are used up".to_owned()));
+        return Err(Fault("ids of this kind are exhausted".to_owned()));
     }
     Ok(count << SLOT_BITS | slot)
 }

@@ -1,4 +1,4 @@
-//! Background deletion is a command too, so no replica expires anything by its own clock.
+//! Garbage collection. It is a log command, so no replica expires anything by its own clock.
 use serde::{Deserialize, Serialize};
 
 use crate::apply::is_forgotten;
@@ -23,8 +23,8 @@ pub struct Sweep {
     pub limit: u32,
 }
 
-/// Bars a blob key for ever. A late `Publish` of that key is then refused, so the blob can be
-/// deleted. If a video uses the blob, nothing changes and the reply is `Swept { removed: 0 }`.
+/// Permanently retires a blob key. A late `Publish` of that key is then rejected, so the blob can
+/// be deleted. If a video uses the blob, nothing changes and the reply is `Swept { removed: 0 }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireBlob {
     pub key: String,
@@ -61,7 +61,7 @@ impl Sweep {
     }
 }
 
-/// Removes remembered replies that no repeat can ask for any more, and the clients' keys for them.
+/// Removes expired deduplication records, and their idempotency keys.
 ///
 /// It begins where the last sweep ended. Otherwise the engine would step over the tombstones of all
 /// earlier sweeps.

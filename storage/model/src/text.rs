@@ -1,10 +1,10 @@
-//! Which characters a reader can see.
+//! Invisible characters.
 //!
-//! Names that look alike are one name, and a text that shows nothing is as good as none.
+//! Names that differ only in invisible characters are the same name, and text without a visible
+//! character counts as empty.
 
-/// Characters that may be shown as nothing: joiners, marks of direction, fillers, variants of the letter
-/// before. They are Unicode's `Default_Ignorable_Code_Point`. Names are stored without them, so this table
-/// must never change.
+/// Unicode's `Default_Ignorable_Code_Point`: joiners, direction marks, fillers and variation
+/// selectors. The name index omits them, so this table must never change.
 const IGNORABLE: [(char, char); 17] = [
     ('\u{ad}', '\u{ad}'),
     ('\u{34f}', '\u{34f}'),
@@ -25,8 +25,8 @@ const IGNORABLE: [(char, char); 17] = [
     ('\u{e0000}', '\u{e0fff}'),
 ];
 
-/// Letters and signs that are drawn without ink: the empty Braille pattern, marks around annotations, a note
-/// without a head, blank hieroglyphs. This table must never change either.
+/// Other characters that render as blank: the empty Braille pattern, annotation marks, the null
+/// notehead, and blank hieroglyphs. This table must never change either.
 const BLANK: [(char, char); 4] = [
     ('\u{2800}', '\u{2800}'),
     ('\u{fff9}', '\u{fffb}'),

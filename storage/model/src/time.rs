@@ -1,6 +1,6 @@
 //! Time as a value. Nothing in this crate reads a clock.
 //!
-//! The state keeps two times, both made from the leader's stamps. Neither runs back.
+//! The state keeps two monotonic times, both derived from the leader's timestamps (*stamps*).
 //!
 //! - *Log time* is the latest stamp, or a later time to which [`AdvanceClock`] moved it. Session tokens
 //!   and join tokens expire by it.
@@ -39,11 +39,12 @@ use crate::view::View;
 #[serde(transparent)]
 pub struct Timestamp(pub u64);
 
-/// The most that request time gains from one command to the next, in milliseconds. The leader
-/// proposes a sweep every 30 s, so request time keeps up with real time even without other writes.
+/// The maximum advance of request time per command, in milliseconds. The leader proposes a sweep
+/// every 30 s, so request time keeps up with real time even without other writes.
 const REQUEST_STEP_MS_MAX: u64 = 60 * 1000;
 
-/// The most that log time may leap forward without an operator's order, in milliseconds: 7 days.
+/// The maximum forward jump of log time without an operator's confirmation, in milliseconds: 7
+/// days.
 pub const LEAP_MS_MAX: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// Moves log time to `to`, for example after the cluster was off for a weekend. A new leader
@@ -59,7 +60,7 @@ pub struct AdvanceClock {
 /// Returns log time as of `view`. Tokens expire by it. Zero before the first command.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn log_time(view: &impl View) -> Result<Timestamp, Fault> {
     Ok(totals(view)?.clock)
 }
@@ -68,7 +69,7 @@ pub fn log_time(view: &impl View) -> Result<Timestamp, Fault> {
 /// are recognised. Zero before the first command.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn request_time(view: &impl View) -> Result<Timestamp, Fault> {
     Ok(totals(view)?.request_time)
 }
@@ -77,7 +78,7 @@ pub fn request_time(view: &impl View) -> Result<Timestamp, Fault> {
 /// first command.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn last_stamp(view: &impl View) -> Result<Timestamp, Fault> {
     Ok(totals(view)?.stamped)
 }
@@ -98,8 +99,8 @@ fn totals(view: &impl View) -> Result<Totals, Fault> {
     Ok(view.read(&key::Watermarks {})?.unwrap_or_default())
 }
 
-/// Returns request time after a command with this `stamp`. It follows the stamps and not log time.
-/// So it goes on while log time stands still because the clocks were set back.
+/// Returns request time after a command with this `stamp`. It follows the stamps rather than log
+/// time, so it keeps advancing while log time is stalled because the clocks were set back.
 pub(crate) fn next_request_time(totals: &Totals, stamp: Timestamp) -> Timestamp {
     let passed = stamp.0.saturating_sub(totals.stamped.0);
     Timestamp(totals.request_time.0 + passed.min(REQUEST_STEP_MS_MAX))

@@ -1,8 +1,7 @@
-//! Where and when clients ask for feeds: sums by hour and place, kept for 30 days. No address is stored.
+//! Feed request counts by hour and location, kept for 30 days. No IP address is stored.
 //!
-//! Each node counts in memory, and reports the sums of an hour so far. A report replaces the one
-//! before it. So a repeated report counts nothing twice, and a lost one is made good by the next.
-//! Example, for one hour:
+//! Each node counts in memory and reports its running totals for the hour. A report replaces the
+//! previous one, so duplicated and lost reports are harmless. Example, for one hour:
 //!
 //! ```text
 //! node 1 reports       Jinan 3            stored: node 1, part a: Jinan 3
@@ -49,9 +48,9 @@ pub struct ReportTraffic {
 pub struct Traffic {
     /// The sum of all other fields.
     pub total: u64,
-    /// From addresses of which no place is known.
+    /// From addresses with an unknown location.
     pub unknown: u64,
-    /// From places for which there was no room.
+    /// From locations beyond the limit per report.
     pub other: u64,
     pub places: BTreeMap<Place, u64>,
 }
@@ -82,7 +81,7 @@ pub fn hour_of(time: Timestamp) -> u64 {
 /// Returns the traffic from the hour `first` on.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn since(view: &impl View, first: u64) -> Result<TrafficSummary, Fault> {
     let mut summary = TrafficSummary::default();
     let from = key::FeedTraffic::prefix(first);
@@ -159,7 +158,7 @@ impl ReportTraffic {
 
         let key = key::FeedTraffic { hour, node, part };
         let before = at.db.read(&key)?.map_or(0, |before| before.total);
-        // Sums only grow. A smaller one is of an earlier report, which a later one overtook.
+        // Totals only grow, so a smaller one comes from a delayed, earlier report.
         if traffic.total > before {
             at.db.put(&key, &traffic.at_most(PLACES_MAX));
         }

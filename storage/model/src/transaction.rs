@@ -22,7 +22,7 @@ pub(crate) struct Transaction<'a, V> {
     pub(crate) totals: Totals,
     /// The leader's clock when it proposed the command. New objects get this time.
     pub(crate) stamp: Timestamp,
-    /// Log time, which never runs back. Tokens expire by it.
+    /// Log time, which never decreases. Tokens expire by it.
     pub(crate) now: Timestamp,
     /// The time by which remembered requests expire.
     pub(crate) request_time: Timestamp,
@@ -83,7 +83,7 @@ impl<'a, V: View> Transaction<'a, V> {
         self.stamp = time;
     }
 
-    /// Counts a new object of one noun and returns its id.
+    /// Allocates the next id of one kind of object.
     pub(crate) fn next_id(
         &mut self,
         noun: impl FnOnce(&mut Totals) -> &mut u64,
@@ -151,17 +151,17 @@ impl<'a, V: View> Transaction<'a, V> {
 pub(crate) fn up(count: &mut u64) -> Result<(), Fault> {
     *count = count
         .checked_add(1)
-        .ok_or_else(|| Fault("a counter is full".to_owned()))?;
+        .ok_or_else(|| Fault("a counter overflowed".to_owned()))?;
     Ok(())
 }
 
-/// Counts one member of a set less.
+/// Decrements the counter of a set.
 ///
 /// # Errors
 /// [`Fault`] when the counter was zero: it did not match its set.
 pub(crate) fn down(count: &mut u64) -> Result<(), Fault> {
-    *count = count.checked_sub(1).ok_or_else(|| {
-        Fault("a counter is below the size of its set: see `yin verify`".to_owned())
-    })?;
+    *count = count
+        .checked_sub(1)
+        .ok_or_else(|| Fault("a counter would become negative: run `yin verify`".to_owned()))?;
     Ok(())
 }

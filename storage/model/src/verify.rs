@@ -1,9 +1,8 @@
-//! Recounts every stored count and compares everything that is stored twice.
+//! The consistency check behind `yin verify`: recounts every counter, and compares every index with
+//! the data it is derived from.
 //!
-//! Each list entry must have its edge, each edge its list entries, and each counter the size of its
-//! set. All that belongs to an object is sorted by its id. So the recount walks several kinds of
-//! keys side by side, in order. It collects a limited number of point reads, so its memory is
-//! bounded for any size of the store.
+//! All keys of an object are sorted by its id, so the check merges several key ranges in one pass.
+//! Point reads are batched, and memory use is bounded regardless of the size of the store.
 mod conversations;
 mod cursor;
 mod imports;
@@ -49,13 +48,13 @@ pub struct Report {
 
 /// How many mismatches are reported in full.
 const DIFFERENCES_MAX: usize = 1000;
-/// How many point reads are collected before they are done together.
+/// The number of point reads in one batch.
 const LOOKUPS_MAX: usize = 512;
 
 /// Recounts everything in `view`, with bounded memory.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state, or a record is damaged beyond reading.
+/// [`Fault`] when the state cannot be read, or a record is corrupt.
 pub fn recount(view: &impl View) -> Result<Report, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     let mut audit = Audit {
@@ -92,7 +91,7 @@ struct Audit<'v, V> {
     report: Report,
     /// Collected point reads, each with a closure that handles the value.
     lookups: Vec<(Vec<u8>, Then<'v, V>)>,
-    /// Videos with a wrong stored like count, and the true count, so that one damaged count is not
+    /// Videos with a wrong stored like count, and the true count, so that one corrupt count is not
     /// reported for the author too. At most as many as are reported.
     wrong_favorites: BTreeMap<VideoId, u64>,
 }
@@ -152,7 +151,7 @@ impl<'v, V: View> Audit<'v, V> {
         self.lookup(key, move |audit, stored| {
             if stored.as_ref() != Some(&value) {
                 let what = format!(
-                    "{}, as of {}",
+                    "{}, expected from {}",
                     key::describe(&target),
                     key::describe(&source)
                 );
@@ -178,7 +177,7 @@ impl<'v, V: View> Audit<'v, V> {
         self.lookup(key, move |audit, stored| {
             if !stored.as_ref().is_some_and(test) {
                 let what = format!(
-                    "{}, as of {}",
+                    "{}, expected from {}",
                     key::describe(&target),
                     key::describe(&source)
                 );

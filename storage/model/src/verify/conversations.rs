@@ -62,14 +62,14 @@ fn check_order<V: View>(
     let is_between: fn(&key::MessageIn, UserId) -> bool =
         |key, user| user == key.low || user == key.high;
     audit.compare(
-        what("is from one of both"),
+        what("is from a participant"),
         &is_between(key, message.from),
         &true,
     );
     // There is no index by id, but the id's slot must match.
     let slot = slot::of_pair(key.low, key.high);
-    audit.compare(what("slot of its id"), &slot::of_id(message.id.0), &slot);
+    audit.compare(what("id slot"), &slot::of_id(message.id.0), &slot);
     let is_later =
         before.is_none_or(|(_, before)| before.created < message.created && before.id < message.id);
-    audit.compare(what("is later than the one before"), &is_later, &true);
+    audit.compare(what("is later than the previous one"), &is_later, &true);
 }

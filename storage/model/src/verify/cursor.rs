@@ -54,7 +54,7 @@ impl<'v, K: Key + 'v, O: Ord> Cursor<'v, K, O> {
             audit.differ(
                 what,
                 "stored".to_owned(),
-                format!("{NOTHING}: its owner is not stored"),
+                format!("{NOTHING}: its owner does not exist"),
             );
         }
         Ok(())

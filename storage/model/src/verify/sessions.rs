@@ -49,7 +49,7 @@ fn expiries<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
                 audit.expect_that(
                     &key,
                     &session,
-                    "a session that expires then",
+                    "a session with this expiry time",
                     move |session| session.expires == expires,
                 )?;
             }
@@ -58,7 +58,7 @@ fn expiries<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
                 audit.expect_that(
                     &key,
                     &joining,
-                    "a join token that expires then",
+                    "a join token with this expiry time",
                     move |joining| joining.expires == expires,
                 )?;
             }

@@ -18,7 +18,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         audit.expect_that(
             &key,
             &setting,
-            "a value as new as this change",
+            "a value with this or a later revision",
             move |setting| setting.revision >= revision,
         )?;
     }
@@ -49,18 +49,26 @@ fn compare<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         seen.messages = seen.messages.max(stored.messages);
     }
     // These objects are never deleted, so each total is the number of objects.
-    audit.compare(|| "total of users".to_owned(), &stored.users, &seen.users);
     audit.compare(
-        || "total of videos".to_owned(),
+        || "total number of users".to_owned(),
+        &stored.users,
+        &seen.users,
+    );
+    audit.compare(
+        || "total number of videos".to_owned(),
         &stored.videos,
         &seen.videos,
     );
     audit.compare(
-        || "total of messages".to_owned(),
+        || "total number of messages".to_owned(),
         &stored.messages,
         &seen.messages,
     );
-    audit.compare(|| "total of nodes".to_owned(), &stored.nodes, &seen.nodes);
+    audit.compare(
+        || "total number of nodes".to_owned(),
+        &stored.nodes,
+        &seen.nodes,
+    );
     audit.compare(
         || "revision of the settings".to_owned(),
         &stored.revision,
@@ -74,13 +82,13 @@ fn compare<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     // Here the latest object may be deleted, so the total must only not be too low.
     let comments = stored.comments.max(seen.comments);
     audit.compare(
-        || "total of comments".to_owned(),
+        || "total number of comments".to_owned(),
         &stored.comments,
         &comments,
     );
     let sequence = stored.sequence.max(seen.sequence);
     audit.compare(
-        || "sequence of edges".to_owned(),
+        || "sequence number of likes and follows".to_owned(),
         &stored.sequence,
         &sequence,
     );

@@ -1,4 +1,4 @@
-//! Checks videos with their counters, likes, comments, blobs and places in the lists.
+//! Checks videos with their counters, likes, comments, blobs and list entries.
 use super::cursor::Cursor;
 use super::{Audit, DIFFERENCES_MAX};
 use crate::error::Fault;
@@ -137,7 +137,7 @@ fn blobs<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         audit.expect_that(
             &key,
             &record,
-            "a video that names this blob",
+            "a video that references this blob",
             move |record| record.video.key == blob || record.cover.key == blob,
         )?;
         let retired = key::RetiredBlob { key: key.key };

@@ -1,0 +1,363 @@
+//! The recount finds damage: every missing key, every changed record, and every key that should not
+//! exist.
+use std::collections::BTreeSet;
+
+use expect_test::expect;
+use model::bucket::{Mark, MarkBucket};
+use model::cluster::{AdmitNode, Configure, CreateJoinToken, Found, RenewNode};
+use model::command::Operation;
+use model::comment::AddComment;
+use model::favorite::{Like, Unlike};
+use model::id::{NodeId, UserId, VideoId};
+use model::idempotency::Idempotent;
+use model::import::{Import, OldRecord, OldUser};
+use model::key::{self, Key, TABLE};
+use model::level;
+use model::memory::Memory;
+use model::message::SendMessage;
+use model::overlay::Changes;
+use model::record::{Conversation, Record, UserCounts, VideoCounts};
+use model::relation::{Follow, Unfollow};
+use model::sweep::RetireBlob;
+use model::time::Timestamp;
+use model::verify::{self, Report};
+
+use crate::samples::{identity, node, renewal, report_traffic, traffic};
+use crate::world::{World, idempotency_key, token};
+
+/// Makes a state with every kind of key, and with several of each kind where possible.
+fn world() -> World {
+    let mut world = World::at(1000);
+    found_and_configure(&mut world);
+    let names = ["alice", "bob", "carol"];
+    let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
+    let mut videos = Vec::new();
+    for name in names {
+        videos.push(world.publish(name, &format!("{name}-1")));
+        videos.push(world.publish(name, &format!("{name}-2")));
+    }
+    for name in names {
+        for user in &users {
+            world.run(name, Operation::Follow(Follow { user: *user }));
+            for text in ["one", "two"] {
+                let (to, text) = (*user, text.to_owned());
+                world.run(name, Operation::SendMessage(SendMessage { to, text }));
+            }
+        }
+        for video in &videos {
+            world.run(name, Operation::Like(Like { video: *video }));
+            let (video, text) = (*video, "hm".to_owned());
+            world.run(name, Operation::AddComment(AddComment { video, text }));
+        }
+    }
+    take_back_and_do_again(&mut world, videos[0], users[0]);
+    world.run("", Operation::ReportTraffic(report_traffic()));
+    let again = Idempotent {
+        key: idempotency_key("k"),
+        operation: Box::new(Operation::Like(Like { video: videos[0] })),
+    };
+    world.run("alice", Operation::Idempotent(again));
+    let records = vec![OldRecord::User(OldUser {
+        old: 77,
+        name: "diana".to_owned(),
+        password_hash: "$h".to_owned(),
+        registered: Timestamp(900),
+    })];
+    world.run("", Operation::Import(Import { records }));
+    world
+}
+
+/// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.
+fn found_and_configure(world: &mut World) {
+    world.run(
+        "",
+        Operation::Found(Found {
+            identity: identity(),
+            node: node(1),
+        }),
+    );
+    let (expires, uses) = (Timestamp(1_000_000), 3);
+    let create = CreateJoinToken {
+        token: token("join"),
+        expires,
+        uses,
+    };
+    world.run("", Operation::CreateJoinToken(create));
+    let admit = AdmitNode {
+        token: Some(token("join")),
+        replaces: None,
+        node: node(2),
+    };
+    world.run("", Operation::AdmitNode(admit));
+    for value in ["true", "false"] {
+        let (name, value) = ("chat.friends_only".to_owned(), value.to_owned());
+        world.run("", Operation::Configure(Configure { name, value }));
+    }
+    world.run(
+        "",
+        Operation::RetireBlob(RetireBlob {
+            key: "gone".to_owned(),
+        }),
+    );
+    world.run("", level::raise(level::LATEST));
+    world.run("", Operation::ReportBackup(crate::samples::report_backup()));
+    let mark = Mark([1; 16]);
+    world.run("", Operation::MarkBucket(MarkBucket { mark }));
+    let (node, renewal) = (NodeId(1), renewal(1));
+    world.run("", Operation::RenewNode(RenewNode { node, renewal }));
+}
+
+/// Leaves the places of a like and of a follow behind. All counts stay as they were.
+fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
+    for operation in [
+        Operation::Unlike(Unlike { video }),
+        Operation::Like(Like { video }),
+        Operation::Unfollow(Unfollow { user }),
+        Operation::Follow(Follow { user }),
+    ] {
+        world.run("carol", operation);
+    }
+}
+
+/// Kinds that the recount has nothing to compare with: facts that are stored only once, and what is
+/// remembered for an hour.
+const ALONE: [&str; 12] = [
+    "Backups",
+    "BucketKnown",
+    "FavoriteEnded",
+    "FeedTraffic",
+    "FollowEnded",
+    "Founded",
+    "Imported",
+    "OwnBackup",
+    "Renewed",
+    "Request",
+    "RetiredBlob",
+    "UsedKey",
+];
+
+fn found(memory: &Memory, change: (Vec<u8>, Option<Vec<u8>>)) -> Option<Report> {
+    let mut damaged = memory.clone();
+    damaged.commit(Changes::from([change]));
+    // A record that cannot be read makes the recount fail. That counts as found.
+    verify::recount(&damaged)
+        .ok()
+        .filter(|report| report.difference_count == 0)
+}
+
+#[test]
+fn a_sound_state_has_no_differences_and_every_kind_of_key() {
+    let world = world();
+    let report = world.recount();
+    let expected = Report {
+        users: 4,
+        videos: 6,
+        comments: 18,
+        follows: 6,
+        favorites: 18,
+        messages: 12,
+        differences: Vec::new(),
+        difference_count: 0,
+    };
+    assert_eq!(report, expected);
+    let kinds: BTreeSet<_> = world
+        .memory
+        .pairs()
+        .map(|(key, _)| key::row(key).unwrap().name)
+        .collect();
+    // A later timeline has skipped ids, so the recount could not find totals that are too high.
+    for row in TABLE.iter().filter(|row| row.name != "CurrentTimeline") {
+        assert!(
+            kinds.contains(row.name),
+            "no {} stands, so its damage is not tested",
+            row.name
+        );
+    }
+}
+
+#[test]
+fn every_missing_key_is_found() {
+    let memory = world().memory;
+    for (key, _) in memory.pairs() {
+        if !ALONE.contains(&key::row(key).unwrap().name) {
+            let missed = found(&memory, (key.to_vec(), None));
+            assert!(
+                missed.is_none(),
+                "{} went missing unnoticed",
+                key::describe(key)
+            );
+        }
+    }
+}
+
+/// In all these kinds the first number of a record (after its version) is a count, an id or a
+/// sequence. Records of text are stored only once, so their changes cannot be found.
+#[test]
+fn every_changed_number_is_found() {
+    let memory = world().memory;
+    let unknown = [
+        "Comment",
+        "SettingChange",
+        "Account",
+        "Node",
+        "()",
+        "Identity",
+        "Bucket",
+        "Reply",
+        "Renewal",
+        "KeyedReply",
+    ];
+    for (key, value) in memory.pairs() {
+        let row = key::row(key).unwrap();
+        if unknown.contains(&row.value) || ALONE.contains(&row.name) || row.name == "Watermarks" {
+            continue;
+        }
+        let mut changed = value.to_vec();
+        changed[1] ^= 1;
+        let missed = found(&memory, (key.to_vec(), Some(changed)));
+        assert!(missed.is_none(), "{} changed unnoticed", key::describe(key));
+    }
+}
+
+/// An imported user or video must be there under its new id.
+#[test]
+fn an_import_that_leads_nowhere_is_found() {
+    let memory = world().memory;
+    let (key, _) = memory
+        .pairs()
+        .find(|(key, _)| key::row(key).unwrap().name == "Imported")
+        .expect("the world has one");
+    let missed = found(&memory, (key.to_vec(), Some(5_u64.encode())));
+    assert!(missed.is_none(), "{} leads nowhere", key::describe(key));
+}
+
+#[test]
+fn every_stray_key_is_found() {
+    let memory = world().memory;
+    let unknown = ["Configured", "Node"];
+    for (key, value) in memory.pairs() {
+        let row = key::row(key).unwrap();
+        if ALONE.contains(&row.name) || unknown.contains(&row.name) || row.parts.is_empty() {
+            continue;
+        }
+        // Another owner, which does not exist, and another last part.
+        let last = key.len() - 1;
+        for (place, bits) in [(1, 0x40), (last, 0x01)] {
+            let mut stray = key.to_vec();
+            stray[place] ^= bits;
+            if memory.pairs().any(|(key, _)| key == stray) {
+                continue;
+            }
+            let missed = found(&memory, (stray.clone(), Some(value.to_vec())));
+            assert!(
+                missed.is_none(),
+                "{} stands unnoticed",
+                key::describe(&stray)
+            );
+        }
+    }
+}
+
+/// Traffic is stored only once, but its total must be the sum of its places.
+#[test]
+fn wrong_sums_of_traffic_are_found() {
+    let memory = world().memory;
+    let (node, part) = (NodeId(3), 9);
+    let key = |hour| key::FeedTraffic { hour, node, part }.encode();
+    assert!(found(&memory, (key(1), Some(traffic().encode()))).is_some());
+    let mut wrong = traffic();
+    wrong.total += 1;
+    assert!(found(&memory, (key(1), Some(wrong.encode()))).is_none());
+    let of_the_future = (key(1_000), Some(traffic().encode()));
+    assert!(found(&memory, of_the_future).is_none());
+}
+
+/// The texts that an operator reads.
+#[test]
+fn differences_are_told_in_words() {
+    let World { mut memory, .. } = world();
+    let user = user_named(&memory, "alice");
+    let video = first_video(&memory);
+    let counts = UserCounts {
+        follow_count: 9,
+        follower_count: 2,
+        total_favorited: 6,
+        work_count: 2,
+        favorite_count: 6,
+    };
+    let likes = VideoCounts {
+        favorite_count: 2,
+        comment_count: 3,
+    };
+    memory.commit(Changes::from([
+        (key::UserCount { user }.encode(), Some(counts.encode())),
+        (key::VideoCount { video }.encode(), Some(likes.encode())),
+        (key::Favorite { video, user }.encode(), None),
+    ]));
+    let report = verify::recount(&memory).unwrap();
+    let told: Vec<_> = report
+        .differences
+        .iter()
+        .map(|it| format!("{}: {} but {}", it.what, it.stored, it.recounted))
+        .collect();
+    expect![[r#"
+        user 1578 follow_count: 9 but 2
+        user 1578 total_favorited: 6 but 5
+        Favorite { video: VideoId(1578), user: UserId(1578) }, expected from FavoriteBy { user: UserId(1578), sequence: Newest(3) }: nothing but 3"#]].assert_eq(&told.join("\n"));
+}
+
+/// A wrong like count of a video is one difference. Its author's total is right and not reported.
+#[test]
+fn one_damaged_counter_is_one_difference() {
+    let World { mut memory, .. } = world();
+    let video = first_video(&memory);
+    let wrong = VideoCounts {
+        favorite_count: 7,
+        comment_count: 3,
+    };
+    memory.commit(Changes::from([(
+        key::VideoCount { video }.encode(),
+        Some(wrong.encode()),
+    )]));
+    let report = verify::recount(&memory).unwrap();
+    assert_eq!(report.difference_count, 1, "{:?}", report.differences);
+    assert_eq!(
+        report.differences[0].what,
+        format!("video {video} favorite_count")
+    );
+}
+
+#[test]
+fn only_a_thousand_differences_are_told_but_all_are_counted() {
+    let mut memory = Memory::default();
+    let head = Conversation {
+        messages: 1,
+        last: model::id::MessageId(1),
+        last_created: Timestamp(1),
+    };
+    let strays = (0..600).map(|number| {
+        let (low, high) = (UserId(number), UserId(number + 1));
+        (
+            key::ConversationOf { low, high }.encode(),
+            Some(head.encode()),
+        )
+    });
+    memory.commit(strays.collect());
+    let report = verify::recount(&memory).unwrap();
+    assert_eq!(
+        (report.differences.len(), report.difference_count),
+        (1000, 1800)
+    );
+}
+
+fn user_named(memory: &Memory, name: &str) -> UserId {
+    model::user::account(memory, name).unwrap().unwrap().id
+}
+
+fn first_video(memory: &Memory) -> VideoId {
+    model::feed::before(memory, None, None, 100)
+        .unwrap()
+        .pop()
+        .unwrap()
+        .id
+}
