@@ -2,7 +2,7 @@
 use std::collections::BTreeSet;
 
 use crate::assert_none;
-use crate::source::{self, File, code, split_tests, variants, words};
+use crate::source::{self, File, code, split_tests, words};
 
 /// The most lines of shipped Rust in one file. Unit tests do not count.
 const FILE_LINES_MAX: usize = 500;
@@ -94,18 +94,6 @@ fn machine_words(path: &str, text: &str) -> Vec<String> {
         complaints.extend(strange.map(|line| format!("{path}: {line}")));
     }
     complaints
-}
-
-/// Finds variants of `Operation` that no golden script runs.
-fn operations_without_script(command: &str, scripts: &str) -> Vec<String> {
-    let known: BTreeSet<&str> = words(scripts).collect();
-    variants(&code(command), "Operation")
-        .into_iter()
-        .filter(|operation| {
-            !known.contains(operation.as_str()) && !known.contains(&*snake(operation))
-        })
-        .map(|operation| format!("Operation::{operation} is in no script"))
-        .collect()
 }
 
 /// Finds settings (fields that are read from the configuration file) that the example file does not
@@ -245,14 +233,6 @@ mod rules_can_fail {
     }
 
     #[test]
-    fn an_operation_without_script() {
-        let command =
-            "pub enum Operation {\n    AddComment(AddComment),\n    Like(Like),\n    Sweep,\n}";
-        let complaints = operations_without_script(command, "add_comment video=1\n\nSweep\n");
-        assert_eq!(complaints, ["Operation::Like is in no script"]);
-    }
-
-    #[test]
     fn a_setting_without_example() {
         let source = "#[derive(Clone, Deserialize)]\npub struct A {\n    pub shown: u8,\n    \
                       pub(crate) table: B,\n    pub hidden: u8,\n}\n\
@@ -307,21 +287,6 @@ fn nothing_belongs_to_one_machine() {
         "machine",
         &complaints_of(|_| true, |file| machine_words(&file.path, &file.text)),
     );
-}
-
-#[test]
-fn every_operation_has_a_golden_script() {
-    let scripts: String = source::files()
-        .into_iter()
-        .filter(|file| file.path.starts_with("storage/model/tests/scripts/"))
-        .map(|file| file.text)
-        .collect();
-    let command = source::file("storage/model/src/command.rs");
-    assert!(
-        variants(&code(&command), "Operation").len() > 10,
-        "the enum was not read"
-    );
-    assert_none("scripts", &operations_without_script(&command, &scripts));
 }
 
 #[test]

@@ -152,7 +152,7 @@ fn used_up_ids_stop_the_replica() {
         publish.cover.key = "another".to_owned();
     }
     let Fault(why) = apply(&world.memory, publish).unwrap_err();
-    assert!(why.contains("used up"), "{why}");
+    assert!(why.contains("exhausted"), "{why}");
 }
 
 #[test]
