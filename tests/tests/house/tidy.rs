@@ -135,18 +135,6 @@ fn ends_in_word(text: &str) -> bool {
     text.ends_with(|letter: char| letter.is_alphanumeric() || letter == '_')
 }
 
-/// Turns `AddComment` into `add_comment`.
-fn snake(name: &str) -> String {
-    let mut snake = String::new();
-    for letter in name.chars() {
-        if letter.is_uppercase() && !snake.is_empty() {
-            snake.push('_');
-        }
-        snake.extend(letter.to_lowercase());
-    }
-    snake
-}
-
 fn complaints_of<C: IntoIterator<Item = String>>(
     is_concerned: impl Fn(&File) -> bool,
     rule: impl Fn(&File) -> C,
