@@ -38,38 +38,38 @@ fn world() -> World {
     }
     for name in names {
         for user in &users {
-            world.ask(name, Operation::Follow(Follow { user: *user }));
+            world.run(name, Operation::Follow(Follow { user: *user }));
             for text in ["one", "two"] {
                 let (to, text) = (*user, text.to_owned());
-                world.ask(name, Operation::SendMessage(SendMessage { to, text }));
+                world.run(name, Operation::SendMessage(SendMessage { to, text }));
             }
         }
         for video in &videos {
-            world.ask(name, Operation::Like(Like { video: *video }));
+            world.run(name, Operation::Like(Like { video: *video }));
             let (video, text) = (*video, "hm".to_owned());
-            world.ask(name, Operation::AddComment(AddComment { video, text }));
+            world.run(name, Operation::AddComment(AddComment { video, text }));
         }
     }
     take_back_and_do_again(&mut world, videos[0], users[0]);
-    world.ask("", Operation::ReportTraffic(report_traffic()));
+    world.run("", Operation::ReportTraffic(report_traffic()));
     let again = Idempotent {
         key: idempotency_key("k"),
         operation: Box::new(Operation::Like(Like { video: videos[0] })),
     };
-    world.ask("alice", Operation::Idempotent(again));
+    world.run("alice", Operation::Idempotent(again));
     let records = vec![OldRecord::User(OldUser {
         old: 77,
         name: "diana".to_owned(),
         password_hash: "$h".to_owned(),
         registered: Timestamp(900),
     })];
-    world.ask("", Operation::Import(Import { records }));
+    world.run("", Operation::Import(Import { records }));
     world
 }
 
 /// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.
 fn found_and_configure(world: &mut World) {
-    world.ask(
+    world.run(
         "",
         Operation::Found(Found {
             identity: identity(),
@@ -82,29 +82,29 @@ fn found_and_configure(world: &mut World) {
         expires,
         uses,
     };
-    world.ask("", Operation::CreateJoinToken(create));
+    world.run("", Operation::CreateJoinToken(create));
     let admit = AdmitNode {
         token: Some(token("join")),
         replaces: None,
         node: node(2),
     };
-    world.ask("", Operation::AdmitNode(admit));
+    world.run("", Operation::AdmitNode(admit));
     for value in ["true", "false"] {
         let (name, value) = ("chat.friends_only".to_owned(), value.to_owned());
-        world.ask("", Operation::Configure(Configure { name, value }));
+        world.run("", Operation::Configure(Configure { name, value }));
     }
-    world.ask(
+    world.run(
         "",
         Operation::RetireBlob(RetireBlob {
             key: "gone".to_owned(),
         }),
     );
-    world.ask("", level::raise(level::LATEST));
-    world.ask("", Operation::ReportBackup(crate::samples::report_backup()));
+    world.run("", level::raise(level::LATEST));
+    world.run("", Operation::ReportBackup(crate::samples::report_backup()));
     let mark = Mark([1; 16]);
-    world.ask("", Operation::MarkBucket(MarkBucket { mark }));
+    world.run("", Operation::MarkBucket(MarkBucket { mark }));
     let (node, renewal) = (NodeId(1), renewal(1));
-    world.ask("", Operation::RenewNode(RenewNode { node, renewal }));
+    world.run("", Operation::RenewNode(RenewNode { node, renewal }));
 }
 
 /// Leaves the places of a like and of a follow behind. All counts stay as they were.
@@ -115,7 +115,7 @@ fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
         Operation::Unfollow(Unfollow { user }),
         Operation::Follow(Follow { user }),
     ] {
-        world.ask("carol", operation);
+        world.run("carol", operation);
     }
 }
 
@@ -303,7 +303,7 @@ fn differences_are_told_in_words() {
     expect![[r#"
         user 1578 follow_count: 9 but 2
         user 1578 total_favorited: 6 but 5
-        Favorite { video: VideoId(1578), user: UserId(1578) }, as of FavoriteBy { user: UserId(1578), sequence: Newest(3) }: nothing but 3"#]].assert_eq(&told.join("\n"));
+        Favorite { video: VideoId(1578), user: UserId(1578) }, expected from FavoriteBy { user: UserId(1578), sequence: Newest(3) }: nothing but 3"#]].assert_eq(&told.join("\n"));
 }
 
 /// A wrong like count of a video is one difference. Its author's total is right and not reported.
