@@ -6,17 +6,10 @@ mod bench;
 mod config;
 mod data;
 mod import;
-mod log_writer;
-mod logs;
 mod membership;
-mod metric_table;
-mod pprof;
-mod process_metrics;
 mod random;
 mod serve;
 mod telemetry;
-mod traces;
-mod traffic;
 
 use std::io::IsTerminal as _;
 use std::os::unix::process::CommandExt as _;
@@ -40,9 +33,9 @@ use crate::config::cli::{
 use crate::config::settings;
 use crate::data::permissions;
 use crate::membership::{init, recover};
-use crate::pprof::sampler;
 use crate::serve::node::{self, ExitReason};
 use crate::serve::signals;
+use crate::telemetry::pprof::sampler;
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
@@ -158,8 +151,8 @@ async fn run(command: CliCommand) -> Result<Next> {
             let members: Vec<MemberShape> = get(&args, "/members").await?;
             print(&args, &members, |members| table::members(members))?;
         }
-        CliCommand::Logs(flags) => logs::command::run(&flags).await?,
-        CliCommand::LogLevel(flags) => logs::command::run_level(&flags).await?,
+        CliCommand::Logs(flags) => telemetry::logs::command::run(&flags).await?,
+        CliCommand::LogLevel(flags) => telemetry::logs::command::run_level(&flags).await?,
         CliCommand::Trace(args) => admin::traces::run(&args).await?,
         CliCommand::Traffic(flags) => admin::traffic::run(&flags).await?,
         CliCommand::Verify(flags) if flags.blobs => {

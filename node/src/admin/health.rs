@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::admin::server::AdminState;
-use crate::process_metrics;
+use crate::telemetry::process_metrics;
 
 /// `GET /readyz`: 200 when clients may be sent to this node, otherwise 503 with the reasons.
 pub(crate) async fn readyz(

@@ -16,10 +16,10 @@ use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, 
 
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure};
 use crate::admin::status;
-use crate::logs::disk;
-use crate::logs::merge::{ClusterLogRequest, NodeLogPage};
-use crate::logs::page::{self, LogPage, LogQuery};
 use crate::telemetry;
+use crate::telemetry::logs::disk;
+use crate::telemetry::logs::merge::{ClusterLogRequest, NodeLogPage};
+use crate::telemetry::logs::page::{self, LogPage, LogQuery};
 
 /// Reads a page of another node's log. An older build refuses it, and `yin logs` says so.
 pub(crate) const LOGS: Service = Service {

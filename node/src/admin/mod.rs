@@ -42,8 +42,8 @@ use crate::admin::port::OperatorPort;
 use crate::admin::server::AdminState;
 use crate::config::settings::Config;
 use crate::data::directory::DataDirectory;
-use crate::pprof;
 use crate::serve::startup::Startup;
+use crate::telemetry::pprof;
 
 /// Opens the admin socket of a starting node, and the configured ports for operators. They answer until
 /// `stop`. If one cannot be opened, the node logs this and runs without it.

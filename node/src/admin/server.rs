@@ -41,7 +41,7 @@ use crate::data::directory::DataDirectory;
 use crate::membership::observer::Observer;
 use crate::random;
 use crate::serve::settings::ClusterSettings;
-use crate::traces::cluster::ClusterTraces;
+use crate::telemetry::traces::cluster::ClusterTraces;
 
 const WITHIN: Duration = Duration::from_secs(10);
 /// How long a stopping node still works for commands.

@@ -8,8 +8,8 @@ use axum::Json;
 use crate::admin::client;
 use crate::admin::server::ReadyNode;
 use crate::config::cli::AdminArgs;
-use crate::traces::cluster::RecentTraces;
-use crate::traces::tree::{Span, Trace};
+use crate::telemetry::traces::cluster::RecentTraces;
+use crate::telemetry::traces::tree::{Span, Trace};
 
 /// The width of the first column.
 const NAME_WIDTH: usize = 34;
@@ -102,7 +102,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::traces::tree::example;
+    use crate::telemetry::traces::tree::example;
 
     #[test]
     fn operators_read_trees() {

@@ -10,7 +10,7 @@ use crate::config::cli::ServeArgs;
 use crate::config::host_port::HostPort;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
-use crate::logs::disk::{self, DiskOptions};
+use crate::telemetry::logs::disk::{self, DiskOptions};
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;

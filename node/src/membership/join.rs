@@ -13,9 +13,9 @@ use transport::token::PlainJoinToken;
 
 use crate::config::settings::Config;
 use crate::data::directory::{Base64, DataDirectory, PendingJoin, StoredIdentity, array};
-use crate::logs::line;
 use crate::membership::admission::{ADMIT, AdmissionRequest, ReplaceRequest};
 use crate::random;
+use crate::telemetry::logs::line;
 
 /// How long a node tries to join before it gives up.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -24,8 +24,8 @@ use crate::data::bucket::MonitoredBucket;
 use crate::data::disk_space;
 use crate::membership::observer;
 use crate::serve::logins::ClusterLogins;
-use crate::traffic::cities::CityData;
-use crate::traffic::counter::FeedCounter;
+use crate::telemetry::traffic::cities::CityData;
+use crate::telemetry::traffic::counter::FeedCounter;
 
 /// The parts of the node that the API needs.
 pub(crate) struct ApiDependencies {

@@ -44,7 +44,8 @@ use crate::serve::run_count::RunCount;
 use crate::serve::services::ClusterServices;
 use crate::serve::startup::Startup;
 use crate::serve::{http_api, leadership, peers, prepare, signals};
-use crate::{admin, log_writer, random, telemetry};
+use crate::telemetry::log_writer;
+use crate::{admin, random, telemetry};
 
 /// How long a stopping node waits for running requests.
 const DRAIN_MAX: Duration = Duration::from_secs(30);

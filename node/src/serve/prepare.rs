@@ -6,11 +6,11 @@ use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::log_and_state::{self, LogAndState, OpenResult};
-use crate::logs::line;
 use crate::membership::join;
 use crate::serve::open_files::OpenFiles;
 use crate::serve::startup::Startup;
 use crate::telemetry;
+use crate::telemetry::logs::line;
 
 /// Opens the bucket, reads or gets the node's identity, and opens its stores. A new node joins here. A
 /// damaged one joins again under a new id.

@@ -9,7 +9,6 @@ use transport::network::{Handler, Handlers, Service};
 use crate::admin::logs::{LOGS, LogHandler};
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
-use crate::logs::disk;
 use crate::membership::admission::{
     ADMIT, ClusterAdmission, HELLO, HelloHandler, SEAL, SealHandler,
 };
@@ -17,7 +16,8 @@ use crate::membership::certificates::{RENEW, RenewalHandler};
 use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
 use crate::serve::logins::{ClusterLogins, LOGINS};
 use crate::serve::settings::ClusterSettings;
-use crate::traces::cluster::ClusterTraces;
+use crate::telemetry::logs::disk;
+use crate::telemetry::traces::cluster::ClusterTraces;
 
 /// The parts of this node that work together with the same parts of other nodes.
 pub(crate) struct ClusterServices {

@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
-#[path = "../../../node/src/traffic/tiny_mmdb.rs"]
+#[path = "../../../node/src/telemetry/traffic/tiny_mmdb.rs"]
 mod tiny_mmdb;
 
 /// Gets three feeds, as a proxy would ask for them: two for clients in Jinan, one for an unknown place.

@@ -34,9 +34,9 @@ use crate::admin::traffic::{self, TrafficQuery, TrafficShape};
 use crate::admin::{status, traces};
 use crate::backup::health::{BackupRecord, Restorable};
 use crate::backup::make::BackupProgress;
-use crate::logs::summary::{self, ProblemCount};
-use crate::logs::tally::LogTally;
-use crate::traces::cluster::RecentTraces;
+use crate::telemetry::logs::summary::{self, ProblemCount};
+use crate::telemetry::logs::tally::LogTally;
+use crate::telemetry::traces::cluster::RecentTraces;
 
 /// Pages that ask within this time share an answer.
 const FRESH: Duration = Duration::from_secs(4);

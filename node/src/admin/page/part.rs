@@ -14,8 +14,8 @@ use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, 
 
 use crate::admin::server::{AdminContext, AdminState};
 use crate::admin::status;
-use crate::logs::disk;
-use crate::logs::summary::ProblemCount;
+use crate::telemetry::logs::disk;
+use crate::telemetry::logs::summary::ProblemCount;
 
 /// Asks a node for its [`NodePart`]. An older build refuses it.
 const PAGE: Service = Service {

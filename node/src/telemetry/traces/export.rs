@@ -17,7 +17,7 @@ use reqwest::{Client, Response, Url};
 use tokio::sync::mpsc;
 
 use crate::random;
-use crate::traces::tree::{Span, Trace};
+use crate::telemetry::traces::tree::{Span, Trace};
 
 /// Traces that may wait for the collector. Further ones are lost.
 const WAITING_MAX: usize = 2_048;
@@ -184,7 +184,7 @@ fn attribute(key: &str, value: Value) -> KeyValue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::traces::tree::example;
+    use crate::telemetry::traces::tree::example;
 
     #[test]
     fn a_collector_gets_one_trace_with_the_spans_of_each_node() {

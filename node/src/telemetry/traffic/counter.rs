@@ -9,7 +9,7 @@ use model::id::NodeId;
 use model::traffic::{PLACES_MAX, Place, ReportTraffic, Traffic};
 
 use crate::random;
-use crate::traffic::cities::CityData;
+use crate::telemetry::traffic::cities::CityData;
 
 /// The most places that are counted apart in the present hour. Only those with most feeds are reported.
 const PLACES_COUNTED_MAX: usize = 1_000;

@@ -12,7 +12,7 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 
-use crate::logs::line;
+use crate::telemetry::logs::line;
 
 /// Lines that can wait for the reader. With usual lines this is about 1 MiB.
 const LINES_MAX: usize = 4_096;

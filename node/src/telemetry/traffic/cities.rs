@@ -131,7 +131,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::traffic::tiny_mmdb;
+    use crate::telemetry::traffic::tiny_mmdb;
 
     fn names(data: &CityData, address: &str) -> Option<[String; 3]> {
         let place = data.place(address.parse().unwrap());

@@ -3,8 +3,8 @@ use std::collections::HashMap;
 use std::io;
 use std::ptr;
 
-use crate::pprof::sampler::{self, PERIOD, StackSamples};
-use crate::pprof::stack_table::{CodeLine, StackTable};
+use crate::telemetry::pprof::sampler::{self, PERIOD, StackSamples};
+use crate::telemetry::pprof::stack_table::{CodeLine, StackTable};
 
 /// The function that notes the stacks. It is the innermost one of each sample, so it is left out.
 const HANDLER: &str = "pprof::sampler::on_signal";
@@ -106,7 +106,7 @@ mod tests {
     use rustix::time::{ClockId, clock_gettime};
 
     use super::*;
-    use crate::pprof::sampler::Sampling;
+    use crate::telemetry::pprof::sampler::Sampling;
 
     /// Returns the processor time that this thread has used.
     fn used() -> Duration {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use crate::pprof::stack_table::{CodeLine, StackTable};
+use crate::telemetry::pprof::stack_table::{CodeLine, StackTable};
 
 /// The histograms that measure a wait. A request's whole time is none.
 const HISTOGRAMS: [&str; 5] = [

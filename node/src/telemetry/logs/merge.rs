@@ -3,8 +3,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::logs::line::HeadOfLine;
-use crate::logs::page::{LogPage, LogPosition};
+use crate::telemetry::logs::line::HeadOfLine;
+use crate::telemetry::logs::page::{LogPage, LogPosition};
 
 /// What a node asks of all nodes. Older builds ignore fields that they do not know.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use storage::free_space;
 
-use crate::log_writer::count_lost;
-use crate::logs::line;
+use crate::telemetry::log_writer::count_lost;
+use crate::telemetry::logs::line;
 
 /// The folder in the data directory.
 pub(crate) const FOLDER: &str = "logs";

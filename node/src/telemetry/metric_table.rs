@@ -2,7 +2,7 @@
 //! `docs/reference/metrics.md` print their meaning.
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
-use crate::process_metrics;
+use crate::telemetry::process_metrics;
 
 /// Describes all metrics of a node to the recorder, and lets the counters begin at zero. Prometheus does not
 /// see the first events of a counter that appears with them.
@@ -264,6 +264,6 @@ Each node exports these metrics at `/metrics` on its [admin port](../guides/moni
         let printer = Printer::default();
         metrics::with_local_recorder(&printer, describe_all);
         let rows = printer.0.into_inner().concat();
-        expect_file!["../../docs/reference/metrics.md"].assert_eq(&format!("{HEAD}{rows}"));
+        expect_file!["../../../docs/reference/metrics.md"].assert_eq(&format!("{HEAD}{rows}"));
     }
 }

@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tracing::Level;
 
-use crate::logs::disk;
-use crate::logs::line::HeadOfLine;
+use crate::telemetry::logs::disk;
+use crate::telemetry::logs::line::HeadOfLine;
 
 /// The size of the lines in a page. One line may make it longer.
 const PAGE_BYTES: u64 = 512 << 10;

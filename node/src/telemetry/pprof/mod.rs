@@ -20,8 +20,8 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use serde::Deserialize;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use crate::pprof::sampler::Sampling;
-use crate::pprof::waits::Waits;
+use crate::telemetry::pprof::sampler::Sampling;
+use crate::telemetry::pprof::waits::Waits;
 
 /// The longest profile, in seconds.
 const SECONDS_MAX: u64 = 60;

@@ -2,7 +2,7 @@
 //! each 512 KiB.
 use axum::http::StatusCode;
 
-use crate::pprof::Refusal;
+use crate::telemetry::pprof::Refusal;
 
 /// Returns the file for `go tool pprof`. Blocks for up to some seconds.
 ///

@@ -1,5 +1,13 @@
 //! Logs and metrics. Logs are readable text on a terminal, and otherwise one JSON object per line.
 //! Metrics go to a Prometheus recorder.
+pub(crate) mod log_writer;
+pub(crate) mod logs;
+mod metric_table;
+pub(crate) mod pprof;
+pub(crate) mod process_metrics;
+pub(crate) mod traces;
+pub(crate) mod traffic;
+
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::env::VarError;
 use std::io::IsTerminal as _;
@@ -15,10 +23,9 @@ use tracing_subscriber::layer::{Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
-use crate::log_writer::{LineFormat, StderrWriter};
-use crate::logs::disk::{DiskLog, DiskOptions};
-use crate::logs::line::LineLayer;
-use crate::metric_table;
+use crate::telemetry::log_writer::{LineFormat, StderrWriter};
+use crate::telemetry::logs::disk::{DiskLog, DiskOptions};
+use crate::telemetry::logs::line::LineLayer;
 
 /// Upper limits of the buckets of histograms whose names end with `_seconds`. Uploads may take a minute.
 const SECONDS: [f64; 16] = [
@@ -168,7 +175,7 @@ pub(crate) fn why_not_in_use(text: &str) -> Option<String> {
 /// Returns whether any line can have a target that begins with `prefix`. A target is one of [`NAMED_TARGETS`],
 /// or the path of a module in one of the packages of this build.
 fn may_be_target(prefix: &str) -> bool {
-    let lock = include_str!("../../Cargo.lock").lines();
+    let lock = include_str!("../../../Cargo.lock").lines();
     let packages = lock.filter_map(|line| line.strip_prefix("name = \"")?.strip_suffix('"'));
     // This package logs under the name of its binary.
     let packages = packages.filter(|name| *name != env!("CARGO_PKG_NAME"));

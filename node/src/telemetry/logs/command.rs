@@ -13,10 +13,10 @@ use serde_json::Value;
 
 use crate::admin::client;
 use crate::config::cli::{LogLevelArgs, LogsArgs, Output};
-use crate::logs::merge::{LogMerger, NodeLogPage};
-use crate::logs::page::{self, LogQuery};
-use crate::logs::summary::{self, LogSummary};
-use crate::logs::{disk, line};
+use crate::telemetry::logs::merge::{LogMerger, NodeLogPage};
+use crate::telemetry::logs::page::{self, LogQuery};
+use crate::telemetry::logs::summary::{self, LogSummary};
+use crate::telemetry::logs::{disk, line};
 
 /// How often `--follow` asks for new lines.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use jiff::Timestamp;
 
-use crate::logs::line;
-use crate::logs::page::{self, LogPosition, LogQuery};
-use crate::logs::summary::{self, LogSummary, ProblemCount};
+use crate::telemetry::logs::line;
+use crate::telemetry::logs::page::{self, LogPosition, LogQuery};
+use crate::telemetry::logs::summary::{self, LogSummary, ProblemCount};
 
 /// How long a problem is counted, in seconds: a day.
 const KEPT_S: i64 = 24 * 3_600;

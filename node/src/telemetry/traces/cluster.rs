@@ -22,8 +22,8 @@ use transport::network::{
 };
 
 use crate::config::operators::TraceConfig;
-use crate::traces::export::Exporter;
-use crate::traces::tree::{NodeSteps, StepShape, Trace};
+use crate::telemetry::traces::export::Exporter;
+use crate::telemetry::traces::tree::{NodeSteps, StepShape, Trace};
 
 /// Asks another node for its part of traces. An older build refuses it.
 const TRACES: Service = Service {
@@ -315,7 +315,7 @@ fn now_us() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::traces::tree::example;
+    use crate::telemetry::traces::tree::example;
 
     fn trace(route: &str, began_us: u64, took_us: u64, is_failed: bool) -> Trace {
         let mut trace = example();

@@ -11,7 +11,7 @@ use raft::interface::Proposal;
 
 use crate::random;
 use crate::serve::background::BackgroundTasks;
-use crate::traffic::counter::FeedCounter;
+use crate::telemetry::traffic::counter::FeedCounter;
 
 /// How often a node looks whether an hour has ended and whether there is something to report.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -11,8 +11,8 @@ use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-use crate::log_writer::{self, StderrWriter};
-use crate::logs::disk::DiskLog;
+use crate::telemetry::log_writer::{self, StderrWriter};
+use crate::telemetry::logs::disk::DiskLog;
 
 /// The id of the trace of a request. Each line that is logged for the request has it.
 const TRACE_ID: &str = "trace_id";
@@ -185,7 +185,7 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
-    use crate::log_writer::LineFormat;
+    use crate::telemetry::log_writer::LineFormat;
 
     /// Returns the lines that `work` logs.
     fn logged(work: impl FnOnce()) -> Vec<Value> {
