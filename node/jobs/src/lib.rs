@@ -1,0 +1,10 @@
+//! Background jobs: the [`Job`] trait, the [`Runner`] that schedules jobs and tracks their status, and the
+//! jobs that both the node and the simulator run ([`sweeps`]).
+mod job;
+mod runner;
+mod status;
+pub mod sweeps;
+
+pub use crate::job::{Job, Placement, Progress, Spec};
+pub use crate::runner::{ClusterState, Runner};
+pub use crate::status::{JobError, JobState, JobStatus};

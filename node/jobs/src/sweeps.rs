@@ -1,0 +1,101 @@
+//! The leader's cleanup jobs: expired records in the state, and orphaned blobs in the bucket.
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use api::seam::Random;
+use api::sweeper::{self, Sweeper};
+use async_trait::async_trait;
+use model::command::{Operation, Reply, RequestId};
+use model::level;
+use model::sweep::Sweep;
+use raft::interface::Proposal;
+use raft::replica::Replica;
+use tokio::sync::watch;
+
+use crate::job::{Job, Progress, Spec};
+
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Deletes records that have expired by cluster time, such as tokens and deduplication records.
+pub struct ExpirySweep {
+    pub replica: Replica,
+    pub random: Arc<dyn Random>,
+    pub interval: Duration,
+    /// The most records that one command deletes. Other writes wait while it is applied.
+    pub limit: u32,
+}
+
+#[async_trait]
+impl Job for ExpirySweep {
+    fn spec(&self) -> Spec {
+        Spec::leader("sweep-expired").every(self.interval)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let mut request = RequestId([0; 16]);
+        self.random.fill_id(&mut request.0);
+        let proposal = Proposal {
+            request,
+            issued: None,
+            actor: None,
+            operation: Operation::Sweep(Sweep { limit: self.limit }),
+        };
+        let written = self.replica.write(proposal, WRITE_TIMEOUT).await;
+        Ok(match written.context("proposing the sweep")?.reply {
+            Reply::Swept { removed } if removed >= u64::from(self.limit) => Progress::More,
+            _ => Progress::Done,
+        })
+    }
+}
+
+/// The result of the latest check of the bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BucketStatus {
+    NotChecked,
+    Usable,
+    /// The problem and the setting to change, in one line.
+    Unusable(String),
+}
+
+/// Deletes blobs that no video references. Each sweep also marks the bucket, to detect a cluster that was
+/// started from a copy of this cluster's data.
+pub struct BlobSweep {
+    pub sweeper: Sweeper,
+    pub interval: Duration,
+    /// A sweep waits until the bucket is usable.
+    pub bucket: watch::Receiver<BucketStatus>,
+    /// Whether the latest sweep found another cluster's mark. Resetting it starts a new sweep.
+    pub is_shared: watch::Sender<bool>,
+}
+
+#[async_trait]
+impl Job for BlobSweep {
+    fn spec(&self) -> Spec {
+        // No early retries: each attempt adds a mark to the state, which keeps only the latest marks. After
+        // many failed attempts, this cluster's own mark in the bucket would look foreign.
+        Spec::leader("sweep-blobs")
+            .from_level(level::BUCKET_MARKS)
+            .every(self.interval)
+            .first_retry(self.interval)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let usable = self.bucket.wait_for(|it| *it == BucketStatus::Usable);
+        usable.await.map(drop).context("waiting for the bucket")?;
+        let swept = self.sweeper.sweep().await;
+        let is_shared = matches!(swept, Err(sweeper::Error::Shared));
+        self.is_shared.send_replace(is_shared);
+        let deleted = swept?.deleted;
+        if deleted > 0 {
+            tracing::info!(deleted, "deleted orphaned blobs");
+        }
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        let mut is_shared = self.is_shared.subscribe();
+        let changed = is_shared.changed().await;
+        changed.expect("this job holds a sender");
+    }
+}
