@@ -279,7 +279,8 @@ def check_rules_can_fail(objects):
 
 def main(program):
     helm = Helm(program)
-    source = (CHART / "../../node/src/config/cli.rs").read_text()
+    node = CHART / "../../node/src"
+    source = "".join(path.read_text() for path in [node / "config/flags.rs", *node.glob("cli/*.rs")])
     require(len(EXAMPLES) >= 5, "at least five examples")
     for values in EXAMPLES:
         helm.lint(CHART, values)

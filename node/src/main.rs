@@ -2,7 +2,7 @@
 //! commands.
 mod admin;
 mod backup;
-mod bench;
+mod cli;
 mod config;
 mod data;
 mod import;
@@ -18,23 +18,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Parser as _;
-use serde::Serialize;
 
-use crate::admin::blobs::{self, BlobsShape};
-use crate::admin::shapes::{MemberShape, StatusShape, VerifyShape};
-use crate::admin::{
-    client, clocks, cluster_config, drain, limits, retire, revoke, show, table, tokens, transfer,
-};
-use crate::backup::restore;
-use crate::config::cli::{
-    AdminArgs, BucketCommand, Cli, CliCommand, DevCommand, DevS3Args, ImportCommand,
-    InternalCommand, Output, StatusArgs,
-};
-use crate::config::settings;
+use crate::cli::{Cli, CliCommand, InternalCommand, Next};
 use crate::data::permissions;
-use crate::membership::{init, recover};
-use crate::serve::node::{self, ExitReason};
-use crate::serve::signals;
 use crate::telemetry::pprof::sampler;
 
 #[cfg(feature = "jemalloc")]
@@ -43,9 +29,6 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// How long the process waits at its end until its last log lines were read.
 const LAST_LINES: Duration = Duration::from_secs(1);
-/// The exit code of `yin status`, `yin restore` and `yin revoke` when something needs an operator. 1 is for all
-/// errors, and 2 for a wrong command line.
-const NOT_WELL: u8 = 3;
 
 fn main() -> ExitCode {
     permissions::restrict_new_files();
@@ -59,7 +42,7 @@ fn main() -> ExitCode {
     }
     // The benchmark needs neither this runtime nor logs.
     if let CliCommand::Bench(flags) = &cli.command {
-        return ended(bench::run(flags).map(|()| ExitCode::SUCCESS), false);
+        return ended(cli::bench::run(flags).map(|()| ExitCode::SUCCESS), false);
     }
     let is_server = matches!(cli.command, CliCommand::Serve(_) | CliCommand::Dev(_));
     rustls::crypto::ring::default_provider()
@@ -72,7 +55,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let result = telemetry::filter().and_then(|_| runtime.block_on(run(cli.command)));
+    let result = telemetry::filter().and_then(|_| runtime.block_on(cli::run(cli.command)));
     let result = result.and_then(|next| match next {
         Next::Exit(code) => Ok(code),
         Next::Restart => {
@@ -101,14 +84,6 @@ fn explain_usage(error: &clap::Error) -> ExitCode {
     ExitCode::from(2)
 }
 
-/// What the process does when its command is done.
-enum Next {
-    Exit(ExitCode),
-    /// Replaces this process by a new start. No thread of the old one survives, but a service
-    /// manager still sees the same process.
-    Restart,
-}
-
 /// Replaces this program by itself. Returns only if that fails.
 fn restart() -> std::io::Error {
     // If the file was replaced meanwhile, `/proc/self/exe` still leads to the running program.
@@ -134,122 +109,4 @@ fn ended(result: Result<ExitCode>, is_server: bool) -> ExitCode {
         }
         ExitCode::FAILURE
     })
-}
-
-async fn run(command: CliCommand) -> Result<Next> {
-    match command {
-        CliCommand::Init(flags) => init::run(&flags)?,
-        CliCommand::Serve(flags) => {
-            if node::run(&flags).await? != ExitReason::Stopped {
-                return Ok(Next::Restart);
-            }
-        }
-        CliCommand::Token(flags) => tokens::run_make(&flags).await?,
-        CliCommand::Tokens(flags) => tokens::run_list(&flags).await?,
-        CliCommand::Status(flags) => return status(&flags).await,
-        CliCommand::Members(args) => {
-            let members: Vec<MemberShape> = get(&args, "/members").await?;
-            print(&args, &members, |members| table::members(members))?;
-        }
-        CliCommand::Logs(flags) => telemetry::logs::command::run(&flags).await?,
-        CliCommand::LogLevel(flags) => telemetry::logs::command::run_level(&flags).await?,
-        CliCommand::Trace(args) => admin::traces::run(&args).await?,
-        CliCommand::Traffic(flags) => admin::traffic::run(&flags).await?,
-        CliCommand::Verify(flags) if flags.blobs => {
-            let report: BlobsShape = client::recount(&flags.admin.data, "/verify/blobs").await?;
-            print(&flags.admin, &report, blobs::table)?;
-            if report.missing_count > 0 {
-                return Ok(Next::Exit(ExitCode::FAILURE));
-            }
-        }
-        CliCommand::Verify(flags) => {
-            let report: VerifyShape = client::recount(&flags.admin.data, "/verify").await?;
-            print(&flags.admin, &report, table::verify)?;
-            if report.difference_count > 0 {
-                return Ok(Next::Exit(ExitCode::FAILURE));
-            }
-        }
-        CliCommand::Show(command) => show::run(command).await?,
-        CliCommand::Bucket(BucketCommand::Claim {
-            admin,
-            old_names,
-            force,
-        }) => {
-            let path = format!("/bucket/claim?force={force}");
-            client::request::<_, ()>(&admin.data, &path, Some(&old_names)).await?;
-            print(&admin, &(), |()| blobs::claimed(old_names))?;
-        }
-        CliCommand::Transfer(flags) => transfer::run(&flags).await?,
-        CliCommand::Drain(flags) => drain::run(&flags).await?,
-        CliCommand::Retire(flags) => retire::run(&flags).await?,
-        CliCommand::Revoke(flags) => {
-            if !revoke::run(&flags).await? {
-                return Ok(Next::Exit(ExitCode::from(NOT_WELL)));
-            }
-        }
-        CliCommand::Limits(args) => limits::run(&args).await?,
-        CliCommand::Config(command) => cluster_config::run(&command).await?,
-        CliCommand::Recover(flags) => recover::run(&flags).await?,
-        CliCommand::Backup(flags) => backup::client::run(&flags).await?,
-        CliCommand::Restore(flags) => {
-            if !restore::run(&flags).await? {
-                return Ok(Next::Exit(ExitCode::from(NOT_WELL)));
-            }
-        }
-        CliCommand::Clock(flags) => clocks::run(&flags).await?,
-        CliCommand::Import(ImportCommand::Goyin(flags)) => import::run(&flags).await?,
-        CliCommand::Dev(DevCommand::S3(flags)) => dev_s3(&flags).await?,
-        CliCommand::Bench(_) | CliCommand::Internal(InternalCommand::Cover { .. }) => {
-            unreachable!("handled before the runtime")
-        }
-    }
-    Ok(Next::Exit(ExitCode::SUCCESS))
-}
-
-async fn status(flags: &StatusArgs) -> Result<Next> {
-    let is_well = if flags.ready {
-        let readiness = client::readiness(&flags.admin.data).await?;
-        print(&flags.admin, &readiness, table::readiness)?;
-        readiness.ready
-    } else {
-        let status: StatusShape = get(&flags.admin, "/status").await?;
-        print(&flags.admin, &status, table::status)?;
-        status.warnings.is_empty()
-    };
-    let code = if is_well { 0 } else { NOT_WELL };
-    Ok(Next::Exit(ExitCode::from(code)))
-}
-
-async fn get<T: serde::de::DeserializeOwned>(args: &AdminArgs, path: &str) -> Result<T> {
-    client::request(&args.data, path, None::<&()>).await
-}
-
-fn print<T: Serialize>(args: &AdminArgs, value: &T, table: impl Fn(&T) -> String) -> Result<()> {
-    match args.output {
-        Output::Table => println!("{}", table(value)),
-        Output::Json => println!("{}", serde_json::to_string_pretty(value)?),
-    }
-    Ok(())
-}
-
-async fn dev_s3(flags: &DevS3Args) -> Result<()> {
-    signals::outlive_hangups()?;
-    let secret = |name: &str| -> Result<String> {
-        settings::environment_secret(name, None)?
-            .with_context(|| format!("set {name} (or {name}_FILE) to the key clients will use"))
-    };
-    let server = s3::Server::start(s3::Options {
-        listen: flags.listen,
-        dir: flags.dir.clone(),
-        access_key: secret("YIN_S3_ACCESS_KEY")?,
-        secret_key: secret("YIN_S3_SECRET_KEY")?,
-        buckets: flags.bucket.clone(),
-        ..Default::default()
-    })
-    .await
-    .context("starting the S3 server")?;
-    tracing::info!(address = %server.addr, dir = %flags.dir.display(), "S3 is up");
-    signals::signalled().await;
-    server.shutdown().await;
-    Ok(())
 }

@@ -10,10 +10,10 @@ use transport::network::PeerId;
 
 use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
 use crate::backup::listing::{self, ListedBackup};
-use crate::backup::location::BackupLocation;
 use crate::backup::make::{BackupOrder, BackupProgress};
 use crate::backup::peer;
 use crate::backup::retention::Retention;
+use crate::config::backup_location::BackupLocation;
 
 /// Asks for a backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -17,9 +17,9 @@ use transport::network::{
     Error as NetworkError, Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass,
 };
 
-use crate::admin::ineffective::{self, SettingsReport};
 use crate::admin::server::{AdminContext, AdminState};
-use crate::serve::gossip_reporter::DRAINING;
+use crate::admin::setting_warnings::{self, SettingsReport};
+use crate::membership::observer::DRAINING;
 
 /// Asks a node for its [`Checkup`]. The request is a JSON boolean: whether to include the settings.
 const CHECKUP: Service = Service {
@@ -171,7 +171,7 @@ async fn own(state: &AdminState, admin: &AdminContext, with_settings: bool) -> R
         || *admin.draining.borrow()
         || status.stopped.is_some();
     let settings = if with_settings {
-        ineffective::on_this_node(admin.settings.used(), state.node_limits).await?
+        setting_warnings::on_this_node(admin.settings.used(), state.node_limits).await?
     } else {
         SettingsReport::default()
     };

@@ -11,16 +11,14 @@ use raft::options::Timing;
 use raft::wrong_clock::LAG_MS_MAX;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::client;
 use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
-use crate::config::cli::ClockArgs;
 
 const WITHIN: Duration = Duration::from_secs(10);
 
 /// The clocks as the asked node measured them, at most a few seconds ago.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ClocksShape {
-    pub(crate) members: Vec<ClockShape>,
+pub(crate) struct ClocksResponse {
+    pub(crate) members: Vec<ClockOffset>,
     /// How far the clocks of a majority are ahead of the cluster's own time, by which tokens expire. `None`
     /// when too few members answered.
     pub(crate) ahead_of_cluster_time_ms: Option<i64>,
@@ -28,7 +26,7 @@ pub(crate) struct ClocksShape {
 
 /// One member's clock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ClockShape {
+pub(crate) struct ClockOffset {
     pub(crate) node: u64,
     /// How far it is ahead of the majority; negative if it is behind.
     pub(crate) off_ms: i64,
@@ -36,29 +34,29 @@ pub(crate) struct ClockShape {
 
 /// What `yin clock --accept` did.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct AcceptedShape {
+pub(crate) struct AcceptedClocks {
     /// How far the cluster's time jumped.
     pub(crate) leapt_ms: u64,
 }
 
-pub(crate) async fn show(ReadyNode(admin): ReadyNode) -> Json<ClocksShape> {
+pub(crate) async fn show(ReadyNode(admin): ReadyNode) -> Json<ClocksResponse> {
     let survey = admin.replica.survey();
-    let members = survey.members.iter().map(|(node, member)| ClockShape {
+    let members = survey.members.iter().map(|(node, member)| ClockOffset {
         node: node.0,
         off_ms: member.off_ms,
     });
-    Json(ClocksShape {
+    Json(ClocksResponse {
         members: members.collect(),
         ahead_of_cluster_time_ms: survey.ahead_of_log_ms,
     })
 }
 
-pub(crate) async fn accept(ReadyNode(admin): ReadyNode) -> Result<Json<AcceptedShape>, Response> {
+pub(crate) async fn accept(ReadyNode(admin): ReadyNode) -> Result<Json<AcceptedClocks>, Response> {
     check(&admin.replica.survey()).map_err(|why| failure(StatusCode::CONFLICT, why))?;
     let before = log_time_ms(&admin, Consistency::Local).await?;
     admin.replica.accept_clocks().await.map_err(unavailable)?;
     let after = log_time_ms(&admin, Consistency::Linearizable).await?;
-    Ok(Json(AcceptedShape {
+    Ok(Json(AcceptedClocks {
         leapt_ms: after.saturating_sub(before),
     }))
 }
@@ -125,61 +123,13 @@ pub(crate) fn warnings(survey: &Survey) -> Vec<String> {
     warnings
 }
 
-/// Runs `yin clock`.
-///
-/// # Errors
-/// When the node does not answer, or cannot accept the clocks.
-pub(crate) async fn run(flags: &ClockArgs) -> Result<()> {
-    let data = &flags.admin.data;
-    if flags.accept {
-        let accepted = client::request(data, "/clock", Some(&())).await?;
-        return crate::print(&flags.admin, &accepted, accepted_text);
-    }
-    let clocks: ClocksShape = client::request(data, "/clock", None::<&()>).await?;
-    crate::print(&flags.admin, &clocks, table)
-}
-
-fn table(clocks: &ClocksShape) -> String {
-    let mut lines: Vec<String> = clocks
-        .members
-        .iter()
-        .map(|clock| {
-            format!(
-                "node {}: {} the majority's clocks",
-                clock.node,
-                beside(clock.off_ms)
-            )
-        })
-        .collect();
-    lines.push(match clocks.ahead_of_cluster_time_ms {
-        None => {
-            "too few voters answered to compare their clocks with the cluster's time".to_owned()
-        }
-        Some(far) if far.unsigned_abs() <= LAG_MS_MAX => {
-            "the cluster's own time, by which logins expire, follows them".to_owned()
-        }
-        Some(far) => format!(
-            "they are {} the cluster's own time, by which logins expire",
-            beside(far)
-        ),
-    });
-    lines.join("\n")
-}
-
-fn accepted_text(accepted: &AcceptedShape) -> String {
-    format!(
-        "the cluster's own time leapt by {} and follows the clocks again",
-        span(accepted.leapt_ms)
-    )
-}
-
-fn beside(ahead_ms: i64) -> String {
+pub(crate) fn beside(ahead_ms: i64) -> String {
     let side = if ahead_ms < 0 { "behind" } else { "ahead of" };
     format!("{} {side}", span(ahead_ms.unsigned_abs()))
 }
 
 /// Formats a duration with its two largest units.
-fn span(ms: u64) -> String {
+pub(crate) fn span(ms: u64) -> String {
     let (seconds, minutes, hours) = (ms / 1_000, ms / 60_000, ms / 3_600_000);
     let days = hours / 24;
     if days > 0 {

@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::setting;
 
-use crate::admin::settings::RevisionShape;
+use crate::admin::settings::RevisionInfo;
 
 /// The reason of a rollback begins with this and the revision. Later rollbacks recognise it by that.
 const ROLLBACK: &str = "rollback to revision ";
@@ -64,8 +64,8 @@ pub(crate) fn rollback_reason(to: u64, reason: &str) -> String {
 /// Returns the revisions to which successive rollbacks lead. `history` has the latest change first.
 ///
 /// Rollbacks, and the changes that they undid, are skipped. A change of several settings is one step.
-pub(crate) fn rollback_targets(history: &[RevisionShape]) -> Vec<u64> {
-    let is_one_change = |one: &RevisionShape, other: &RevisionShape| {
+pub(crate) fn rollback_targets(history: &[RevisionInfo]) -> Vec<u64> {
+    let is_one_change = |one: &RevisionInfo, other: &RevisionInfo| {
         (one.changed_ms, &one.author, &one.reason)
             == (other.changed_ms, &other.author, &other.reason)
     };
@@ -91,7 +91,7 @@ mod tests {
     fn each_rollback_goes_further_back() {
         // Time and reason of each revision, oldest first.
         let targets = |changes: &[(u64, &str)]| {
-            let history = (1..).zip(changes).map(|(revision, it)| RevisionShape {
+            let history = (1..).zip(changes).map(|(revision, it)| RevisionInfo {
                 revision,
                 name: String::new(),
                 old: None,

@@ -2,7 +2,7 @@
 //! first.
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -15,15 +15,7 @@ use serde::Deserialize;
 
 use crate::admin::checkup::Availability;
 use crate::admin::server::{self, AdminState, ReadyNode, failure, unavailable};
-use crate::admin::shapes::StatusShape;
-use crate::admin::{client, socket};
-use crate::config::cli::DrainArgs;
-use crate::data::directory::UNARCHIVED;
 
-/// How often the command checks whether the node has ended.
-const CHECK_EVERY: Duration = Duration::from_millis(200);
-/// How long a node may take to finish its requests and hand over leadership.
-const ENDS_WITHIN: Duration = Duration::from_secs(60);
 const FORCE: &str = "To stop this node anyway, use --force";
 
 /// How an operator wants a node to stop.
@@ -107,50 +99,6 @@ pub(crate) async fn finish(departure: Option<Departure>, replica: &Replica, me: 
             %error,
             "this node may still be a member; then the others remove it after cluster.replace_after_s"
         ),
-    }
-}
-
-/// Drains the node, prints the progress, and returns when the node accepts no more connections.
-///
-/// # Errors
-/// When no node is running there, the cluster needs it for a majority, or it does not end.
-pub(crate) async fn run(flags: &DrainArgs) -> Result<()> {
-    let data = &flags.admin.data;
-    let before: StatusShape = client::request::<(), _>(data, "/status", None).await?;
-    let path = format!("/drain?retire={}&force={}", flags.retire, flags.force);
-    client::request::<_, ()>(data, &path, Some(&flags.wait_s)).await?;
-    eprintln!(
-        "node {} is not ready any more; balancers have {} s to notice",
-        before.node, flags.wait_s
-    );
-    if before.voters == [before.node] {
-        eprintln!(
-            "note: it is the only voter, so the cluster accepts no writes until it starts again"
-        );
-    }
-    let ended = async {
-        // A node that is only slow still accepts connections.
-        while socket::connect(data).await.is_ok() {
-            tokio::time::sleep(CHECK_EVERY).await;
-        }
-    };
-    let within = ENDS_WITHIN + Duration::from_secs(flags.wait_s);
-    if tokio::time::timeout(within, ended).await.is_err() {
-        bail!(
-            "node {} has not ended within {} s: look at its log",
-            before.node,
-            within.as_secs()
-        );
-    }
-    match std::fs::read_to_string(data.join(UNARCHIVED)) {
-        Ok(why) => bail!(
-            "node {} has stopped, but the latest writes are not in the backup: {why}. Keep its data directory",
-            before.node
-        ),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(error) => {
-            bail!("the node has stopped, but whether it archived its log cannot be read: {error}")
-        }
     }
 }
 

@@ -15,32 +15,20 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::STANDARD;
 use ring::hmac;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::host_port::HostPort;
+use crate::config::operators::CONNECTIONS_MAX;
 use crate::config::settings;
-use crate::data::directory::{DataDirectory, is_there};
 use crate::random;
-use crate::serve::startup::Startup;
 
-/// Connections at the same time to each port. A browser opens six, Prometheus one or two.
-pub(crate) const CONNECTIONS_MAX: usize = 16;
 /// Time limit for running answers after the node has stopped.
 const GRACE: Duration = Duration::from_secs(1);
 /// The port does not slow down an attacker that guesses tokens, so a short token is refused.
 const TOKEN_CHARACTERS_MIN: usize = 16;
-
-/// The settings of a port for operators.
-pub(crate) struct PortSettings {
-    /// Their table in the configuration file, `admin` or `pprof`. It also names the port.
-    pub(crate) table: &'static str,
-    pub(crate) listen: HostPort,
-    /// If there is none, the node makes `TABLE.token` in its data directory.
-    pub(crate) token_file: Option<PathBuf>,
-}
 
 /// An open port, before it answers.
 pub(crate) struct OperatorPort {
@@ -56,23 +44,14 @@ impl OperatorPort {
     /// # Errors
     /// When another program uses the port, the address is not one of this machine, or there is no token.
     pub(crate) async fn open(
-        settings: PortSettings,
-        directory: &DataDirectory,
-        startup: &Startup,
+        table: &'static str,
+        listen: &HostPort,
+        file: PathBuf,
     ) -> Result<Self> {
-        let PortSettings {
-            table,
-            listen,
-            token_file,
-        } = settings;
         let listener = TcpListener::bind(listen.address)
             .await
             .with_context(|| format!("listening for operators on {listen} ({table}.listen)"))?;
         let address = listener.local_addr().context("the port for operators")?;
-        let file = match token_file {
-            Some(file) => file,
-            None => own_file(table, directory, startup).await?,
-        };
         let token = read(table, &file)?;
         tracing::info!(
             %address,
@@ -131,18 +110,6 @@ fn read(table: &'static str, file: &Path) -> Result<PortToken> {
         );
     }
     Ok(PortToken::new(table, &token))
-}
-
-/// Returns the token's file in the data directory. The first call creates it.
-async fn own_file(table: &str, directory: &DataDirectory, startup: &Startup) -> Result<PathBuf> {
-    let name = format!("{table}.token");
-    let file = directory.path().join(&name);
-    if !is_there(&file)? {
-        let token = URL_SAFE_NO_PAD.encode(random::bytes::<32>());
-        let write = || directory.write(&name, format!("{token}\n").as_bytes());
-        startup.when_disk_has_space(directory.path(), write).await?;
-    }
-    Ok(file)
 }
 
 /// Checks the token of a port. The comparison takes the same time for every input.

@@ -7,7 +7,7 @@ use crate::backup::health::{BackupRecord, Restorable};
 
 /// The state of a node and its cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct StatusShape {
+pub(crate) struct StatusResponse {
     pub(crate) cluster_id: String,
     pub(crate) node: u64,
     pub(crate) version: String,
@@ -55,12 +55,12 @@ pub(crate) struct StatusShape {
     pub(crate) restorable: Option<Restorable>,
     /// Where the page for operators is. `None` if the admin port is closed.
     #[serde(default)]
-    pub(crate) page: Option<PageShape>,
+    pub(crate) page: Option<PageInfo>,
 }
 
 /// How an operator opens the page.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct PageShape {
+pub(crate) struct PageInfo {
     pub(crate) url: String,
     /// The file with the password. Any user name will do.
     pub(crate) token_file: String,
@@ -68,7 +68,7 @@ pub(crate) struct PageShape {
 
 /// Whether clients may be sent to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ReadinessShape {
+pub(crate) struct ReadinessResponse {
     pub(crate) ready: bool,
     /// Why not; empty when ready.
     pub(crate) reasons: Vec<String>,
@@ -76,7 +76,7 @@ pub(crate) struct ReadinessShape {
 
 /// One member as the asked node sees it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct MemberShape {
+pub(crate) struct MemberInfo {
     pub(crate) node: u64,
     pub(crate) is_alive: bool,
     pub(crate) role: String,
@@ -95,7 +95,7 @@ pub(crate) struct MemberShape {
 
 /// One value that is wrong.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct DifferenceShape {
+pub(crate) struct DifferenceInfo {
     pub(crate) what: String,
     pub(crate) stored: String,
     pub(crate) recounted: String,
@@ -103,7 +103,7 @@ pub(crate) struct DifferenceShape {
 
 /// The result of a recount.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct VerifyShape {
+pub(crate) struct VerifyResponse {
     pub(crate) node: u64,
     /// The log index of the recounted state.
     pub(crate) index: u64,
@@ -115,7 +115,7 @@ pub(crate) struct VerifyShape {
     pub(crate) messages: u64,
     pub(crate) difference_count: u64,
     /// The first thousand.
-    pub(crate) differences: Vec<DifferenceShape>,
+    pub(crate) differences: Vec<DifferenceInfo>,
 }
 
 /// Asks to hand leadership over.
@@ -126,6 +126,6 @@ pub(crate) struct TransferRequest {
 
 /// An error message.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ErrorShape {
+pub(crate) struct ErrorResponse {
     pub(crate) error: String,
 }

@@ -1,7 +1,5 @@
 //! `yin retire`: shows what would change, and does it.
-use std::time::Duration;
-
-use anyhow::{Context as _, Result, bail};
+use anyhow::Result;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -14,15 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::checkup::Availability;
 use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
-use crate::admin::shapes::StatusShape;
-use crate::admin::{client, socket};
-use crate::config::cli::{AdminArgs, RetireArgs};
 
 /// More steps than the membership plan needs for one node.
 const STEPS_MAX: usize = 16;
-/// How often, and for how long, the command checks whether the node is gone.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
-const GONE_WITHIN: Duration = Duration::from_secs(60);
 
 /// Asks to retire a node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -34,7 +26,7 @@ pub(crate) struct RetireRequest {
 
 /// The voters, and how many failures they survive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct QuorumShape {
+pub(crate) struct QuorumInfo {
     pub(crate) voters: Vec<u64>,
     pub(crate) voters_alive: usize,
     /// How many more voters may fail before writes stop.
@@ -42,9 +34,9 @@ pub(crate) struct QuorumShape {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RetireShape {
-    pub(crate) before: QuorumShape,
-    pub(crate) after: QuorumShape,
+pub(crate) struct RetireResponse {
+    pub(crate) before: QuorumInfo,
+    pub(crate) after: QuorumInfo,
     /// The log already says that the node is retired, for example because two operators did it at once.
     #[serde(default)]
     pub(crate) is_repeated: bool,
@@ -53,7 +45,7 @@ pub(crate) struct RetireShape {
     pub(crate) asked_node: u64,
 }
 
-impl QuorumShape {
+impl QuorumInfo {
     fn of(standing: &Standing) -> Self {
         let voters_alive = standing.voters.intersection(&standing.alive).count();
         let majority = standing.voters.len() / 2 + 1;
@@ -137,100 +129,25 @@ pub(crate) async fn retire(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
     Json(request): Json<RetireRequest>,
-) -> Result<Json<RetireShape>, Response> {
+) -> Result<Json<RetireResponse>, Response> {
     let node = NodeId(request.node);
     let members = Availability::now(&state, &admin).await;
     let members = members.map_err(unavailable)?;
-    let before = QuorumShape::of(&members.standing);
+    let before = QuorumInfo::of(&members.standing);
     let is_repeated = members.standing.retired.contains(&node);
     let after = without(members, node).map_err(|why| failure(StatusCode::CONFLICT, why))?;
-    let after = QuorumShape::of(&after);
+    let after = QuorumInfo::of(&after);
     if !request.is_dry_run && !is_repeated {
         let retiring = Operation::RetireNode(RetireNode { node });
         admin.propose(retiring).await?;
         tracing::info!(target: "audit", peer = node.0, "a node was retired");
     }
-    Ok(Json(RetireShape {
+    Ok(Json(RetireResponse {
         before,
         after,
         is_repeated,
         asked_node: admin.me.0,
     }))
-}
-
-/// Retires a node, or shows what that would change.
-///
-/// # Errors
-/// When the cluster refuses, or the node does not leave in time.
-pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
-    let body = RetireRequest {
-        node: flags.node,
-        is_dry_run: flags.dry_run,
-    };
-    let shape: RetireShape = client::request(&flags.admin.data, "/retire", Some(&body)).await?;
-    crate::print(&flags.admin, &shape, table)?;
-    if flags.dry_run {
-        return Ok(());
-    }
-    until_gone(&flags.admin, flags.node, shape.asked_node == flags.node).await
-}
-
-/// Waits until the node is no longer a member. `is_asked_node`: the node that is asked is the one that leaves.
-///
-/// # Errors
-/// When it is still a member after a minute.
-async fn until_gone(args: &AdminArgs, node: u64, mut is_asked_node: bool) -> Result<()> {
-    let is_member =
-        |status: &StatusShape| status.voters.contains(&node) || status.learners.contains(&node);
-    let gone = async {
-        loop {
-            match client::request::<(), StatusShape>(&args.data, "/status", None).await {
-                Ok(status) if is_member(&status) => is_asked_node |= status.node == node,
-                Ok(_) => break,
-                // A retired node ends on its own.
-                Err(_) if is_asked_node => {
-                    if socket::connect(&args.data).await.is_err() {
-                        break;
-                    }
-                }
-                Err(error) => return Err(error),
-            }
-            tokio::time::sleep(CHECK_EVERY).await;
-        }
-        Ok(())
-    };
-    match tokio::time::timeout(GONE_WITHIN, gone).await {
-        Ok(gone) => gone.context("waiting until the node is gone"),
-        Err(_) => bail!(
-            "node {node} is retired, but it is still a member after {} s: `yin status` says what the \
-             cluster waits for",
-            GONE_WITHIN.as_secs()
-        ),
-    }
-}
-
-/// `yin retire`.
-fn table(shape: &RetireShape) -> String {
-    let line = |what: &str, quorum: &QuorumShape| {
-        let voters: Vec<String> = quorum.voters.iter().map(u64::to_string).collect();
-        format!(
-            "{what}: voters {} ({} of {} alive), failures it can take: {}",
-            voters.join(", "),
-            quorum.voters_alive,
-            quorum.voters.len(),
-            quorum.failures_left
-        )
-    };
-    let repeated = if shape.is_repeated {
-        "\nit was already retired"
-    } else {
-        ""
-    };
-    format!(
-        "{}\n{}{repeated}",
-        line("before", &shape.before),
-        line("after", &shape.after)
-    )
 }
 
 #[cfg(test)]

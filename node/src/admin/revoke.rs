@@ -16,8 +16,7 @@ use storage::state::SharedView;
 
 use crate::admin::checkup::Availability;
 use crate::admin::server::{self, AdminContext, AdminState, ReadyNode, failure, unavailable};
-use crate::admin::{client, retire, tokens};
-use crate::config::cli::RevokeArgs;
+use crate::admin::{retire, tokens};
 
 const WITHIN: Duration = Duration::from_secs(10);
 
@@ -29,17 +28,17 @@ pub(crate) struct RevokeQuery {
 
 /// What a revocation did, and which ways into the cluster remain.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct RevokeShape {
+pub(crate) struct RevokeResponse {
     /// It was a voter, so its disk has the key of the CA. A former voter's has it too, but is not recognised.
-    was_voter: bool,
+    pub(crate) was_voter: bool,
     /// The ids of the join tokens that were withdrawn.
-    withdrawn_tokens: Vec<String>,
+    pub(crate) withdrawn_tokens: Vec<String>,
     /// The ids of the join tokens that still admit nodes.
-    valid_tokens: Vec<String>,
+    pub(crate) valid_tokens: Vec<String>,
     /// The id under which the holder of the revoked key has joined again, and is still admitted.
-    successor: Option<u64>,
+    pub(crate) successor: Option<u64>,
     /// Members that did not respond. They learn of the revocation when they catch up.
-    unreached: Vec<u64>,
+    pub(crate) unreached: Vec<u64>,
 }
 
 /// Withdraws the join tokens, retires the node and removes it from the membership immediately. From then on
@@ -49,7 +48,7 @@ pub(crate) async fn revoke(
     ReadyNode(admin): ReadyNode,
     Query(RevokeQuery { keep_tokens }): Query<RevokeQuery>,
     Json(node): Json<u64>,
-) -> Result<Json<RevokeShape>, Response> {
+) -> Result<Json<RevokeResponse>, Response> {
     let node = NodeId(node);
     if node == admin.me {
         return Err(failure(
@@ -81,7 +80,7 @@ pub(crate) async fn revoke(
     let standing = &members.standing;
     let unreached = members.unavailable.keys();
     let unreached = unreached.filter(|it| **it != node && !standing.alive.contains(it));
-    Ok(Json(RevokeShape {
+    Ok(Json(RevokeResponse {
         was_voter: standing.voters.contains(&node),
         withdrawn_tokens,
         valid_tokens: tickets.iter().map(|it| tokens::id(&it.token)).collect(),
@@ -145,57 +144,6 @@ fn successor(nodes: &BTreeMap<NodeId, Node>, node: NodeId) -> Option<NodeId> {
     let chain = std::iter::successors(Some(node), |node| nodes.get(node)?.replaced_by);
     let last = chain.take(nodes.len()).last()?;
     (!nodes.get(&last)?.is_retired).then_some(last)
-}
-
-/// Revokes a node, and prints what is left to do. Returns false if its machine may still be a member, or join
-/// again.
-///
-/// # Errors
-/// When the cluster rejects the command.
-pub(crate) async fn run(flags: &RevokeArgs) -> Result<bool> {
-    let path = format!("/revoke?keep_tokens={}", flags.keep_tokens);
-    let done: RevokeShape = client::request(&flags.admin.data, &path, Some(&flags.node)).await?;
-    crate::print(&flags.admin, &done, |done| describe(flags.node, done))?;
-    Ok(done.successor.is_none() && done.valid_tokens.is_empty())
-}
-
-fn describe(node: u64, done: &RevokeShape) -> String {
-    let mut lines = vec![format!(
-        "node {node} is shut out: the other nodes reject its certificate"
-    )];
-    if !done.withdrawn_tokens.is_empty() {
-        lines.push(format!(
-            "These join tokens were withdrawn, because its machine may have one: {}. Create a new one with \
-             `yin token` wherever nodes join automatically",
-            done.withdrawn_tokens.join(", ")
-        ));
-    }
-    lines.push("Left to do:".to_owned());
-    lines.extend(done.successor.map(|successor| {
-        format!(
-            "- Its key was used to join again as node {successor}, which is still admitted. Unless that is \
-             your machine, run `yin revoke {successor}`"
-        )
-    }));
-    lines.extend(done.valid_tokens.iter().map(|id| {
-        format!("- A join token still admits nodes. If the machine had it, run `yin tokens --withdraw {id}`")
-    }));
-    lines.extend(done.unreached.iter().map(|other| {
-        format!("- Node {other} did not respond. It accepts the certificate until it has caught up")
-    }));
-    let has_ca_key = if done.was_voter {
-        "It was a voter, so"
-    } else {
-        "If it ever was a voter,"
-    };
-    lines.push(format!(
-        "- {has_ca_key} its disk has the key of the cluster's CA, which can sign certificates for any node. \
-         Allow only your own machines to reach the cluster port\n\
-         - Replace the other secrets on its machine, which still work: the keys of the bucket and of the \
-         backups, the admin and pprof tokens, the HTTPS key\n\
-         - Check `yin members` for nodes that you do not know. SECURITY.md has the details"
-    ));
-    lines.join("\n")
 }
 
 #[cfg(test)]

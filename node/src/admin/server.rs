@@ -28,19 +28,19 @@ use tokio::sync::{RwLock, watch};
 use tokio_util::sync::CancellationToken;
 use transport::network::{Network, PeerId};
 
-use crate::admin::ineffective::NodeLimits;
 use crate::admin::page::overview::PageState;
-use crate::admin::shapes::{DifferenceShape, ErrorShape, PageShape, VerifyShape};
+use crate::admin::protocol::{DifferenceInfo, ErrorResponse, PageInfo, VerifyResponse};
+use crate::admin::setting_warnings::NodeLimits;
 use crate::admin::{
     backups, blobs, clocks, drain, health, imports, limits, logs, page, retire, revoke, settings,
     show, status, tokens, traces, traffic, transfer,
 };
 use crate::backup::job::Backups;
 use crate::data::bucket::MonitoredBucket;
+use crate::data::cluster_settings::ClusterSettings;
 use crate::data::directory::DataDirectory;
 use crate::membership::observer::Observer;
 use crate::random;
-use crate::serve::settings::ClusterSettings;
 use crate::telemetry::traces::cluster::ClusterTraces;
 
 const WITHIN: Duration = Duration::from_secs(10);
@@ -162,7 +162,7 @@ async fn end_with_node(
 }
 
 pub(crate) fn failure(status: StatusCode, error: impl std::fmt::Display) -> Response {
-    let shape = ErrorShape {
+    let shape = ErrorResponse {
         error: error.to_string(),
     };
     (status, Json(shape)).into_response()
@@ -243,14 +243,14 @@ impl AdminState {
 
     /// Returns where the page for operators is; `None` if the admin port is closed. A wildcard is replaced by
     /// the address in `cluster`, at which the other nodes reach this one.
-    pub(crate) fn page_address(&self, cluster: &str) -> Option<PageShape> {
+    pub(crate) fn page_address(&self, cluster: &str) -> Option<PageInfo> {
         let (mut address, token_file) = self.port.get().cloned()?;
         if address.ip().is_unspecified()
             && let Ok(cluster) = cluster.parse::<SocketAddr>()
         {
             address.set_ip(cluster.ip());
         }
-        Some(PageShape {
+        Some(PageInfo {
             url: format!("http://{address}/"),
             token_file: token_file.display().to_string(),
         })
@@ -364,7 +364,7 @@ fn readable() -> Router<AdminState> {
         .merge(page::routes())
 }
 
-async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyShape>, Response> {
+async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyResponse>, Response> {
     let reading = admin
         .replica
         .read(Consistency::Local, WITHIN)
@@ -375,7 +375,7 @@ async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyShape>, Respon
         .await
         .map_err(unavailable)?
         .map_err(unavailable)?;
-    Ok(Json(VerifyShape {
+    Ok(Json(VerifyResponse {
         node: admin.me.0,
         index,
         users: report.users,
@@ -388,7 +388,7 @@ async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyShape>, Respon
         differences: report
             .differences
             .into_iter()
-            .map(|difference| DifferenceShape {
+            .map(|difference| DifferenceInfo {
                 what: difference.what,
                 stored: difference.stored,
                 recounted: difference.recounted,

@@ -14,14 +14,13 @@ use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
-use crate::admin::backups;
 use crate::admin::config_changes::Differences;
-use crate::admin::ineffective;
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::status::if_readable;
+use crate::admin::{backups, setting_warnings};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
-use crate::serve::settings::UsedSettings;
+use crate::data::cluster_settings::UsedSettings;
 
 const WITHIN: Duration = Duration::from_secs(10);
 /// How long the cluster may take to say what is committed, before an operator gets what this node has.
@@ -29,15 +28,15 @@ const NEWEST_WITHIN: Duration = Duration::from_secs(1);
 
 /// All settings of the cluster, as the asked node uses them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SettingsShape {
+pub(crate) struct SettingsResponse {
     /// Counts the changes of all settings.
     pub(crate) revision: u64,
-    pub(crate) settings: Vec<SettingShape>,
+    pub(crate) settings: Vec<SettingInfo>,
 }
 
 /// One setting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SettingShape {
+pub(crate) struct SettingInfo {
     pub(crate) name: String,
     /// The value that the asked node uses; empty if there is none.
     pub(crate) value: String,
@@ -77,14 +76,14 @@ pub(crate) enum SettingOrigin {
 /// Asks to change settings: all of them or none.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ChangeRequest {
-    pub(crate) edits: Vec<EditShape>,
+    pub(crate) edits: Vec<EditRequest>,
     pub(crate) author: String,
     pub(crate) reason: String,
 }
 
 /// The new value of one setting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct EditShape {
+pub(crate) struct EditRequest {
     /// `NAME`, or `NAME@NODE` for one node only.
     pub(crate) name: String,
     /// Empty: the default holds again.
@@ -95,9 +94,9 @@ pub(crate) struct EditShape {
 
 /// Which nodes use the latest settings.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SpreadShape {
+pub(crate) struct RolloutResponse {
     pub(crate) revision: u64,
-    pub(crate) nodes: Vec<NodeSettingsShape>,
+    pub(crate) nodes: Vec<NodeSettingsInfo>,
     /// What the request changed. `None` if it was no change, or the node runs an older build.
     #[serde(default)]
     pub(crate) changes: Option<Differences>,
@@ -108,7 +107,7 @@ pub(crate) struct SpreadShape {
 
 /// The settings that one node uses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct NodeSettingsShape {
+pub(crate) struct NodeSettingsInfo {
     pub(crate) node: u64,
     pub(crate) is_current: bool,
     /// `None`: it has not read any yet, or did not answer.
@@ -131,7 +130,7 @@ pub(crate) struct HistoryRequest {
 
 /// One change of one setting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RevisionShape {
+pub(crate) struct RevisionInfo {
     pub(crate) revision: u64,
     pub(crate) name: String,
     /// `None`: the default held.
@@ -144,7 +143,7 @@ pub(crate) struct RevisionShape {
     pub(crate) reason: String,
 }
 
-pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsShape>, Response> {
+pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsResponse>, Response> {
     let view = newest_view(&admin).await?;
     let revision = setting::revision(&view).map_err(unavailable)?;
     let stored = setting::stored(&view).map_err(unavailable)?;
@@ -177,16 +176,16 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsSha
         };
         shape
     });
-    let mut settings: Vec<SettingShape> = applied.chain(of_nodes).collect();
+    let mut settings: Vec<SettingInfo> = applied.chain(of_nodes).collect();
     settings.sort_by(|one, other| one.name.cmp(&other.name));
-    Ok(Json(SettingsShape { revision, settings }))
+    Ok(Json(SettingsResponse { revision, settings }))
 }
 
 /// Returns a setting with its default in force.
-fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>) -> SettingShape {
+fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>) -> SettingInfo {
     let its = stored.get(spec.name);
     let value = its.map(|setting| setting.value.clone());
-    SettingShape {
+    SettingInfo {
         name: spec.name.to_owned(),
         value: default.clone(),
         origin: SettingOrigin::Default,
@@ -223,7 +222,7 @@ pub(crate) async fn change(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
     Json(request): Json<ChangeRequest>,
-) -> Result<Json<SpreadShape>, Response> {
+) -> Result<Json<RolloutResponse>, Response> {
     let view = newest_view(&admin).await?;
     let stored = setting::stored(&view).map_err(unavailable)?;
     let ChangeRequest {
@@ -267,12 +266,12 @@ pub(crate) async fn change(
 /// Checks what an operator asks for. A value for all nodes ends those that one node tried before.
 fn edits(
     members: &BTreeSet<NodeId>,
-    asked: &[EditShape],
+    asked: &[EditRequest],
     stored: &BTreeMap<String, Setting>,
 ) -> Result<Vec<SettingEdit>, String> {
     let latest = |name: &str| stored.get(name).map_or(0, |setting| setting.revision);
     let mut edits = BTreeMap::new();
-    for EditShape { name, value, seen } in asked {
+    for EditRequest { name, value, seen } in asked {
         let (setting, node) = setting::split_node(name);
         // What stays as it is needs no check. A rollback has such edits, and perhaps only other builds know the
         // setting, or the node that tried the value has left.
@@ -295,7 +294,7 @@ fn edits(
         let seen = seen.unwrap_or_else(|| latest(name));
         edits.insert(name.clone(), (value, seen));
     }
-    for EditShape { name, .. } in asked {
+    for EditRequest { name, .. } in asked {
         for (_, tried, setting) in canaries(name, stored) {
             let end = (String::new(), setting.revision);
             edits.entry(tried.clone()).or_insert(end);
@@ -323,7 +322,7 @@ fn check_canary(members: &BTreeSet<NodeId>, setting: &str, node: NodeId) -> Resu
 pub(crate) async fn status(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
-) -> Result<Json<SpreadShape>, Response> {
+) -> Result<Json<RolloutResponse>, Response> {
     spread(&state, &admin, None).await
 }
 
@@ -332,7 +331,7 @@ async fn spread(
     state: &AdminState,
     admin: &AdminContext,
     changes: Option<Differences>,
-) -> Result<Json<SpreadShape>, Response> {
+) -> Result<Json<RolloutResponse>, Response> {
     let view = newest_view(admin).await?;
     let revision = setting::revision(&view).map_err(unavailable)?;
     let members = admin.members.borrow().clone();
@@ -344,7 +343,7 @@ async fn spread(
         Ok(UsedSettings {
             revision: used,
             problems,
-        }) => NodeSettingsShape {
+        }) => NodeSettingsInfo {
             node: node.0,
             is_current: used >= Some(revision),
             revision: used,
@@ -356,10 +355,10 @@ async fn spread(
     let why = "it is not alive, and gets the settings when it is back";
     let silent = silent.into_iter();
     let silent = silent.map(|node| without_answer(node, why.to_owned()));
-    let mut nodes: Vec<NodeSettingsShape> = answers.chain(silent).collect();
+    let mut nodes: Vec<NodeSettingsInfo> = answers.chain(silent).collect();
     nodes.sort_by_key(|shape| shape.node);
-    let warnings = if_readable(ineffective::warnings(state, admin)).await;
-    Ok(Json(SpreadShape {
+    let warnings = if_readable(setting_warnings::warnings(state, admin)).await;
+    Ok(Json(RolloutResponse {
         revision,
         nodes,
         changes,
@@ -367,8 +366,8 @@ async fn spread(
     }))
 }
 
-fn without_answer(node: NodeId, error: String) -> NodeSettingsShape {
-    NodeSettingsShape {
+fn without_answer(node: NodeId, error: String) -> NodeSettingsInfo {
+    NodeSettingsInfo {
         node: node.0,
         is_current: false,
         revision: None,
@@ -381,7 +380,7 @@ fn without_answer(node: NodeId, error: String) -> NodeSettingsShape {
 pub(crate) async fn history(
     ReadyNode(admin): ReadyNode,
     Json(request): Json<HistoryRequest>,
-) -> Result<Json<Vec<RevisionShape>>, Response> {
+) -> Result<Json<Vec<RevisionInfo>>, Response> {
     let view = newest_view(&admin).await?;
     let latest = setting::revision(&view).map_err(unavailable)?;
     let newer = usize::try_from(latest.saturating_sub(request.after)).unwrap_or(usize::MAX);
@@ -397,7 +396,7 @@ pub(crate) async fn history(
         Some(asked) => name == asked || setting::split_node(name).0 == asked,
     };
     let changes = changes.into_iter().filter(|change| is_asked(&change.name));
-    let shapes = changes.take(request.limit).map(|change| RevisionShape {
+    let shapes = changes.take(request.limit).map(|change| RevisionInfo {
         revision: change.revision,
         name: change.name,
         old: change.old,
@@ -448,7 +447,7 @@ mod tests {
         });
         let stored: BTreeMap<String, Setting> = stored.into();
         let ask = |name: &str, value: &str| {
-            let asked = EditShape {
+            let asked = EditRequest {
                 name: name.to_owned(),
                 value: value.to_owned(),
                 seen: None,

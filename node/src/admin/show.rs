@@ -17,8 +17,6 @@ use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::server::{ReadyNode, failure, unavailable};
-use crate::admin::{client, table};
-use crate::config::cli::show::{ShowArgs, ShowCommand};
 
 const WITHIN: Duration = Duration::from_secs(10);
 /// How many messages of a conversation are listed.
@@ -29,13 +27,13 @@ const SECRET: [&str; 2] = ["AccountOf", "Founded"];
 /// What to show.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ShowRequest {
-    subject: ShowSubject,
-    is_local: bool,
+    pub(crate) subject: ShowSubject,
+    pub(crate) is_local: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum ShowSubject {
+pub(crate) enum ShowSubject {
     User(u64),
     UserNamed(String),
     Video(u64),
@@ -49,79 +47,79 @@ enum ShowSubject {
 
 /// What was found.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ShowShape {
+pub(crate) struct ShowResponse {
     /// The log index of the state.
-    index: u64,
+    pub(crate) index: u64,
     #[serde(flatten)]
-    found: FoundShape,
+    pub(crate) found: FoundRecord,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum FoundShape {
-    User(StoredUserShape),
-    Video(StoredVideoShape),
-    Conversation(ConversationShape),
-    Records(RecordsShape),
+pub(crate) enum FoundRecord {
+    User(StoredUser),
+    Video(StoredVideo),
+    Conversation(ConversationInfo),
+    Records(RecordList),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct StoredUserShape {
-    id: u64,
-    name: String,
-    registered_ms: u64,
-    follow_count: u64,
-    follower_count: u64,
+pub(crate) struct StoredUser {
+    pub(crate) id: u64,
+    pub(crate) name: String,
+    pub(crate) registered_ms: u64,
+    pub(crate) follow_count: u64,
+    pub(crate) follower_count: u64,
     /// Likes that the user's videos received.
-    total_favorited: u64,
-    work_count: u64,
-    favorite_count: u64,
+    pub(crate) total_favorited: u64,
+    pub(crate) work_count: u64,
+    pub(crate) favorite_count: u64,
     /// Logins that have not expired.
-    session_count: u32,
+    pub(crate) session_count: u32,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct StoredVideoShape {
-    id: u64,
-    author: u64,
-    title: String,
-    published_ms: u64,
-    favorite_count: u64,
-    comment_count: u64,
-    video: BlobShape,
-    cover: BlobShape,
+pub(crate) struct StoredVideo {
+    pub(crate) id: u64,
+    pub(crate) author: u64,
+    pub(crate) title: String,
+    pub(crate) published_ms: u64,
+    pub(crate) favorite_count: u64,
+    pub(crate) comment_count: u64,
+    pub(crate) video: BlobInfo,
+    pub(crate) cover: BlobInfo,
 }
 
 /// A file in the bucket.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct BlobShape {
-    key: String,
-    bytes: u64,
-    content_type: String,
+pub(crate) struct BlobInfo {
+    pub(crate) key: String,
+    pub(crate) bytes: u64,
+    pub(crate) content_type: String,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct ConversationShape {
-    users: [u64; 2],
-    message_count: u64,
+pub(crate) struct ConversationInfo {
+    pub(crate) users: [u64; 2],
+    pub(crate) message_count: u64,
     /// The last ones, without their texts.
-    messages: Vec<StoredMessageShape>,
+    pub(crate) messages: Vec<StoredMessage>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct StoredMessageShape {
+pub(crate) struct StoredMessage {
     /// Counted from 1 in each conversation.
-    number: u64,
-    id: u64,
-    from: u64,
-    created_ms: u64,
+    pub(crate) number: u64,
+    pub(crate) id: u64,
+    pub(crate) from: u64,
+    pub(crate) created_ms: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct RecordsShape {
+pub(crate) struct RecordList {
     /// Keys and values as text.
-    list: Vec<[String; 2]>,
-    has_more: bool,
+    pub(crate) list: Vec<[String; 2]>,
+    pub(crate) has_more: bool,
 }
 
 /// The status and the reason of an answer that shows nothing.
@@ -133,43 +131,10 @@ impl From<Fault> for NotShown {
     }
 }
 
-/// # Errors
-/// When there is no such record, or the node does not answer.
-pub(crate) async fn run(command: ShowCommand) -> Result<()> {
-    let (args, request) = request(command);
-    let shown: ShowShape = client::request(&args.admin.data, "/show", Some(&request)).await?;
-    crate::print(&args.admin, &shown, table)
-}
-
-/// Returns the flags of a command that all of them have, and its request.
-fn request(command: ShowCommand) -> (ShowArgs, ShowRequest) {
-    let (args, subject) = match command {
-        ShowCommand::User { args, user, name } => {
-            let by_id = || ShowSubject::User(user.expect("clap wants an id or a name"));
-            (args, name.map_or_else(by_id, ShowSubject::UserNamed))
-        }
-        ShowCommand::Video { args, video } => (args, ShowSubject::Video(video)),
-        ShowCommand::Conversation { args, user, other } => {
-            (args, ShowSubject::Conversation(user, other))
-        }
-        ShowCommand::Key {
-            args,
-            kind,
-            parts,
-            limit,
-        } => {
-            let limit = usize::from(limit);
-            (args, ShowSubject::Records { kind, parts, limit })
-        }
-    };
-    let is_local = args.local;
-    (args, ShowRequest { subject, is_local })
-}
-
 pub(crate) async fn show(
     ReadyNode(admin): ReadyNode,
     Json(request): Json<ShowRequest>,
-) -> Result<Json<ShowShape>, Response> {
+) -> Result<Json<ShowResponse>, Response> {
     let ShowRequest { subject, is_local } = request;
     let reading = if is_local {
         let reading = admin.replica.read(Consistency::Local, WITHIN).await;
@@ -182,26 +147,26 @@ pub(crate) async fn show(
     let index = reading.position.index;
     let finding = tokio::task::spawn_blocking(move || find(&reading.view, subject));
     match finding.await.map_err(unavailable)? {
-        Ok(found) => Ok(Json(ShowShape { index, found })),
+        Ok(found) => Ok(Json(ShowResponse { index, found })),
         Err(NotShown(status, why)) => Err(failure(status, why)),
     }
 }
 
-fn find(view: &impl View, subject: ShowSubject) -> Result<FoundShape, NotShown> {
+fn find(view: &impl View, subject: ShowSubject) -> Result<FoundRecord, NotShown> {
     match subject {
-        ShowSubject::User(id) => stored_user(view, UserId(id)).map(FoundShape::User),
+        ShowSubject::User(id) => stored_user(view, UserId(id)).map(FoundRecord::User),
         ShowSubject::UserNamed(name) => {
             let account = user::account(view, &name)?;
             let account = account.ok_or_else(|| missing(format!("user with the name {name:?}")))?;
-            stored_user(view, account.id).map(FoundShape::User)
+            stored_user(view, account.id).map(FoundRecord::User)
         }
-        ShowSubject::Video(id) => stored_video(view, VideoId(id)).map(FoundShape::Video),
+        ShowSubject::Video(id) => stored_video(view, VideoId(id)).map(FoundRecord::Video),
         ShowSubject::Conversation(one, other) => {
             let users = [one.min(other), one.max(other)];
-            conversation(view, users).map(FoundShape::Conversation)
+            conversation(view, users).map(FoundRecord::Conversation)
         }
         ShowSubject::Records { kind, parts, limit } => {
-            records(view, &kind, &parts, limit).map(FoundShape::Records)
+            records(view, &kind, &parts, limit).map(FoundRecord::Records)
         }
     }
 }
@@ -210,12 +175,12 @@ fn missing(what: String) -> NotShown {
     NotShown(StatusCode::NOT_FOUND, format!("there is no {what}"))
 }
 
-fn stored_user(view: &impl View, user: UserId) -> Result<StoredUserShape, NotShown> {
+fn stored_user(view: &impl View, user: UserId) -> Result<StoredUser, NotShown> {
     let record = view.read(&key::UserById { user })?;
     let record = record.ok_or_else(|| missing(format!("user {user}")))?;
     let counts = view.read(&key::UserCount { user })?.unwrap_or_default();
     let account = view.read(&key::AccountOf { user })?;
-    Ok(StoredUserShape {
+    Ok(StoredUser {
         id: user.0,
         name: record.name,
         registered_ms: record.registered.0,
@@ -228,16 +193,16 @@ fn stored_user(view: &impl View, user: UserId) -> Result<StoredUserShape, NotSho
     })
 }
 
-fn stored_video(view: &impl View, video: VideoId) -> Result<StoredVideoShape, NotShown> {
+fn stored_video(view: &impl View, video: VideoId) -> Result<StoredVideo, NotShown> {
     let record = view.read(&key::VideoById { video })?;
     let record = record.ok_or_else(|| missing(format!("video {video}")))?;
     let counts = view.read(&key::VideoCount { video })?.unwrap_or_default();
-    let blob = |blob: BlobRef| BlobShape {
+    let blob = |blob: BlobRef| BlobInfo {
         key: blob.key,
         bytes: blob.bytes,
         content_type: blob.content_type,
     };
-    Ok(StoredVideoShape {
+    Ok(StoredVideo {
         id: video.0,
         author: record.author.0,
         title: record.title,
@@ -249,7 +214,7 @@ fn stored_video(view: &impl View, video: VideoId) -> Result<StoredVideoShape, No
     })
 }
 
-fn conversation(view: &impl View, users: [u64; 2]) -> Result<ConversationShape, NotShown> {
+fn conversation(view: &impl View, users: [u64; 2]) -> Result<ConversationInfo, NotShown> {
     let [low, high] = users.map(UserId);
     let head = view.read(&key::ConversationOf { low, high })?;
     let head = head.ok_or_else(|| missing(format!("conversation of {low} and {high}")))?;
@@ -260,14 +225,14 @@ fn conversation(view: &impl View, users: [u64; 2]) -> Result<ConversationShape, 
     let stored = view.read_many(keys)?;
     let messages = numbers.zip(stored).filter_map(|(number, message)| {
         let message = message?;
-        Some(StoredMessageShape {
+        Some(StoredMessage {
             number,
             id: message.id.0,
             from: message.from.0,
             created_ms: message.created.0,
         })
     });
-    Ok(ConversationShape {
+    Ok(ConversationInfo {
         users,
         message_count: head.messages,
         messages: messages.collect(),
@@ -279,7 +244,7 @@ fn records(
     kind: &str,
     parts: &[String],
     limit: usize,
-) -> Result<RecordsShape, NotShown> {
+) -> Result<RecordList, NotShown> {
     let wrong = |why| NotShown(StatusCode::BAD_REQUEST, why);
     let mut rows = key::TABLE.iter();
     let Some(row) = rows.find(|row| row.name.eq_ignore_ascii_case(kind)) else {
@@ -303,78 +268,5 @@ fn records(
     }
     let has_more = list.len() > limit;
     list.truncate(limit);
-    Ok(RecordsShape { list, has_more })
-}
-
-fn table(shown: &ShowShape) -> String {
-    let mut text = match &shown.found {
-        FoundShape::User(user) => table::table([
-            ["user".to_owned(), user.id.to_string()],
-            ["name".to_owned(), user.name.clone()],
-            ["registered".to_owned(), time(user.registered_ms)],
-            ["follows".to_owned(), user.follow_count.to_string()],
-            ["followers".to_owned(), user.follower_count.to_string()],
-            ["videos".to_owned(), user.work_count.to_string()],
-            [
-                "likes received".to_owned(),
-                user.total_favorited.to_string(),
-            ],
-            ["likes given".to_owned(), user.favorite_count.to_string()],
-            ["logins".to_owned(), user.session_count.to_string()],
-        ]),
-        FoundShape::Video(video) => table::table([
-            ["video".to_owned(), video.id.to_string()],
-            ["title".to_owned(), video.title.clone()],
-            ["author".to_owned(), format!("user {}", video.author)],
-            ["published".to_owned(), time(video.published_ms)],
-            ["likes".to_owned(), video.favorite_count.to_string()],
-            ["comments".to_owned(), video.comment_count.to_string()],
-            ["file".to_owned(), blob(&video.video)],
-            ["cover".to_owned(), blob(&video.cover)],
-        ]),
-        FoundShape::Conversation(conversation) => messages(conversation),
-        FoundShape::Records(records) if records.list.is_empty() => "no such record".to_owned(),
-        FoundShape::Records(records) => {
-            let lines = records
-                .list
-                .iter()
-                .map(|[key, value]| format!("{key}\n  {value}"));
-            let mut lines: Vec<String> = lines.collect();
-            if records.has_more {
-                lines.push("there are more: name more parts of the key, or set --limit".to_owned());
-            }
-            lines.join("\n")
-        }
-    };
-    text.push_str(&format!("\nas of log index {}", shown.index));
-    text
-}
-
-fn messages(conversation: &ConversationShape) -> String {
-    let [low, high] = conversation.users;
-    let header = ["message", "id", "from", "sent"].map(str::to_owned);
-    let rows = conversation.messages.iter().map(|message| {
-        [
-            message.number.to_string(),
-            message.id.to_string(),
-            format!("user {}", message.from),
-            time(message.created_ms),
-        ]
-    });
-    let count = conversation.message_count;
-    let rows = table::table(std::iter::once(header).chain(rows));
-    format!("users {low} and {high}: {count} messages. The last ones:\n{rows}")
-}
-
-fn blob(blob: &BlobShape) -> String {
-    format!("{}, {} bytes, {}", blob.content_type, blob.bytes, blob.key)
-}
-
-/// Formats a time of the log, in UTC.
-fn time(ms: u64) -> String {
-    let time = i64::try_from(ms).map(jiff::Timestamp::from_millisecond);
-    match time {
-        Ok(Ok(time)) => time.to_string(),
-        Ok(Err(_)) | Err(_) => format!("{ms} ms after 1970"),
-    }
+    Ok(RecordList { list, has_more })
 }

@@ -9,11 +9,11 @@ use raft::role_reason;
 use storage::breaker::BreakerStatus;
 use transport::network::PeerId;
 
+use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::server::{AdminContext, AdminState, ReadyNode};
-use crate::admin::shapes::{MemberShape, StatusShape};
-use crate::admin::{blobs, clocks, ineffective};
+use crate::admin::{blobs, clocks, setting_warnings};
 use crate::data::disk_space;
-use crate::serve::gossip_reporter::role_name;
+use crate::membership::observer::role_name;
 
 /// Returns the members and the nodes in gossip, except `retired` ones that are silent. Gossip forgets a dead
 /// node after 15 minutes, but its vote still counts.
@@ -47,7 +47,7 @@ pub(crate) async fn if_readable<T: Default>(reading: impl Future<Output = anyhow
 pub(crate) async fn show(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
-) -> Json<StatusShape> {
+) -> Json<StatusResponse> {
     let status = admin.replica.status();
     let standing = if_readable(admin.observer.standing()).await;
     let members = present(&admin, &standing.retired);
@@ -60,7 +60,7 @@ pub(crate) async fn show(
     let survey = admin.replica.survey();
     let options = admin.settings.used().backup.clone();
     let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
-    let mut shape = StatusShape {
+    let mut shape = StatusResponse {
         cluster_id: admin.cluster_id.clone(),
         node: admin.me.0,
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -100,13 +100,13 @@ pub(crate) async fn show(
     shape.warnings.extend(backups.warnings);
     shape.warnings.extend(clocks::warnings(&survey));
     shape.warnings.extend(warnings_of_node(&admin));
-    let of_settings = if_readable(ineffective::warnings(&state, &admin)).await;
+    let of_settings = if_readable(setting_warnings::warnings(&state, &admin)).await;
     shape.warnings.extend(of_settings);
     Json(shape)
 }
 
 /// Returns what an operator should know of the cluster, most urgent first.
-fn warnings_of_cluster(status: &StatusShape, members: &MemberList) -> Vec<String> {
+fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<String> {
     let mut warnings = Vec::new();
     if status.leader.is_none() {
         warnings.push(
@@ -204,13 +204,13 @@ fn warnings_of_damage(admin: &AdminContext) -> Vec<String> {
     }
 }
 
-pub(crate) async fn members(ReadyNode(admin): ReadyNode) -> Json<Vec<MemberShape>> {
+pub(crate) async fn members(ReadyNode(admin): ReadyNode) -> Json<Vec<MemberInfo>> {
     let retired = if_readable(admin.observer.retired()).await;
     let members = present(&admin, &retired);
     let survey = admin.replica.survey();
     let shapes = members
         .values()
-        .map(|member| MemberShape {
+        .map(|member| MemberInfo {
             node: member.peer.0,
             is_alive: member.is_alive,
             role: member.report.role.clone(),

@@ -13,17 +13,12 @@ use raft::clock::{Clock as _, SystemClock};
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::client;
 use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
-use crate::admin::table::table as text_table;
-use crate::config::cli::TrafficArgs;
 
 const WITHIN: Duration = Duration::from_secs(10);
 const HOUR_S: u64 = 3_600;
 /// How many countries, regions and cities are listed.
 const LISTED: usize = 20;
-/// Characters of the longest bar.
-const BAR_WIDTH: u64 = 40;
 
 #[derive(Debug, Deserialize)]
 #[serde(default)]
@@ -34,7 +29,7 @@ pub(crate) struct TrafficQuery {
 
 /// How many feeds clients got, summed over all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TrafficShape {
+pub(crate) struct TrafficResponse {
     /// IANA name of the time zone of all hours (`api.time_zone`).
     pub(crate) time_zone: String,
     pub(crate) total: u64,
@@ -43,16 +38,16 @@ pub(crate) struct TrafficShape {
     /// Feeds for places that are not counted apart.
     pub(crate) other: u64,
     /// Every hour, oldest first.
-    pub(crate) hours: Vec<HourShape>,
+    pub(crate) hours: Vec<HourInfo>,
     /// The first 20, most feeds first. The same holds for the next two.
-    pub(crate) countries: Vec<PlaceShape>,
-    pub(crate) regions: Vec<PlaceShape>,
-    pub(crate) cities: Vec<PlaceShape>,
+    pub(crate) countries: Vec<PlaceInfo>,
+    pub(crate) regions: Vec<PlaceInfo>,
+    pub(crate) cities: Vec<PlaceInfo>,
 }
 
 /// The feeds of one hour.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct HourShape {
+pub(crate) struct HourInfo {
     /// When it began, e.g. `2026-12-22T15:00+08:00`.
     pub(crate) start: String,
     pub(crate) feeds: u64,
@@ -60,7 +55,7 @@ pub(crate) struct HourShape {
 
 /// The feeds of a country, a region or a city.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PlaceShape {
+pub(crate) struct PlaceInfo {
     pub(crate) country: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) region: String,
@@ -75,19 +70,11 @@ impl Default for TrafficQuery {
     }
 }
 
-/// # Errors
-/// When the node does not answer.
-pub(crate) async fn run(flags: &TrafficArgs) -> Result<()> {
-    let path = format!("/traffic?days={}", flags.days);
-    let traffic: TrafficShape = client::request(&flags.admin.data, &path, None::<&()>).await?;
-    crate::print(&flags.admin, &traffic, table)
-}
-
 pub(crate) async fn show(
     State(state): State<AdminState>,
     Query(query): Query<TrafficQuery>,
     ReadyNode(admin): ReadyNode,
-) -> Result<Json<TrafficShape>, Response> {
+) -> Result<Json<TrafficResponse>, Response> {
     let hours = query.days.saturating_mul(24);
     if hours == 0 || hours > KEPT_HOURS {
         let why = "`days` must be 1 to 30: older sums are deleted";
@@ -101,19 +88,24 @@ pub(crate) async fn show(
     let read = move || traffic::since(&view, first);
     let summary = tokio::task::spawn_blocking(read).await;
     let summary = summary.map_err(unavailable)?.map_err(unavailable)?;
-    Ok(Json(shape(&summary, first, present, &zone)))
+    Ok(Json(summarize(&summary, first, present, &zone)))
 }
 
-fn shape(summary: &TrafficSummary, first: u64, present: u64, zone: &TimeZone) -> TrafficShape {
+pub(crate) fn summarize(
+    summary: &TrafficSummary,
+    first: u64,
+    present: u64,
+    zone: &TimeZone,
+) -> TrafficResponse {
     // The clock of another node may be ahead.
     let newest = summary.hours.keys().next_back();
     let last = newest.map_or(present, |newest| present.max(*newest));
-    let hours = (first..=last).map(|hour| HourShape {
+    let hours = (first..=last).map(|hour| HourInfo {
         start: local(hour, zone),
         feeds: summary.hours.get(&hour).copied().unwrap_or(0),
     });
     let traffic = &summary.traffic;
-    TrafficShape {
+    TrafficResponse {
         time_zone: zone.iana_name().unwrap_or_default().to_owned(),
         total: traffic.total,
         unknown: traffic.unknown,
@@ -140,7 +132,7 @@ fn local(hour: u64, zone: &TimeZone) -> String {
 }
 
 /// Sums places that are the same after `part`, and returns those with most feeds.
-fn ranked(places: &BTreeMap<Place, u64>, part: impl Fn(&Place) -> Place) -> Vec<PlaceShape> {
+fn ranked(places: &BTreeMap<Place, u64>, part: impl Fn(&Place) -> Place) -> Vec<PlaceInfo> {
     let mut sums: BTreeMap<Place, u64> = BTreeMap::new();
     for (place, feeds) in places {
         *sums.entry(part(place)).or_default() += feeds;
@@ -148,137 +140,11 @@ fn ranked(places: &BTreeMap<Place, u64>, part: impl Fn(&Place) -> Place) -> Vec<
     let mut ranked: Vec<(Place, u64)> = sums.into_iter().collect();
     ranked.sort_by_key(|(_, feeds)| std::cmp::Reverse(*feeds));
     let listed = ranked.into_iter().take(LISTED);
-    let shapes = listed.map(|(place, feeds)| PlaceShape {
+    let shapes = listed.map(|(place, feeds)| PlaceInfo {
         country: place.country,
         region: place.region,
         city: place.city,
         feeds,
     });
     shapes.collect()
-}
-
-/// Draws a bar for each hour of the day, and lists the cities with most feeds.
-fn table(traffic: &TrafficShape) -> String {
-    let mut by_time: BTreeMap<&str, u64> = BTreeMap::new();
-    for hour in &traffic.hours {
-        // `15:00` in `2026-12-22T15:00+08:00`
-        let time = hour.start.get(11..16).unwrap_or(&hour.start);
-        *by_time.entry(time).or_default() += hour.feeds;
-    }
-    let most = by_time.values().copied().max().unwrap_or(0);
-    let bars = by_time.iter();
-    let bars = bars.map(|(time, feeds)| [(*time).to_owned(), feeds.to_string(), bar(*feeds, most)]);
-    let days = (traffic.hours.len() / 24).max(1);
-    let mut text = format!(
-        "{} feeds in {days} day{}, by hour in {}\n{}",
-        traffic.total,
-        if days == 1 { "" } else { "s" },
-        traffic.time_zone,
-        text_table(bars),
-    );
-    if traffic.total == 0 {
-        return text;
-    }
-    let cities = traffic.cities.iter();
-    let mut rows: Vec<[String; 2]> = cities.map(|it| [name(it), it.feeds.to_string()]).collect();
-    let listed: u64 = traffic.cities.iter().map(|it| it.feeds).sum();
-    let rest = traffic.total.saturating_sub(listed + traffic.unknown);
-    for (name, feeds) in [("other places", rest), ("unknown", traffic.unknown)] {
-        if feeds > 0 {
-            rows.push([name.to_owned(), feeds.to_string()]);
-        }
-    }
-    text.push_str("\n\n");
-    text.push_str(&text_table(rows));
-    if traffic.unknown == traffic.total {
-        text.push_str(
-            "\nnote: no place is known. Give each node city data: see `admin.city_data` in yin.toml",
-        );
-    }
-    text
-}
-
-/// Returns the parts of the name that are known, the smallest first: `Jinan, Shandong, CN`.
-fn name(place: &PlaceShape) -> String {
-    let parts = [&place.city, &place.region, &place.country].map(String::as_str);
-    let known = parts.into_iter().filter(|part| !part.is_empty());
-    known.collect::<Vec<_>>().join(", ")
-}
-
-/// Returns a bar that is as long as `feeds` compared with `most`. It is empty only for none.
-fn bar(feeds: u64, most: u64) -> String {
-    let scaled = feeds.saturating_mul(BAR_WIDTH).div_ceil(most.max(1));
-    "█".repeat(usize::try_from(scaled).unwrap_or(0))
-}
-
-#[cfg(test)]
-mod tests {
-    use expect_test::expect;
-    use model::traffic::Traffic;
-
-    use super::*;
-
-    fn summary() -> TrafficSummary {
-        let place = |country: &str, region: &str, city: &str| Place {
-            country: country.to_owned(),
-            region: region.to_owned(),
-            city: city.to_owned(),
-        };
-        let places = [
-            (place("CN", "Shandong", "Jinan"), 30),
-            (place("CN", "Shandong", "Yantai"), 10),
-            (place("FR", "", "Lyon"), 35),
-        ];
-        TrafficSummary {
-            hours: [(1, 20), (22, 60)].into(),
-            traffic: Traffic {
-                total: 80,
-                unknown: 3,
-                other: 2,
-                places: places.into(),
-            },
-        }
-    }
-
-    #[test]
-    fn places_are_summed_and_hours_are_local() {
-        let zone = TimeZone::get("Asia/Kolkata").unwrap();
-        let shape = shape(&summary(), 0, 21, &zone);
-        assert_eq!(shape.hours.len(), 23, "one clock is ahead");
-        assert_eq!(shape.hours[1].start, "1970-01-01T06:30+05:30");
-        assert_eq!(shape.hours[1].feeds, 20);
-        let countries = shape.countries.iter();
-        let countries: Vec<_> = countries.map(|it| (name(it), it.feeds)).collect();
-        assert_eq!(countries, [("CN".to_owned(), 40), ("FR".to_owned(), 35)]);
-        assert_eq!(name(&shape.regions[0]), "Shandong, CN");
-        assert_eq!(name(&shape.cities[0]), "Lyon, FR");
-    }
-
-    #[test]
-    fn the_chart_has_a_row_for_each_hour_of_the_day() {
-        let shape = shape(&summary(), 0, 23, &TimeZone::UTC);
-        let text = table(&shape);
-        let rows = text.lines().filter(|line| !line.ends_with(":00  0"));
-        let rows: Vec<&str> = rows.collect();
-        expect![[r#"
-            80 feeds in 1 day, by hour in UTC
-            01:00  20  ██████████████
-            22:00  60  ████████████████████████████████████████
-
-            Lyon, FR              35
-            Jinan, Shandong, CN   30
-            Yantai, Shandong, CN  10
-            other places          2
-            unknown               3"#]]
-        .assert_eq(&rows.join("\n"));
-        assert_eq!(text.matches(":00 ").count(), 24, "{text}");
-    }
-
-    #[test]
-    fn without_city_data_the_chart_says_what_to_do() {
-        let mut shape = shape(&TrafficSummary::default(), 0, 23, &TimeZone::UTC);
-        assert!(!table(&shape).contains("city_data"));
-        (shape.total, shape.unknown) = (5, 5);
-        assert!(table(&shape).contains("city_data"));
-    }
 }

@@ -8,10 +8,8 @@ use axum::response::Response;
 use model::id::NodeId;
 
 use crate::admin::checkup::Availability;
-use crate::admin::client;
+use crate::admin::protocol::TransferRequest;
 use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
-use crate::admin::shapes::TransferRequest;
-use crate::config::cli::TransferArgs;
 
 /// How long the asked node may take to learn of the new leader.
 const KNOWN_WITHIN: Duration = Duration::from_secs(3);
@@ -35,20 +33,6 @@ pub(crate) async fn transfer(
     Err(unavailable(format!(
         "node {to} did not become the leader: `yin status` shows which node did"
     )))
-}
-
-/// Runs `yin transfer`.
-///
-/// # Errors
-/// When the target cannot lead, or another node took over.
-pub(crate) async fn run(flags: &TransferArgs) -> anyhow::Result<()> {
-    let body = TransferRequest { to: flags.to };
-    // An older build may respond before it knows the leader.
-    let leader: Option<u64> = client::request(&flags.admin.data, "/transfer", Some(&body)).await?;
-    crate::print(&flags.admin, &leader, |leader| match leader {
-        Some(leader) => format!("node {leader} leads"),
-        None => "leadership is on its way".to_owned(),
-    })
 }
 
 /// The leader stops accepting writes when the transfer begins. If the target cannot take over, they wait for an

@@ -19,9 +19,9 @@ use anyhow::{Result, ensure};
 use model::timeline::{Timeline, TimelineId};
 
 use crate::backup::archive::Segment;
-use crate::backup::location::is_cluster_id;
 use crate::backup::manifest::{self, BackupManifest, calendar_time};
 use crate::backup::store::BackupStore;
+use crate::config::backup_location::is_cluster_id;
 
 pub(crate) const BACKUPS: &str = "backups";
 pub(crate) const BEGUN: &str = "begun";

@@ -1,20 +1,19 @@
 //! Proves that a backup can be restored: restores it beside a running node, asks the restored cluster, and
 //! deletes it again. It has no bucket, so it cannot change the videos.
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use serde::Deserialize;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
-use crate::admin::client;
-use crate::admin::shapes::VerifyShape;
 use crate::backup::founder::Restored;
-use crate::backup::location::BackupLocation;
 use crate::backup::plan::Selection;
 use crate::backup::restore::{self, RestoreOrder, RestoreSource, Videos};
 use crate::backup::source::BackupSource;
+use crate::config::backup_location::BackupLocation;
 use crate::data::directory::is_there;
 
 /// Tells a node that it is part of a drill, and makes no backups.
@@ -25,7 +24,7 @@ pub(crate) const ON_DEMAND: &str = "restore-test";
 const LOG: &str = "drill.log";
 /// A busy machine is no reason to call a backup bad.
 const READY_WITHIN: Duration = Duration::from_secs(300);
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const ASK_EVERY: Duration = Duration::from_millis(250);
 /// Any free port of this machine, which no other machine reaches.
 const ANY_PORT: &str = "127.0.0.1:0";
 /// No S3 server listens there.
@@ -33,6 +32,16 @@ const NO_SERVER: &str = "http://127.0.0.1:1";
 const LAST_LINES: usize = 5;
 /// Leads to the running program even if its file was replaced meanwhile.
 const THIS_PROGRAM: &str = "/proc/self/exe";
+
+/// The fields of `yin verify --output json` that a drill compares.
+#[derive(Deserialize)]
+struct Recount {
+    users: u64,
+    videos: u64,
+    comments: u64,
+    messages: u64,
+    difference_count: u64,
+}
 
 /// A folder in a data directory that is removed in the end.
 struct DrillFolder {
@@ -161,7 +170,7 @@ async fn rehearse_in(
     if is_drill {
         let found = ask_restored(path).await?;
         compare(&found, &restored)?;
-        if let Ok(live) = client::recount::<VerifyShape>(data, "/verify").await {
+        if let Ok(live) = recount(data).await {
             compare_with_running(&found, &live)?;
         }
     }
@@ -169,14 +178,12 @@ async fn rehearse_in(
 }
 
 /// Starts the restored node and lets it recount its state.
-async fn ask_restored(data: &Path) -> Result<VerifyShape> {
+async fn ask_restored(data: &Path) -> Result<Recount> {
     let log = data.join(LOG);
     let mut node = start(data, &log)?;
     let began = Instant::now();
     loop {
-        if let Ok(readiness) = client::readiness(data).await
-            && readiness.ready
-        {
+        if query(data, &["status", "--ready"]).await?.status.success() {
             break;
         }
         let ended = node.try_wait().context("watching the restored node")?;
@@ -188,9 +195,27 @@ async fn ask_restored(data: &Path) -> Result<VerifyShape> {
         }
         sleep(ASK_EVERY).await;
     }
-    let found = client::recount(data, "/verify").await;
+    let found = recount(data).await;
     node.kill().await.context("ending the restored node")?;
     found
+}
+
+/// Runs `yin verify` on the node in `data`.
+async fn recount(data: &Path) -> Result<Recount> {
+    // The exit code is 1 both for errors and for wrong counters. Only the latter come with a report.
+    let output = query(data, &["verify", "--output", "json"]).await?;
+    serde_json::from_slice(&output.stdout).with_context(|| {
+        let error = String::from_utf8_lossy(&output.stderr);
+        format!("`yin verify` failed: {}", error.trim())
+    })
+}
+
+/// Runs a `yin` command against the node in `data`. The command has its own timeout.
+async fn query(data: &Path, arguments: &[&str]) -> Result<Output> {
+    let mut command = Command::new(THIS_PROGRAM);
+    command.arg0("yin").args(arguments).arg("--data").arg(data);
+    let output = command.kill_on_drop(true).output().await;
+    output.with_context(|| format!("running `yin {}`", arguments.join(" ")))
 }
 
 fn start(data: &Path, log: &Path) -> Result<Child> {
@@ -220,7 +245,7 @@ fn start(data: &Path, log: &Path) -> Result<Child> {
 }
 
 /// Compares what the restored node counted with what was counted before its start.
-fn compare(found: &VerifyShape, restored: &Restored) -> Result<()> {
+fn compare(found: &Recount, restored: &Restored) -> Result<()> {
     let report = &restored.report;
     let counted = [found.users, found.videos, found.comments, found.messages];
     let expected = [
@@ -239,7 +264,7 @@ fn compare(found: &VerifyShape, restored: &Restored) -> Result<()> {
 }
 
 /// Users, videos and messages are never deleted, so the running cluster has at least as many.
-fn compare_with_running(found: &VerifyShape, live: &VerifyShape) -> Result<()> {
+fn compare_with_running(found: &Recount, live: &Recount) -> Result<()> {
     let nouns = [
         ("users", found.users, live.users),
         ("videos", found.videos, live.videos),

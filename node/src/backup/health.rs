@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::catalog::Moment;
 use crate::backup::manifest::{self, calendar_time};
-use crate::backup::options::BackupOptions;
+use crate::config::backups::BackupOptions;
 
 /// Backups and archiving are overdue when they have missed this many intervals.
 const MISSED: u64 = 2;

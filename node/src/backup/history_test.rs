@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use clap::Parser as _;
 use harness::rng::Rng;
 use model::command::{Operation, Reply, RequestId};
 use model::id::{NodeId, UserId};
@@ -27,9 +26,7 @@ use tokio::sync::watch;
 use transport::memory::{Hub, address_of};
 use transport::network::PeerId;
 
-use crate::backup::location::BackupLocation;
 use crate::backup::make::{self, BackupOrder};
-use crate::backup::options::BackupOptions;
 use crate::backup::ownership::NotOwner;
 use crate::backup::plan::Selection;
 use crate::backup::restore::{self, RestoreOrder, RestoreSource, Videos};
@@ -37,13 +34,14 @@ use crate::backup::retention::Retention;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupAccess;
 use crate::backup::tasks;
-use crate::config::cli::{Cli, CliCommand};
+use crate::config::backup_location::BackupLocation;
+use crate::config::backups::BackupOptions;
 use crate::config::settings::Config;
 use crate::data::directory::DataDirectory;
 use crate::data::log_and_state::{self, OpenResult};
+use crate::data::open_files::OpenFiles;
 use crate::membership::{bootstrap, init, recover};
 use crate::random;
-use crate::serve::open_files::OpenFiles;
 
 const STEPS: usize = 24;
 const SITES_MAX: usize = 4;
@@ -99,10 +97,7 @@ impl World {
     fn new(seed: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("first");
-        let CliCommand::Init(flags) = command(&["init", "--data", data.to_str().unwrap()]) else {
-            unreachable!()
-        };
-        init::run(&flags).unwrap();
+        init::create_cluster(&data, "", 1, 1).unwrap();
         Self {
             location: BackupLocation::Directory(dir.path().join("backups")),
             dir,
@@ -292,9 +287,13 @@ impl World {
     async fn recover(&mut self, site: usize) {
         self.sites[site].stop().await;
         let (data, from) = (self.sites[site].data.clone(), self.location.to_string());
-        let words = ["recover", "--data", data.to_str().unwrap(), "--from", &from];
-        let CliCommand::Recover(mut flags) = command(&words) else {
-            unreachable!()
+        let mut flags = recover::RecoverOptions {
+            data,
+            dry_run: false,
+            from: Some(from),
+            peers: Vec::new(),
+            force: false,
+            access: BackupAccess::of(&Config::default()),
         };
         let saved = self.saved[&self.sites[site].cluster_id].clone();
         if let Err(error) = recover::run(&flags).await {
@@ -469,10 +468,6 @@ async fn start(data: &Path, clock: Arc<ShiftedClock>) -> BackupSource {
     let has_quorum = || async { source.read().await.ok()?.1.then_some(()) };
     harness::wait::until("the node to lead", WITHIN, has_quorum).await;
     source
-}
-
-fn command(words: &[&str]) -> CliCommand {
-    Cli::parse_from([&["yin"], words].concat()).command
 }
 
 #[test]

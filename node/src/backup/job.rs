@@ -18,14 +18,14 @@ use tokio_util::sync::CancellationToken;
 use transport::network::PeerId;
 
 use crate::backup::health::BackupHealth;
-use crate::backup::location::BackupLocation;
 use crate::backup::make::{self, BackupOrder, BackupProgress};
-use crate::backup::options::BackupOptions;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupAccess;
 use crate::backup::tasks::{self, Depth, Survey};
 use crate::backup::{drill, retention};
-use crate::serve::settings::ClusterSettings;
+use crate::config::backup_location::BackupLocation;
+use crate::config::backups::BackupOptions;
+use crate::data::cluster_settings::ClusterSettings;
 
 /// How often a node checks whether a task is due.
 const TICK: Duration = Duration::from_secs(1);

@@ -18,7 +18,6 @@ use storage::blob::{self, ByteRange};
 use tokio::sync::watch;
 
 use crate::backup::catalog::{BACKUPS, BEGUN, BackupName};
-use crate::backup::location::BackupLocation;
 use crate::backup::manifest::{self, BackupManifest};
 use crate::backup::ownership::{self, OwnedLocation};
 use crate::backup::pace::Pace;
@@ -27,6 +26,7 @@ use crate::backup::source::BackupSource;
 use crate::backup::store::{self, BackupStore};
 use crate::backup::stored_file::{Checksum, FILES, FileStream, StoredFile};
 use crate::backup::{archive, videos};
+use crate::config::backup_location::BackupLocation;
 use crate::random;
 
 /// Where the links are while a backup is made, below the data directory.

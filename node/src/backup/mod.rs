@@ -9,20 +9,16 @@
 //!   is the command. `drill` is a test restore.
 pub(crate) mod archive;
 pub(crate) mod catalog;
-pub(crate) mod cli;
-pub(crate) mod client;
 pub(crate) mod drill;
-mod encryption;
-mod founder;
+pub(crate) mod encryption;
+pub(crate) mod founder;
 pub(crate) mod health;
 #[cfg(test)]
 mod history_test;
 pub(crate) mod job;
 pub(crate) mod listing;
-pub(crate) mod location;
 pub(crate) mod make;
 pub(crate) mod manifest;
-pub(crate) mod options;
 pub(crate) mod ownership;
 mod pace;
 pub(crate) mod peer;

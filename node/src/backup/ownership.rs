@@ -17,10 +17,10 @@ use storage::state::SharedView;
 
 use crate::backup::archive;
 use crate::backup::catalog::{CONFLICTS, Catalog, History, RESETS, TIMELINES};
-use crate::backup::location::BackupLocation;
 use crate::backup::manifest::{self, BackupManifest};
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupStore;
+use crate::config::backup_location::BackupLocation;
 use crate::random;
 
 /// The folder of this cluster in a location that holds only its own history.

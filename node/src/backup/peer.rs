@@ -16,8 +16,8 @@ use transport::network::{
 };
 
 use crate::backup::catalog::Catalog;
-use crate::backup::location::BackupLocation;
 use crate::backup::store::BackupAccess;
+use crate::config::backup_location::BackupLocation;
 use crate::data::log_and_state::LogAndState;
 use crate::random;
 

@@ -10,27 +10,24 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures_util::TryStreamExt as _;
 use model::error::Fault;
 use model::level;
-use model::time::{LEAP_MS_MAX, Timestamp};
 use raft::quorum_recovery;
 use raft::refounding::ReplayTarget;
 use rustix::fs::{FlockOperation, flock};
 use storage::directory_owner::DirectoryOwner;
 use tokio::task::block_in_place;
 
-use crate::backup::cli::RestoreArgs;
 use crate::backup::founder::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
-use crate::backup::location::BackupLocation;
-use crate::backup::manifest::{self, calendar_time};
 use crate::backup::pace::Pace;
 use crate::backup::plan::{self, Plan, Selection};
 use crate::backup::store::{self, BackupAccess, BackupStore};
 use crate::backup::stored_file::{Checksum, StoredFile};
-use crate::backup::{client, drill, make, videos};
+use crate::backup::{make, videos};
+use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, array, is_there};
 use crate::data::log_and_state::{self, OpenResult};
+use crate::data::open_files::OpenFiles;
 use crate::data::{bucket, disk_space};
-use crate::serve::open_files::OpenFiles;
 
 /// What is restored.
 #[derive(Clone, Debug)]
@@ -71,98 +68,7 @@ pub(crate) enum Videos {
     Skip,
 }
 
-/// Runs the command. Returns false if it ended with warnings that the operator has not accepted.
-///
-/// # Errors
-/// When the requested moment cannot be restored, or the data directory is not empty.
-pub(crate) async fn run(flags: &RestoreArgs) -> Result<bool> {
-    let order = RestoreOrder::of(flags).await?;
-    let restored = if flags.dry_run || flags.drill {
-        let restored = drill::rehearse(&flags.data, drill::ON_DEMAND, &order, flags.drill).await?;
-        println!("{}\nAll of it was deleted again.", describe(&restored));
-        restored
-    } else {
-        let restored = restore(&flags.data, &order).await?;
-        let shown = flags.data.display();
-        println!(
-            "{}\nStart it:           yin serve --data {shown} …\nAdd further nodes:  yin token --data {shown}\n\
-             Users stay logged in. Nodes of the old cluster cannot join with their old data.",
-            describe(&restored)
-        );
-        if manifest::now_ms().saturating_sub(restored.moment.written_ms) > LEAP_MS_MAX {
-            println!(
-                "The last write is more than a week old: after the start, check the clock and run `yin clock --accept`."
-            );
-        }
-        restored
-    };
-    for warning in &restored.warnings {
-        eprintln!("warning: {warning}");
-    }
-    Ok(restored.warnings.is_empty() || flags.allow_incomplete)
-}
-
 impl RestoreOrder {
-    /// Reads the flags. Without a location there, asks the node that runs in the data directory.
-    async fn of(flags: &RestoreArgs) -> Result<Self> {
-        let target = match (flags.index, flags.time) {
-            (Some(index), _) => Some(ReplayTarget::Index(index)),
-            (None, Some(time)) => {
-                let ms = u64::try_from(time.as_millisecond()).context("--time is before 1970")?;
-                Some(ReplayTarget::Time(Timestamp(ms)))
-            }
-            (None, None) => flags.latest.then_some(ReplayTarget::End),
-        };
-        let mut cluster = flags.cluster.clone();
-        let from = match &flags.from {
-            Some(from) if is_there(&Path::new(from).join("identity.json"))? => {
-                ensure!(
-                    cluster.is_none()
-                        && flags.timeline.is_none()
-                        && flags.backup.is_none()
-                        && !flags.with_blobs,
-                    "{from} is the data directory of a node, not a backup location: omit --cluster, --timeline, \
-                     --backup and --with-blobs"
-                );
-                RestoreSource::Node(PathBuf::from(from))
-            }
-            Some(from) => RestoreSource::Backups(BackupLocation::from_argument(from)?),
-            None => {
-                let scheduled = client::scheduled_location(&flags.data).await;
-                let (own, to) = scheduled.context("name the backup location with --from")?;
-                cluster = cluster.or(Some(own));
-                RestoreSource::Backups(BackupLocation::from_argument(&to)?)
-            }
-        };
-        let is_rehearsal = flags.dry_run || flags.drill;
-        let videos = if flags.drill || (flags.dry_run && flags.with_blobs) {
-            Videos::Verify
-        } else if flags.with_blobs {
-            Videos::Copy
-        } else if flags.access.names_video_bucket() {
-            Videos::Sample
-        } else {
-            Videos::Skip
-        };
-        let reserve = Config::default().storage.disk_reserve_bytes;
-        Ok(Self {
-            from,
-            selection: Selection {
-                cluster,
-                timeline: flags.timeline,
-                backup: flags.backup.clone(),
-                target,
-            },
-            access: flags.access.read()?,
-            videos,
-            allow_incomplete: flags.allow_incomplete,
-            mib_per_s: None,
-            spare_bytes: if is_rehearsal { reserve } else { 0 },
-            zone: flags.zone.clone(),
-            tell: |text| eprintln!("{text}"),
-        })
-    }
-
     /// Returns `shortfall` as a warning if the operator allows that, and otherwise as an error.
     fn tolerate(&self, shortfall: String) -> Result<String> {
         ensure!(
@@ -176,7 +82,7 @@ impl RestoreOrder {
 /// Makes the first node of a new cluster in the directory `data`.
 ///
 /// # Errors
-/// As [`run`].
+/// When the requested point cannot be restored, or the data directory is not empty.
 pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restored> {
     NewDirectory::check(data)?;
     let mut restored = match &order.from {
@@ -439,40 +345,4 @@ fn copy_node(node: &Path, copy: &Path, spare_bytes: u64) -> Result<()> {
         copying().with_context(|| format!("copying {}", from.display()))?;
     }
     Ok(())
-}
-
-fn describe(restored: &Restored) -> String {
-    let Restored {
-        cluster_id,
-        moment,
-        left_out,
-        report,
-        ..
-    } = restored;
-    let left_out = left_out.map(|entry| {
-        let time = entry
-            .time
-            .map(|time| format!(", written {}", calendar_time(time.0)));
-        format!(
-            "\nThe first one that was left out: {}{}",
-            entry.index,
-            time.unwrap_or_default()
-        )
-    });
-    let verdict = if report.difference_count == 0 {
-        "; every counter equals its set"
-    } else {
-        ""
-    };
-    format!(
-        "cluster {cluster_id}: all up to {moment}{}\n\
-         Recounted: {} users, {} videos, {} comments, {} follows, {} favorites, {} messages{verdict}",
-        left_out.unwrap_or_default(),
-        report.users,
-        report.videos,
-        report.comments,
-        report.follows,
-        report.favorites,
-        report.messages
-    )
 }

@@ -16,9 +16,9 @@ use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::ReaderStream;
 
 use crate::backup::encryption::{BackupKey, MAGIC};
-use crate::backup::location::BackupLocation;
 use crate::backup::pace::Pace;
 use crate::backup::stored_file::{Checksum, FileStream, StoredFile};
+use crate::config::backup_location::BackupLocation;
 use crate::config::settings::{BackupConfig, Config, S3Config};
 use crate::data::bucket;
 use crate::random;

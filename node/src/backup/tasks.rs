@@ -11,15 +11,15 @@ use raft::refounding::ReplayTarget;
 use storage::state::SharedView;
 
 use crate::backup::catalog::{BackupName, Moment};
-use crate::backup::location::BackupLocation;
 use crate::backup::make::{self, BackupOrder};
 use crate::backup::manifest::BackupManifest;
-use crate::backup::options::BackupOptions;
 use crate::backup::ownership::{self, NotOwner, OwnedLocation};
 use crate::backup::pace::Pace;
 use crate::backup::retention::Retention;
 use crate::backup::source::BackupSource;
 use crate::backup::{archive, plan};
+use crate::config::backup_location::BackupLocation;
+use crate::config::backups::BackupOptions;
 
 /// How long a stopping node reads the latest backup before it takes the rest to be intact.
 const FINAL_CHECK_WITHIN: Duration = Duration::from_secs(4);

@@ -1,27 +1,110 @@
 //! `yin backup`: asks a node for a backup and shows its progress, or lists the backups that there are.
 use std::io::{IsTerminal as _, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use clap::{Args, ValueEnum};
 
 use crate::admin::backups::BackupRequest;
-use crate::admin::client;
-use crate::admin::settings::SettingsShape;
-use crate::admin::shapes::StatusShape;
-use crate::admin::table::table;
-use crate::backup::cli::{BackupAction, BackupArgs};
 use crate::backup::encryption::BackupKey;
 use crate::backup::listing::{self, ListedBackup};
-use crate::backup::location::BackupLocation;
 use crate::backup::make::BackupProgress;
 use crate::backup::manifest::calendar_time;
-use crate::config::cli::AdminArgs;
+use crate::backup::store::BackupAccess;
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output::{self, Output, table};
+use crate::config::backup_location::BackupLocation;
+use crate::config::settings::Config;
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const BAR: usize = 30;
 /// Each text for the progress is shorter.
 const LINE: usize = 60;
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupArgs {
+    /// Without an action, a backup is made.
+    #[arg(value_enum)]
+    pub(crate) action: Option<BackupAction>,
+    /// Data directory of the running node that makes the backup.
+    #[arg(long, env = "YIN_DATA")]
+    pub(crate) data: Option<PathBuf>,
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    pub(crate) output: Output,
+    /// The backup location: a directory, or s3://BUCKET/FOLDER. Default: the cluster's setting `backup.to`.
+    #[arg(long, visible_alias = "from", value_name = "LOCATION")]
+    pub(crate) to: Option<String>,
+    /// Afterwards, deletes all but the latest KEEP backups, including scheduled ones.
+    #[arg(long)]
+    pub(crate) keep: Option<usize>,
+    /// Also copies the videos and covers. Without this, a restored cluster needs the same bucket.
+    #[arg(long)]
+    pub(crate) with_blobs: bool,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum BackupAction {
+    /// Shows the backups and timelines in the location.
+    List,
+    /// Takes the location over from a copy of this cluster: starts a new timeline, and makes a backup.
+    Claim,
+    /// Writes a new encryption key to --key-file.
+    Keygen,
+}
+
+/// How a command without a running node reaches backups and videos.
+#[derive(Debug, Default, Args)]
+pub(crate) struct AccessArgs {
+    /// Configuration file of a node, for its sections `s3` and `backup`.
+    #[arg(long, env = "YIN_CONFIG")]
+    pub(crate) config: Option<PathBuf>,
+    /// File with the encryption key of the backups. Default: `backup.key_file` in the configuration file.
+    #[arg(long)]
+    pub(crate) key_file: Option<PathBuf>,
+    /// Address of the S3 server.
+    #[arg(long, env = "YIN_S3_ENDPOINT")]
+    pub(crate) s3_endpoint: Option<String>,
+    /// The bucket with the videos.
+    #[arg(long, env = "YIN_S3_BUCKET")]
+    pub(crate) s3_bucket: Option<String>,
+    #[arg(long, env = "YIN_S3_REGION")]
+    pub(crate) s3_region: Option<String>,
+    /// Use ENDPOINT/BUCKET instead of BUCKET.ENDPOINT.
+    #[arg(long, env = "YIN_S3_PATH_STYLE", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) s3_path_style: Option<bool>,
+}
+
+impl AccessArgs {
+    /// Returns whether the operator said where the videos are.
+    pub(crate) fn names_video_bucket(&self) -> bool {
+        self.config.is_some() || self.s3_endpoint.is_some() || self.s3_bucket.is_some()
+    }
+
+    /// Returns the settings in the configuration file, overridden by the flags.
+    ///
+    /// # Errors
+    /// When the configuration file cannot be read.
+    pub(crate) fn read(&self) -> Result<BackupAccess> {
+        let config = self.config.as_deref().map(Config::read).transpose()?;
+        let mut access = BackupAccess::of(&config.unwrap_or_default());
+        access.backup.key_file = self.key_file.clone().or(access.backup.key_file);
+        let s3 = &mut access.videos;
+        if self.s3_endpoint.is_some() {
+            s3.endpoint.clone_from(&self.s3_endpoint);
+        }
+        if let Some(bucket) = &self.s3_bucket {
+            s3.bucket.clone_from(bucket);
+        }
+        if let Some(region) = &self.s3_region {
+            s3.region.clone_from(region);
+        }
+        s3.path_style = self.s3_path_style.unwrap_or(s3.path_style);
+        Ok(access)
+    }
+}
 
 /// Runs the command.
 ///
@@ -50,7 +133,7 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
         with_blobs: flags.with_blobs,
         is_claim: flags.action == Some(BackupAction::Claim),
     };
-    let number: u64 = client::request(data, "/backup", Some(&asked)).await?;
+    let number: u64 = client::post(data, "/backup", &asked).await?;
     let progress = finish(data, number).await?;
     let Some(name) = &progress.name else {
         let why = progress.error.unwrap_or_default();
@@ -73,7 +156,7 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
         text.push_str("\nwarning: ");
         text.push_str(warning);
     }
-    crate::print(&admin(flags, data), &progress, |_| text.clone())
+    output::print(&admin(flags, data), &progress, |_| text.clone())
 }
 
 fn keygen(flags: &BackupArgs) -> Result<()> {
@@ -96,7 +179,7 @@ fn keygen(flags: &BackupArgs) -> Result<()> {
 async fn finish(data: &Path, number: u64) -> Result<BackupProgress> {
     let is_shown = std::io::stderr().is_terminal();
     loop {
-        let progress: BackupProgress = client::request(data, "/backup", None::<&()>).await?;
+        let progress: BackupProgress = client::get(data, "/backup").await?;
         if progress.number > number {
             bail!(
                 "another backup was asked for meanwhile: `yin backup list` shows whether this one is complete"
@@ -140,28 +223,11 @@ async fn list(flags: &BackupArgs) -> Result<()> {
             let location = BackupLocation::from_argument(location)?;
             listing::of_location(&flags.access.read()?.open(&location)?).await?
         }
-        (None, Some(data)) => client::request(data, "/backups", None::<&()>).await?,
+        (None, Some(data)) => client::get(data, "/backups").await?,
         (None, None) => bail!("name the location with --from, or a running node with --data"),
     };
     let admin = admin(flags, data.unwrap_or(Path::new("")));
-    crate::print(&admin, &backups, |backups| rows(backups))
-}
-
-/// Returns the id of the cluster of the running node in `data`, and where it keeps its backups.
-///
-/// # Errors
-/// When no node is running there, or its cluster has no backup location.
-pub(crate) async fn scheduled_location(data: &Path) -> Result<(String, String)> {
-    let status: StatusShape = client::request(data, "/status", None::<&()>).await?;
-    let all: SettingsShape = client::request(data, "/config", None::<&()>).await?;
-    let mut settings = all.settings.into_iter();
-    let place = settings.find(|setting| setting.name == "backup.to");
-    let place = place.map(|setting| setting.value);
-    let place = place.filter(|place| !place.is_empty());
-    Ok((
-        status.cluster_id,
-        place.context("this cluster has no backup location")?,
-    ))
+    output::print(&admin, &backups, |backups| rows(backups))
 }
 
 fn rows(backups: &[ListedBackup]) -> String {

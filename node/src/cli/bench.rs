@@ -7,15 +7,52 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use clap::Args;
 use comfy_table::{Table, presets};
 use load::{Api, Figures, Node, Pace, Plan, Progress, Scenario, Sizes, Until, World, drive};
 
-use crate::config::cli::{BenchArgs, Output};
+use crate::cli::output::Output;
 use crate::random;
 
 /// Connections for registering users and publishing videos.
 const LOAD_CONNECTIONS: usize = 8;
 const LIKES_PER_USER: u64 = 10;
+
+#[derive(Debug, Args)]
+pub(crate) struct BenchArgs {
+    /// A node, `http://host:port`; may be given several times. Connections are spread over the nodes.
+    #[arg(long, required = true, value_delimiter = ',')]
+    pub(crate) node: Vec<String>,
+    /// What to measure: like, like-hot, follow, comment, chat, register, login, feed, feed-viewer,
+    /// feed-roaming, read, read-roaming, read-staying, read-local, read-linearizable, publish, media.
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "feed,read,like,comment,chat"
+    )]
+    pub(crate) scenario: Vec<String>,
+    /// Number of connections. Each scenario runs once with each number.
+    #[arg(long, value_delimiter = ',', default_value = "1,64,256")]
+    pub(crate) connections: Vec<usize>,
+    /// Length of one measurement, after a warm-up of a fifth of it.
+    #[arg(long, default_value_t = 10.0)]
+    pub(crate) seconds: f64,
+    /// Operations that start per second, however slow the nodes are (open loop). Latency then counts from the
+    /// planned start. Without this flag, each connection starts the next operation when the last one ended.
+    #[arg(long)]
+    pub(crate) rate: Option<f64>,
+    /// Users that are registered first.
+    #[arg(long, default_value_t = 100)]
+    pub(crate) users: usize,
+    /// Videos that are published first.
+    #[arg(long, default_value_t = 30)]
+    pub(crate) videos: usize,
+    /// Threads for the clients.
+    #[arg(long, default_value_t = 1)]
+    pub(crate) threads: usize,
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    pub(crate) output: Output,
+}
 
 /// Measures what the flags ask for and prints it.
 ///
@@ -203,7 +240,7 @@ fn is_behind(figures: &Figures) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::cli::{Cli, CliCommand};
+    use crate::cli::{Cli, CliCommand};
     use clap::Parser as _;
 
     fn flags(more: &[&str]) -> BenchArgs {

@@ -1,9 +1,10 @@
 //! Sends requests to a running node over its admin socket.
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use clap::Args;
 use futures_util::{Stream, TryStreamExt as _};
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use hyper::body::{Body, Frame};
@@ -12,110 +13,110 @@ use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use crate::admin::shapes::{ErrorShape, ReadinessShape};
+use crate::admin::protocol::{ErrorResponse, ReadinessResponse};
 use crate::admin::socket;
+use crate::cli::output::Output;
 
-/// Longest answer.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
-/// How long an answer may take. A node allows less than this for a write.
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
-/// How long a file may take.
-const UPLOAD_WITHIN: Duration = Duration::from_secs(3_600);
-/// How long a recount of the whole state may take.
-const RECOUNT_WITHIN: Duration = Duration::from_secs(3_600);
+/// The maximum size of a response.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// The timeout of a request. It is longer than the node's own timeout for a write.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// The timeout of a file upload, or of a scan of the whole state.
+const LONG_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// Requests `path`, with `body` as JSON if there is one.
+#[derive(Debug, Args)]
+pub(crate) struct AdminArgs {
+    /// Data directory of the running node, which holds its admin socket.
+    #[arg(long, env = "YIN_DATA")]
+    pub(crate) data: PathBuf,
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    pub(crate) output: Output,
+}
+
+/// Sends `GET path` to the node in `data`, and parses the JSON response.
 ///
 /// # Errors
-/// When no node is running in `data`, it does not answer in time, or it refuses.
-pub(crate) async fn request<A: Serialize, T: DeserializeOwned>(
+/// When no node is running there, the request times out, or the node rejects it.
+pub(crate) async fn get<T: DeserializeOwned>(data: &Path, path: &str) -> Result<T> {
+    parse(send(data, Method::GET, path, Full::default(), TIMEOUT).await?)
+}
+
+/// Sends `POST path` with `body` as JSON.
+///
+/// # Errors
+/// See [`get`].
+pub(crate) async fn post<T: DeserializeOwned>(
     data: &Path,
     path: &str,
-    body: Option<&A>,
+    body: &impl Serialize,
 ) -> Result<T> {
-    within(ANSWER_WITHIN, request_without_limit(data, path, body)).await
+    let body = Full::new(Bytes::from(serde_json::to_vec(body)?));
+    parse(send(data, Method::POST, path, body, TIMEOUT).await?)
 }
 
 /// Asks whether clients may be sent to this node, and if not, why.
 ///
 /// # Errors
 /// When no node is running in `data`, or it does not answer in time.
-pub(crate) async fn readiness(data: &Path) -> Result<ReadinessShape> {
-    // The status says the same as the answer.
-    let (_, answer) = within(ANSWER_WITHIN, send(data, "/readyz", None::<&()>)).await?;
-    serde_json::from_slice(&answer).context("understanding the node's answer")
+pub(crate) async fn readiness(data: &Path) -> Result<ReadinessResponse> {
+    // The body is the same for 200 and 503.
+    let (_, body) = send(data, Method::GET, "/readyz", Full::default(), TIMEOUT).await?;
+    parse((StatusCode::OK, body))
 }
 
 /// Sends the bytes of a file to `path`.
 ///
 /// # Errors
-/// See [`request`]. Also when the file cannot be read to its end.
+/// See [`get`]. Also when the file cannot be read to its end.
 pub(crate) async fn upload<T: DeserializeOwned>(
     data: &Path,
     path: &str,
     file: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
 ) -> Result<T> {
     let body = StreamBody::new(file.map_ok(Frame::data));
-    let sent = exchange(data, Method::POST, path, body);
-    let (status, answer) = within(UPLOAD_WITHIN, sent).await?;
-    understand(status, &answer)
+    parse(send(data, Method::POST, path, body, LONG_TIMEOUT).await?)
 }
 
 /// Requests `path`, for which the node reads its whole state. First checks with a short request that the node
 /// answers at all.
 ///
 /// # Errors
-/// See [`request`].
+/// See [`get`].
 pub(crate) async fn recount<T: DeserializeOwned>(data: &Path, path: &str) -> Result<T> {
-    request::<(), IgnoredAny>(data, "/status", None).await?;
-    within(
-        RECOUNT_WITHIN,
-        request_without_limit(data, path, None::<&()>),
-    )
-    .await
+    get::<IgnoredAny>(data, "/status").await?;
+    parse(send(data, Method::GET, path, Full::default(), LONG_TIMEOUT).await?)
 }
 
-async fn within<T>(limit: Duration, asked: impl Future<Output = Result<T>>) -> Result<T> {
-    match tokio::time::timeout(limit, asked).await {
-        Ok(answer) => answer,
+fn parse<T: DeserializeOwned>((status, body): (StatusCode, Bytes)) -> Result<T> {
+    if status.is_success() {
+        return serde_json::from_slice(&body).context("parsing the node's response");
+    }
+    match serde_json::from_slice::<ErrorResponse>(&body) {
+        Ok(failure) => bail!("{}", failure.error),
+        Err(_) => bail!("the node responded with {status}"),
+    }
+}
+
+/// Sends one request, and returns the status and body of the response.
+async fn send<B>(
+    data: &Path,
+    method: Method,
+    path: &str,
+    body: B,
+    timeout: Duration,
+) -> Result<(StatusCode, Bytes)>
+where
+    B: Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
+    match tokio::time::timeout(timeout, exchange(data, method, path, body)).await {
+        Ok(response) => response,
         Err(_) => bail!(
-            "the node runs but did not answer within {} s: it is stopped, or its machine is \
-             overloaded; look at its log",
-            limit.as_secs()
+            "the node did not respond within {} s: its process is suspended, or its machine is overloaded; \
+             check its log",
+            timeout.as_secs()
         ),
     }
-}
-
-async fn request_without_limit<A: Serialize, T: DeserializeOwned>(
-    data: &Path,
-    path: &str,
-    body: Option<&A>,
-) -> Result<T> {
-    let (status, answer) = send(data, path, body).await?;
-    understand(status, &answer)
-}
-
-fn understand<T: DeserializeOwned>(status: StatusCode, answer: &[u8]) -> Result<T> {
-    if status.is_success() {
-        return serde_json::from_slice(answer).context("understanding the node's answer");
-    }
-    match serde_json::from_slice::<ErrorShape>(answer) {
-        Ok(failure) => bail!("{}", failure.error),
-        Err(_) => bail!("the node answered {status}"),
-    }
-}
-
-/// Sends one request, and returns status and body of the answer.
-async fn send<A: Serialize>(
-    data: &Path,
-    path: &str,
-    body: Option<&A>,
-) -> Result<(StatusCode, Bytes)> {
-    let (method, body) = match body {
-        Some(body) => (Method::POST, Bytes::from(serde_json::to_vec(body)?)),
-        None => (Method::GET, Bytes::new()),
-    };
-    exchange(data, method, path, Full::new(body)).await
 }
 
 async fn exchange<B>(
@@ -144,7 +145,7 @@ where
         .await
         .context("asking the node")?;
     let status = response.status();
-    let bytes = http_body_util::Limited::new(response.into_body(), ANSWER_BYTES_MAX)
+    let bytes = http_body_util::Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
         .collect()
         .await
         .map_err(|error| anyhow::anyhow!("reading the node's answer: {error}"))?

@@ -7,23 +7,104 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use clap::{Args, Subcommand};
 use model::setting;
 
-use crate::admin::client;
 use crate::admin::config_changes::{self, Differences, differences};
+use crate::admin::protocol::StatusResponse;
 use crate::admin::settings::{
-    ChangeRequest, EditShape, HistoryRequest, NodeSettingsShape, RevisionShape, SettingOrigin,
-    SettingShape, SettingsShape, SpreadShape,
+    ChangeRequest, EditRequest, HistoryRequest, NodeSettingsInfo, RevisionInfo, RolloutResponse,
+    SettingInfo, SettingOrigin, SettingsResponse,
 };
-use crate::admin::shapes::StatusShape;
-use crate::admin::table::table;
-use crate::config::cli::config::{ChangeNote, ConfigCommand, ConfigSetArgs};
-use crate::config::cli::{AdminArgs, Output};
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output::{self, Output, table};
 
 /// How often `yin config watch` asks the node.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
 /// More changes than one command makes.
 const ONE_CHANGE_MAX: usize = 1_000;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Lists all settings: the value that this node uses, and where it comes from.
+    List(AdminArgs),
+    /// Shows one setting with its default and the allowed values.
+    Get {
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// For example `api.list_items_max`.
+        name: String,
+    },
+    /// Changes a setting. Prints the old and the new value, and the nodes on which it has no effect.
+    Set(ConfigSetArgs),
+    /// Opens all settings in $VISUAL or $EDITOR, and applies what was changed there: all of it or nothing.
+    Edit {
+        #[command(flatten)]
+        admin: AdminArgs,
+        #[command(flatten)]
+        note: ChangeNote,
+    },
+    /// Lists the latest changes with author, time and reason.
+    History {
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// Only the changes of this setting.
+        name: Option<String>,
+        /// The most changes to list.
+        #[arg(long, default_value_t = 20)]
+        limit: usize,
+    },
+    /// Shows what differs between two revisions.
+    Diff {
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// A revision, as `yin config history` shows it; 0: no setting was changed yet.
+        from: u64,
+        /// Default: the latest.
+        to: Option<u64>,
+    },
+    /// Sets all settings as they were at a revision, and prints what changed.
+    Rollback {
+        #[command(flatten)]
+        admin: AdminArgs,
+        #[command(flatten)]
+        note: ChangeNote,
+        /// Default: the one before the latest change that is still in force, so each rollback goes further back.
+        to: Option<u64>,
+    },
+    /// Prints each further change, until it is interrupted.
+    Watch(AdminArgs),
+    /// Shows which settings each node uses.
+    Status(AdminArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ConfigSetArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    #[command(flatten)]
+    pub(crate) note: ChangeNote,
+    pub(crate) name: String,
+    #[arg(required_unless_present = "default")]
+    pub(crate) value: Option<String>,
+    /// Takes the cluster's value back, so that the default holds again.
+    #[arg(long, conflicts_with = "value")]
+    pub(crate) default: bool,
+    /// Tries the value on this node only. The next value for all nodes ends that.
+    #[arg(long, value_name = "NODE")]
+    pub(crate) canary: Option<u64>,
+}
+
+/// What the history tells of a change besides its time.
+#[derive(Debug, Args)]
+pub(crate) struct ChangeNote {
+    /// Why the setting is changed, for the history.
+    #[arg(long, default_value = "")]
+    pub(crate) reason: String,
+    /// Default: the user of this shell.
+    #[arg(long)]
+    pub(crate) author: Option<String>,
+}
 
 /// Runs one of the commands.
 ///
@@ -33,14 +114,14 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
     match command {
         ConfigCommand::List(admin) => {
             let all = settings(&admin.data).await?;
-            crate::print(admin, &all, list)
+            output::print(admin, &all, list)
         }
         ConfigCommand::Get { admin, name } => {
             let mut all = settings(&admin.data).await?.settings.into_iter();
             let Some(setting) = all.find(|setting| setting.name == *name) else {
                 bail!("{name} is no setting of the cluster: `yin config list` shows all");
             };
-            crate::print(admin, &setting, describe)
+            output::print(admin, &setting, describe)
         }
         ConfigCommand::Set(flags) => set(flags).await,
         ConfigCommand::Edit { admin, note } => edit(admin, note).await,
@@ -51,7 +132,7 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
                 limit: *limit,
             };
             let changes = history(&admin.data, &asked).await?;
-            crate::print(admin, &changes, |changes| revisions(changes))
+            output::print(admin, &changes, |changes| revisions(changes))
         }
         ConfigCommand::Diff { admin, from, to } => {
             let to = match to {
@@ -62,28 +143,27 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
                 as_of(&admin.data, *from).await?,
                 as_of(&admin.data, to).await?,
             );
-            crate::print(admin, &differences(&old, &new), difference_table)
+            output::print(admin, &differences(&old, &new), difference_table)
         }
         ConfigCommand::Rollback { admin, note, to } => rollback(admin, note, *to).await,
         ConfigCommand::Watch(admin) => watch(admin).await,
         ConfigCommand::Status(admin) => {
-            let spread: SpreadShape =
-                client::request(&admin.data, "/config/status", None::<&()>).await?;
-            crate::print(admin, &spread, each_node)
+            let spread: RolloutResponse = client::get(&admin.data, "/config/status").await?;
+            output::print(admin, &spread, each_node)
         }
     }
 }
 
-async fn settings(data: &Path) -> Result<SettingsShape> {
-    client::request(data, "/config", None::<&()>).await
+async fn settings(data: &Path) -> Result<SettingsResponse> {
+    client::get(data, "/config").await
 }
 
-async fn history(data: &Path, asked: &HistoryRequest) -> Result<Vec<RevisionShape>> {
-    client::request(data, "/config/history", Some(asked)).await
+async fn history(data: &Path, asked: &HistoryRequest) -> Result<Vec<RevisionInfo>> {
+    client::post(data, "/config/history", asked).await
 }
 
 async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
-    client::request(data, "/config/as-of", Some(&revision)).await
+    client::post(data, "/config/as-of", &revision).await
 }
 
 async fn set(flags: &ConfigSetArgs) -> Result<()> {
@@ -95,7 +175,7 @@ async fn set(flags: &ConfigSetArgs) -> Result<()> {
         Some(node) => format!("{}@{node}", flags.name),
         None => flags.name.clone(),
     };
-    let edit = EditShape {
+    let edit = EditRequest {
         name,
         value,
         seen: None,
@@ -103,7 +183,7 @@ async fn set(flags: &ConfigSetArgs) -> Result<()> {
     change(&flags.admin, &flags.note, vec![edit]).await
 }
 
-async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditShape>) -> Result<()> {
+async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditRequest>) -> Result<()> {
     let user = |name: &str| std::env::var(name).ok().filter(|user| !user.is_empty());
     let author = note.author.clone();
     let author = author
@@ -114,14 +194,14 @@ async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditShape>) -> 
         author: author.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw())),
         reason: note.reason.clone(),
     };
-    let spread: SpreadShape = client::request(&admin.data, "/config", Some(&asked)).await?;
-    crate::print(admin, &spread, nodes)
+    let spread: RolloutResponse = client::post(&admin.data, "/config", &asked).await?;
+    output::print(admin, &spread, nodes)
 }
 
 async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Result<()> {
     let now = settings(&admin.data).await?.revision;
     let old = as_of(&admin.data, now).await?;
-    let status: StatusShape = client::request(&admin.data, "/status", None::<&()>).await?;
+    let status: StatusResponse = client::get(&admin.data, "/status").await?;
     let members: BTreeSet<u64> = status.voters.into_iter().chain(status.learners).collect();
     let asked = HistoryRequest {
         limit: ONE_CHANGE_MAX,
@@ -144,7 +224,7 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
         }
         // All of them: a value for all nodes would end one that a single node had at that revision, too.
         let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-        let edits = names.into_iter().map(|name| EditShape {
+        let edits = names.into_iter().map(|name| EditRequest {
             name: name.clone(),
             value: new.get(name).cloned().unwrap_or_default(),
             seen: None,
@@ -228,7 +308,7 @@ fn open_editor(file: &Path) -> Result<()> {
 }
 
 /// Writes each setting as a line `name = value`. Those without a value of the cluster are comments.
-fn to_text(all: &SettingsShape) -> String {
+fn to_text(all: &SettingsResponse) -> String {
     let mut text = "# Settings of the whole cluster. Lines have the form `name = value`.\n\
                     # Without a line, the default holds.\n"
         .to_owned();
@@ -250,7 +330,7 @@ fn to_text(all: &SettingsShape) -> String {
 }
 
 /// Returns what differs from `all` in an edited text.
-fn to_edits(all: &SettingsShape, text: &str) -> Result<Vec<EditShape>> {
+fn to_edits(all: &SettingsResponse, text: &str) -> Result<Vec<EditRequest>> {
     let mut values = BTreeMap::new();
     for line in text.lines().map(str::trim) {
         if line.is_empty() || line.starts_with('#') {
@@ -273,7 +353,7 @@ fn to_edits(all: &SettingsShape, text: &str) -> Result<Vec<EditShape>> {
             .copied()
             .unwrap_or_default();
         let old = setting.cluster_value.as_deref().unwrap_or_default();
-        (new != old).then(|| EditShape {
+        (new != old).then(|| EditRequest {
             name: setting.name.clone(),
             value: new.to_owned(),
             seen: Some(setting.revision),
@@ -282,7 +362,7 @@ fn to_edits(all: &SettingsShape, text: &str) -> Result<Vec<EditShape>> {
     Ok(edits.collect())
 }
 
-fn list(all: &SettingsShape) -> String {
+fn list(all: &SettingsResponse) -> String {
     let header = ["setting", "value", "origin"].map(str::to_owned);
     let rows = all.settings.iter().map(|setting| {
         [
@@ -294,7 +374,7 @@ fn list(all: &SettingsShape) -> String {
     table(std::iter::once(header).chain(rows))
 }
 
-fn with_unit(setting: &SettingShape) -> String {
+fn with_unit(setting: &SettingInfo) -> String {
     let value = &setting.value;
     match (value.as_str(), setting.unit.as_str()) {
         ("", _) => "-".to_owned(),
@@ -303,7 +383,7 @@ fn with_unit(setting: &SettingShape) -> String {
     }
 }
 
-fn origin(setting: &SettingShape) -> &'static str {
+fn origin(setting: &SettingInfo) -> &'static str {
     match setting.origin {
         SettingOrigin::Default => "default",
         SettingOrigin::Node => "this node's file, environment or flags",
@@ -313,7 +393,7 @@ fn origin(setting: &SettingShape) -> &'static str {
     }
 }
 
-fn describe(setting: &SettingShape) -> String {
+fn describe(setting: &SettingInfo) -> String {
     let mut rows = vec![
         ["value".to_owned(), with_unit(setting)],
         ["origin".to_owned(), origin(setting).to_owned()],
@@ -335,7 +415,7 @@ fn describe(setting: &SettingShape) -> String {
     text
 }
 
-fn revisions(changes: &[RevisionShape]) -> String {
+fn revisions(changes: &[RevisionInfo]) -> String {
     if changes.is_empty() {
         return "no setting was changed".to_owned();
     }
@@ -343,7 +423,7 @@ fn revisions(changes: &[RevisionShape]) -> String {
     table(std::iter::once(header).chain(changes.iter().map(revision)))
 }
 
-fn revision(change: &RevisionShape) -> [String; 5] {
+fn revision(change: &RevisionInfo) -> [String; 5] {
     let time = i64::try_from(change.changed_ms).ok();
     let time = time.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     [
@@ -388,7 +468,7 @@ fn difference_table(differences: &Differences) -> String {
 }
 
 /// Lists which revision each node uses.
-fn each_node(spread: &SpreadShape) -> String {
+fn each_node(spread: &RolloutResponse) -> String {
     let header = ["node", "revision", ""].map(str::to_owned);
     let rows = spread.nodes.iter().map(|node| {
         let revision = node.revision.map(|revision| revision.to_string());
@@ -412,7 +492,7 @@ fn each_node(spread: &SpreadShape) -> String {
 }
 
 /// Says what changed and whether all nodes use it, and names those that do not.
-fn nodes(spread: &SpreadShape) -> String {
+fn nodes(spread: &RolloutResponse) -> String {
     let late = spread.nodes.iter().filter(|node| !node.is_current);
     let mut lines = match late.clone().count() {
         0 => vec![format!("all nodes use revision {}", spread.revision)],
@@ -430,11 +510,11 @@ fn nodes(spread: &SpreadShape) -> String {
     lines.join("\n")
 }
 
-fn problems(spread: &SpreadShape) -> impl Iterator<Item = String> {
+fn problems(spread: &RolloutResponse) -> impl Iterator<Item = String> {
     spread.warnings.iter().map(|it| format!("warning: {it}"))
 }
 
-fn why_late(node: &NodeSettingsShape) -> String {
+fn why_late(node: &NodeSettingsInfo) -> String {
     match (&node.error, node.revision) {
         (Some(error), _) => error.clone(),
         (None, Some(revision)) => format!("it still uses revision {revision}"),
@@ -446,8 +526,8 @@ fn why_late(node: &NodeSettingsShape) -> String {
 mod tests {
     use super::*;
 
-    fn setting(name: &str, value: Option<&str>, revision: u64) -> SettingShape {
-        SettingShape {
+    fn setting(name: &str, value: Option<&str>, revision: u64) -> SettingInfo {
+        SettingInfo {
             name: name.to_owned(),
             value: value.unwrap_or("7").to_owned(),
             origin: SettingOrigin::Cluster,
@@ -462,8 +542,8 @@ mod tests {
         }
     }
 
-    fn all() -> SettingsShape {
-        SettingsShape {
+    fn all() -> SettingsResponse {
+        SettingsResponse {
             revision: 4,
             settings: vec![
                 setting("a", Some("1"), 4),
@@ -514,14 +594,14 @@ mod tests {
 
     #[test]
     fn nodes_that_are_late_are_named() {
-        let node = |node: u64, revision: Option<u64>, error: Option<&str>| NodeSettingsShape {
+        let node = |node: u64, revision: Option<u64>, error: Option<&str>| NodeSettingsInfo {
             node,
             is_current: revision == Some(4),
             revision,
             problems: BTreeMap::new(),
             error: error.map(str::to_owned),
         };
-        let spread = SpreadShape {
+        let spread = RolloutResponse {
             revision: 4,
             nodes: vec![
                 node(1, Some(4), None),

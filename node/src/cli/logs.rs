@@ -1,4 +1,4 @@
-//! `yin logs` and `yin log-level`.
+//! `yin logs`: merges and prints the logs of all nodes.
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Write as _;
 use std::io::{self, ErrorKind, Write as _};
@@ -6,20 +6,43 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use clap::Args;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
 use serde_json::Value;
 
-use crate::admin::client;
-use crate::config::cli::{LogLevelArgs, LogsArgs, Output};
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output::{self, Output, table};
 use crate::telemetry::logs::merge::{LogMerger, NodeLogPage};
 use crate::telemetry::logs::page::{self, LogQuery};
-use crate::telemetry::logs::summary::{self, LogSummary};
+use crate::telemetry::logs::summary::{LogSummary, ProblemCount};
 use crate::telemetry::logs::{disk, line};
 
 /// How often `--follow` asks for new lines.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Args)]
+pub(crate) struct LogsArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// Only lines of this level and more severe ones: error, warn, info, debug or trace.
+    #[arg(long)]
+    pub(crate) level: Option<tracing::Level>,
+    /// Only lines since then: a duration before now (30m, 1h, 2d) or a time in UTC (2026-12-22T07:00:00Z).
+    /// Default: 1h, or 1d with --summary.
+    #[arg(long)]
+    pub(crate) since: Option<String>,
+    /// Only this many lines, the last ones.
+    #[arg(long, short = 'n', conflicts_with = "summary")]
+    pub(crate) lines: Option<usize>,
+    /// Then waits for new lines, until it is interrupted.
+    #[arg(long, short, conflicts_with = "summary")]
+    pub(crate) follow: bool,
+    /// Instead counts errors, warnings and failed requests, by hour and kind.
+    #[arg(long)]
+    pub(crate) summary: bool,
+}
 
 /// `yin logs`.
 ///
@@ -31,20 +54,6 @@ pub(crate) async fn run(flags: &LogsArgs) -> Result<()> {
         Err(error) if is_broken_pipe(&error) => Ok(()),
         printed => printed,
     }
-}
-
-/// `yin log-level`: changes the filter of the log if one is given, and prints the present one.
-///
-/// # Errors
-/// When no node runs, or it does not understand the filter.
-pub(crate) async fn run_level(flags: &LogLevelArgs) -> Result<()> {
-    let filter = if flags.reset {
-        Some(String::new())
-    } else {
-        flags.filter.clone()
-    };
-    let filter: String = client::request(&flags.admin.data, "/log-level", filter.as_ref()).await?;
-    crate::print(&flags.admin, &filter, Clone::clone)
 }
 
 async fn print_all(flags: &LogsArgs) -> Result<()> {
@@ -90,9 +99,7 @@ async fn print_all(flags: &LogsArgs) -> Result<()> {
         logs.merger.go_on();
     }
     if flags.summary {
-        crate::print(&flags.admin, &summary.by_hour(), |rows| {
-            summary::print(rows)
-        })?;
+        output::print(&flags.admin, &summary.by_hour(), |rows| summary_table(rows))?;
     }
     Ok(())
 }
@@ -116,7 +123,7 @@ impl ClusterLogs<'_> {
             self.read_disk()?
         } else {
             let request = self.merger.request(&self.level, &self.since);
-            match client::request(self.data, "/logs", Some(&request)).await {
+            match client::post(self.data, "/logs", &request).await {
                 Ok(pages) => pages,
                 // Only at the beginning: later, the lines would come twice.
                 Err(error) if self.merger.is_new() => {
@@ -208,6 +215,25 @@ fn readable(node: u64, line: &str) -> String {
             .expect("writing to a string cannot fail");
     }
     shown
+}
+
+/// Prints the counts for people.
+fn summary_table(rows: &[ProblemCount]) -> String {
+    if rows.is_empty() {
+        return "no errors, warnings or failed requests".to_owned();
+    }
+    let header = ["hour", "times", "level", "nodes", "what"].map(str::to_owned);
+    let rows = rows.iter().map(|row| {
+        let nodes: Vec<String> = row.nodes.iter().map(u64::to_string).collect();
+        [
+            row.hour.clone(),
+            row.times.to_string(),
+            row.level.clone(),
+            nodes.join(" "),
+            row.kind.clone(),
+        ]
+    });
+    table(std::iter::once(header).chain(rows))
 }
 
 /// Replaces characters that could change a terminal. Some texts in the log come from clients.

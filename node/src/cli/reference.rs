@@ -4,7 +4,7 @@
 use clap::{Arg, Command, CommandFactory as _};
 use expect_test::expect_file;
 
-use crate::config::cli::Cli;
+use crate::cli::Cli;
 use crate::config::cluster_options::ClusterOptions;
 use crate::config::cluster_settings::{SETTINGS, specs};
 

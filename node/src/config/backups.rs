@@ -1,7 +1,7 @@
 //! When backups are made and where they are kept: the settings `backup.…` of the cluster.
 use serde::{Deserialize, Serialize};
 
-use crate::backup::location::BackupLocation;
+use crate::config::backup_location::BackupLocation;
 
 /// Each field is the setting of the same name: see `yin config list`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,11 +9,11 @@ use model::id::NodeId;
 use model::setting::{self, SettingKind};
 use model::view::View;
 
-use crate::backup::options::BackupOptions;
+use crate::config::backups::BackupOptions;
 use crate::config::breakers::BreakerOptions;
 use crate::config::cluster_settings::{Effect, SETTINGS, SettingRow, specs, unknown};
+use crate::config::log_filter;
 use crate::config::named_option;
-use crate::telemetry;
 
 /// Limits of a single node, such as `20/2000`, by the name of their setting.
 pub(crate) type OwnLimits = BTreeMap<String, String>;
@@ -173,7 +173,7 @@ impl ClusterOptions {
                 self.breakers = named_option::with(&self.breakers, path(row), kind, value)?;
             }
             Effect::LogFilter => {
-                telemetry::parse_filter(&value).map_err(|error| format!("{error:#}"))?;
+                log_filter::parse_filter(&value).map_err(|error| format!("{error:#}"))?;
                 self.log_filter = Some(value);
             }
         }

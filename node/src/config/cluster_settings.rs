@@ -16,7 +16,7 @@ pub(crate) enum Effect {
     /// It replaces the option of the API with the same name. Only for options that each request reads: see
     /// [`api::Tuner::set`].
     ApiOption,
-    /// It replaces the field of [`BackupOptions`](crate::backup::options::BackupOptions) with the same name.
+    /// It replaces the field of [`BackupOptions`](crate::config::backups::BackupOptions) with the same name.
     Backup,
     /// It replaces the rule of a circuit breaker with the same name.
     BreakerRule,

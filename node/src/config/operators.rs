@@ -6,8 +6,19 @@ use anyhow::{Context as _, Result};
 use reqwest::Url;
 use serde::Deserialize;
 
-use crate::admin::port::PortSettings;
 use crate::config::host_port::HostPort;
+
+/// Connections at the same time to each port. A browser opens six, Prometheus one or two.
+pub(crate) const CONNECTIONS_MAX: usize = 16;
+
+/// The settings of a port for operators.
+pub(crate) struct PortSettings {
+    /// Their table in the configuration file, `admin` or `pprof`. It also names the port.
+    pub(crate) table: &'static str,
+    pub(crate) listen: HostPort,
+    /// If there is none, the node makes `TABLE.token` in its data directory.
+    pub(crate) token_file: Option<PathBuf>,
+}
 
 /// How operators reach this node, and what it tells them.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -6,11 +6,10 @@ use anyhow::{Context, Result, bail};
 use raft::options::{Limits, Timing};
 use serde::Deserialize;
 
-use crate::config::cli::ServeArgs;
+use crate::config::flags::ServeArgs;
 use crate::config::host_port::HostPort;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
-use crate::telemetry::logs::disk::{self, DiskOptions};
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;
@@ -220,17 +219,6 @@ impl Default for StorageConfig {
             value_cache_bytes: 64 << 20,
             logs_bytes_max: 64 << 20,
         }
-    }
-}
-
-impl StorageConfig {
-    /// Returns where the node in `data` keeps its log, if it does.
-    pub(crate) fn disk_log(&self, data: &Path) -> Option<DiskOptions> {
-        (self.logs_bytes_max > 0).then(|| DiskOptions {
-            folder: data.join(disk::FOLDER),
-            bytes_max: self.logs_bytes_max,
-            reserve_bytes: self.disk_reserve_bytes,
-        })
     }
 }
 

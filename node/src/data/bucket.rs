@@ -39,6 +39,9 @@ const ALL_ATTEMPTS_MAX: Duration = Duration::from_secs(600);
 /// How long a stopping node waits for a running check to delete its test object.
 const LAST_CHECK: Duration = Duration::from_secs(2);
 
+/// How often the leader looks for orphaned blobs.
+pub(crate) const SWEEP_BLOBS_EVERY: Duration = Duration::from_secs(600);
+
 /// What is known about the bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum BucketStatus {

@@ -21,7 +21,6 @@ use transport::identity::{NodeIdentity, SealKey};
 use transport::network::PeerId;
 
 use crate::data::permissions;
-use crate::membership::certificates::PendingRenewal;
 
 /// Prefix of directories with damaged data. A number follows.
 const DAMAGED: &str = "damaged-";
@@ -139,6 +138,13 @@ pub(crate) struct PendingBootstrap {
 pub(crate) struct PendingJoin {
     pub(crate) request: Base64,
     pub(crate) incarnation: Base64,
+    pub(crate) key: Base64,
+    pub(crate) csr: Base64,
+}
+
+/// A renewal that has begun. It is stored, so that the key is not lost before the answer arrives.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct PendingRenewal {
     pub(crate) key: Base64,
     pub(crate) csr: Base64,
 }

@@ -10,7 +10,7 @@ use storage::state::{StateOpenError, StateStore as _};
 
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, StoredIdentity, is_there};
-use crate::serve::open_files::OpenFiles;
+use crate::data::open_files::OpenFiles;
 
 /// This node's log and state.
 #[derive(Clone)]

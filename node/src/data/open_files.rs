@@ -2,14 +2,14 @@
 //! Without a reserve, idle clients could take the files that log and state need.
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::admin::port;
+use crate::config::operators;
 
 /// No node needs more than this.
 const LIMIT_MAX: u64 = 1 << 20;
 /// Reserved for the log, sockets to other nodes, running snapshots, and files of RocksDB other than tables.
 const RESERVE: u64 = 96;
 /// Connections to a port for operators.
-const OPERATORS: u64 = port::CONNECTIONS_MAX as u64;
+const OPERATORS: u64 = operators::CONNECTIONS_MAX as u64;
 /// A request may need one more file than its connection: a connection to the bucket, or an upload's spool
 /// file.
 const FILES_A_CONNECTION: u64 = 2;

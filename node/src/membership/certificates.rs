@@ -27,7 +27,7 @@ use transport::identity::{self, Authority, CertificateRequest};
 use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 use transport::proof::{self, Proof};
 
-use crate::data::directory::{Base64, StoredIdentity};
+use crate::data::directory::{Base64, PendingRenewal, StoredIdentity};
 use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, refuse};
 use crate::random;
 use crate::serve::background::BackgroundTasks;
@@ -54,13 +54,6 @@ struct RenewalRequest {
     renewals: u64,
     /// Proves that the sender has the key of its present certificate.
     proof: Proof,
-}
-
-/// A renewal that has begun. It is stored, so that the key is not lost before the answer arrives.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct PendingRenewal {
-    key: Base64,
-    csr: Base64,
 }
 
 /// Converts log time to the time type of certificates.

@@ -1,4 +1,5 @@
 //! `yin init`: makes a new cluster's CA and its first node, before anything runs.
+use std::path::Path;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
@@ -6,25 +7,29 @@ use transport::identity::{Authority, CertificateRequest, SealKey};
 use transport::network::PeerId;
 use transport::token::PlainJoinToken;
 
-use crate::config::cli::InitArgs;
 use crate::data::directory::{Base64, DataDirectory, PendingBootstrap, StoredIdentity};
 use crate::random;
 
 /// The first node's id. The log counts the later ones.
 pub(crate) const FIRST_NODE: u64 = 1;
 
-/// Writes the identity to an empty data directory and prints a join token.
+/// Writes the identity to an empty data directory. Returns the cluster id and a join token.
 ///
 /// # Errors
 /// When the directory is not empty or cannot be written.
-pub(crate) fn run(flags: &InitArgs) -> Result<()> {
-    let directory = DataDirectory::lock(&flags.data)?;
+pub(crate) fn create_cluster(
+    data: &Path,
+    zone: &str,
+    token_uses: u32,
+    token_ttl_hours: u32,
+) -> Result<(String, PlainJoinToken)> {
+    let directory = DataDirectory::lock(data)?;
     if directory.identity()?.is_some() {
         bail!(
             "{} belongs to a node already: start it with `yin serve --data {}`, or choose an empty \
              directory",
-            flags.data.display(),
-            flags.data.display()
+            data.display(),
+            data.display()
         );
     }
     let cluster_id = new_cluster_id();
@@ -43,15 +48,15 @@ pub(crate) fn run(flags: &InitArgs) -> Result<()> {
         position_key: Base64(random::bytes::<32>().to_vec()),
         sealed_ca_key: Base64(authority.seal(&seal_key)),
         token_hash: Base64(token.hash().to_vec()),
-        token_uses: flags.uses,
-        token_ttl_hours: flags.ttl_hours,
+        token_uses,
+        token_ttl_hours,
     })?;
     // Written last, because with this file the directory belongs to a node.
     directory.save_identity(&StoredIdentity {
         cluster_id: cluster_id.clone(),
         node: FIRST_NODE,
         incarnation: Base64(random::bytes::<16>().to_vec()),
-        zone: flags.zone.clone(),
+        zone: zone.to_owned(),
         ca_certificate: Base64(authority.certificate()),
         certificate: Base64(certificate),
         key: Base64(node.key),
@@ -60,18 +65,7 @@ pub(crate) fn run(flags: &InitArgs) -> Result<()> {
         level: 0,
         generation: 0,
     })?;
-    // Only the token goes to standard output, so that a script can read it.
-    eprintln!(
-        "cluster {cluster_id} is prepared in {}.\nStart its first node:  yin serve --data {}\n\
-         Add further nodes:     yin serve --data DIR --join HOST:PORT --token TOKEN\n\
-         The join token (nodes that it admits: {}; hours until it ends, from the first start: {}):",
-        flags.data.display(),
-        flags.data.display(),
-        flags.uses,
-        flags.ttl_hours
-    );
-    println!("{token}");
-    Ok(())
+    Ok((cluster_id, token))
 }
 
 /// Returns a random id: 32 hexadecimal digits.

@@ -7,7 +7,7 @@ use anyhow::Result;
 use gossip::Gossip;
 use gossip::members::MemberList;
 use model::id::NodeId;
-use raft::interface::Consistency;
+use raft::interface::{Consistency, Role};
 use raft::plan::{self, MemberLiveness, Standing};
 use raft::replica::Replica;
 use raft::round_trips::RoundTrips;
@@ -15,12 +15,14 @@ use tokio::sync::watch;
 
 use crate::config::settings::Config;
 use crate::data::directory::StoredIdentity;
-use crate::serve::gossip_reporter::DRAINING;
 
 const READ_WITHIN: Duration = Duration::from_secs(1);
 /// A node must be alive for this long, without a break, before it takes a vote from another zone. In clusters
 /// that replace silent voters sooner, that shorter time counts.
 const STEADY_AFTER: Duration = Duration::from_secs(180);
+
+/// The role of a node that is about to stop.
+pub(crate) const DRAINING: &str = "draining";
 
 /// Since when each member is in a certain state.
 type Since = Arc<Mutex<BTreeMap<NodeId, Instant>>>;
@@ -191,6 +193,17 @@ fn round_trips(members: &MemberList) -> RoundTrips {
         }
     }
     round_trips
+}
+
+/// Returns the word for a node's role.
+pub(crate) fn role_name(role: Role, is_draining: bool) -> &'static str {
+    match role {
+        _ if is_draining => DRAINING,
+        Role::Leader => "leader",
+        Role::Voter => "voter",
+        Role::Learner => "learner",
+        Role::Outside => "joining",
+    }
 }
 
 #[cfg(test)]

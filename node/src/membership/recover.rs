@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,20 +26,34 @@ use transport::endpoint::{Endpoint, Options};
 use transport::network::{Network as _, PeerId};
 
 use crate::backup::catalog::{Catalog, Moment};
-use crate::backup::location::BackupLocation;
+use crate::backup::store::BackupAccess;
 use crate::backup::{archive, ownership, peer, plan};
-use crate::config::cli::RecoverArgs;
+use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::log_and_state::{self, LogAndState, OpenResult};
+use crate::data::open_files::OpenFiles;
 use crate::random;
-use crate::serve::open_files::OpenFiles;
 
 const WITHIN: Duration = Duration::from_secs(30);
 
+/// The options of `yin recover`.
+pub(crate) struct RecoverOptions {
+    /// The data directory of the stopped node.
+    pub(crate) data: PathBuf,
+    pub(crate) dry_run: bool,
+    /// The backup location. `None`: the one that the node's state names.
+    pub(crate) from: Option<String>,
+    /// Cluster addresses of running nodes that this node does not know.
+    pub(crate) peers: Vec<SocketAddr>,
+    /// Continue even if more recent writes exist that cannot be fetched.
+    pub(crate) force: bool,
+    pub(crate) access: BackupAccess,
+}
+
 /// The stopped node that continues the cluster.
 struct Survivor<'a> {
-    flags: &'a RecoverArgs,
+    options: &'a RecoverOptions,
     me: NodeId,
     identity: StoredIdentity,
     stores: LogAndState,
@@ -57,8 +72,8 @@ struct Survivor<'a> {
 /// # Errors
 /// When the node is running or never voted, a majority of the voters responds, or more recent data exists but
 /// cannot be fetched.
-pub(crate) async fn run(flags: &RecoverArgs) -> Result<()> {
-    let (directory, identity, stores) = open(flags)?;
+pub(crate) async fn run(options: &RecoverOptions) -> Result<()> {
+    let (directory, identity, stores) = open(options)?;
     let endpoint = Endpoint::bind(Options {
         listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
         advertise: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 1))),
@@ -66,7 +81,7 @@ pub(crate) async fn run(flags: &RecoverArgs) -> Result<()> {
         admission: None,
     })?;
     let survivor = Survivor {
-        flags,
+        options,
         me: NodeId(identity.node),
         identity,
         committed: 0,
@@ -81,9 +96,9 @@ pub(crate) async fn run(flags: &RecoverArgs) -> Result<()> {
     recovered
 }
 
-fn open(flags: &RecoverArgs) -> Result<(DataDirectory, StoredIdentity, LogAndState)> {
-    let shown = flags.data.display();
-    let owner = std::fs::metadata(&flags.data)
+fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogAndState)> {
+    let shown = options.data.display();
+    let owner = std::fs::metadata(&options.data)
         .with_context(|| format!("looking at the data directory {shown}"))?
         .uid();
     if rustix::process::geteuid().as_raw() != owner {
@@ -92,7 +107,7 @@ fn open(flags: &RecoverArgs) -> Result<(DataDirectory, StoredIdentity, LogAndSta
              it as that user (`sudo -u '#{owner}' yin recover --data {shown}`)"
         );
     }
-    let directory = DataDirectory::lock(&flags.data)?;
+    let directory = DataDirectory::lock(&options.data)?;
     let mut identity = match directory.identity()? {
         Some(identity) if identity.is_established => identity,
         _ => bail!("{shown} holds no node that ever ran: name the data directory of one that did"),
@@ -129,7 +144,7 @@ impl Survivor<'_> {
             "this node was recovered already, so it cannot fetch entries any more: start it. If another node has \
              more recent data, do not start this one; stop that node and recover from its data instead"
         );
-        if !self.flags.dry_run {
+        if !self.options.dry_run {
             quorum_recovery::prepare(&*self.stores.log, &self.state).await?;
         }
         let location = self.location()?;
@@ -147,7 +162,7 @@ impl Survivor<'_> {
             self.committed + 1
         );
         eprintln!("{loss}");
-        if self.flags.dry_run {
+        if self.options.dry_run {
             println!(
                 "Nothing was changed. Start any other node that still has its data, so that its entries \
                  can be fetched."
@@ -173,7 +188,7 @@ impl Survivor<'_> {
         let QuorumRecovery { former, last_index } = recovering
             .await
             .context("making this node the only voter")?;
-        let shown = self.flags.data.display();
+        let shown = self.options.data.display();
         println!(
             "node {me} is the only voter now, with all up to entry {last_index}. {loss}\n\
              Start it: yin serve --data {shown}\n\
@@ -202,7 +217,7 @@ impl Survivor<'_> {
             .other_nodes()
             .into_iter()
             .map(|(_, address)| address);
-        let named = self.flags.peer.iter().map(|peer| peer.address);
+        let named = self.options.peers.iter().copied();
         let addresses = others
             .map(|(_, address)| *address)
             .chain(stored)
@@ -243,7 +258,7 @@ impl Survivor<'_> {
             .map(|it| it.value);
         let latest = backup::status(&view)?.latest.map(|it| it.location);
         let location = self
-            .flags
+            .options
             .from
             .clone()
             .or(configured.filter(|it| !it.is_empty()))
@@ -291,7 +306,7 @@ impl Survivor<'_> {
     /// Raises `number` to the latest timeline in the location.
     async fn fetch_archived(&mut self, location: &BackupLocation, number: &mut u32) -> Result<()> {
         let cluster_id = &self.identity.cluster_id;
-        let store = self.flags.access.read()?.open(location)?.folder(cluster_id);
+        let store = self.options.access.open(location)?.folder(cluster_id);
         let catalog = Catalog::load(&store).await?;
         let Some((latest, _)) = catalog.end() else {
             eprintln!(
@@ -327,7 +342,7 @@ impl Survivor<'_> {
         if let Some(shortfall) = chain.shortfall {
             bail!("it does not continue this node's log: {shortfall}");
         }
-        for segment in chain.segments.iter().filter(|_| !self.flags.dry_run) {
+        for segment in chain.segments.iter().filter(|_| !self.options.dry_run) {
             let entries = segment.read(&store).await?;
             quorum_recovery::adopt(self.me, &*self.stores.log, self.committed, entries).await?;
         }
@@ -376,7 +391,7 @@ impl Survivor<'_> {
                 .last()
                 .with_context(|| format!("its log no longer has entry {next}"))?;
             next = end + 1;
-            if !self.flags.dry_run {
+            if !self.options.dry_run {
                 quorum_recovery::adopt(self.me, &*self.stores.log, self.committed, entries).await?;
             }
         }
@@ -386,7 +401,7 @@ impl Survivor<'_> {
     /// Fails because `source` could not be used, unless the operator accepts the loss.
     fn lose(&self, source: &str, error: &anyhow::Error, advice: &str) -> Result<()> {
         ensure!(
-            self.flags.force,
+            self.options.force,
             "{source} may have writes that this node lacks, and they cannot be fetched: {error:#}. {advice}. To \
              continue without those writes, add --force"
         );

@@ -23,7 +23,7 @@ use transport::endpoint::Endpoint;
 use transport::network::{Error, Network, PeerId};
 
 use crate::config::settings::ClusterConfig;
-use crate::data::bucket::MonitoredBucket;
+use crate::data::bucket::{MonitoredBucket, SWEEP_BLOBS_EVERY};
 use crate::data::directory::DataDirectory;
 use crate::data::log_and_state::LogAndState;
 use crate::membership::admission::{HELLO, HelloRequest, RETIRED, hand_seal_key, is_misplaced};
@@ -43,8 +43,6 @@ const MOVED_AFTER: u32 = 3;
 const STORAGE_METRICS_EVERY: Duration = Duration::from_secs(10);
 /// How often a node checks for its metrics whether it is ready.
 const READINESS_EVERY: Duration = Duration::from_secs(5);
-/// How often the leader looks for orphaned blobs.
-pub(crate) const SWEEP_BLOBS_EVERY: Duration = Duration::from_secs(600);
 /// How often the leader deletes expired data.
 const SWEEP_EVERY: Duration = Duration::from_secs(30);
 /// Maximum number of records that one sweep removes, so that other writes never wait long for it.

@@ -170,7 +170,7 @@ mod tests {
     use raft::interface::Role;
 
     use super::*;
-    use crate::serve::gossip_reporter::{DRAINING, role_name};
+    use crate::membership::observer::{DRAINING, role_name};
 
     fn availability(role: &str, is_alive: bool) -> Availability {
         let member = MemberView {

@@ -6,7 +6,6 @@ use std::time::Duration;
 use api::edge::nodes::UrlSource;
 use gossip::members::NodeReport;
 use raft::clock::Clock;
-use raft::interface::Role;
 use raft::replica::Replica;
 use storage::free_space::Reserve;
 use tokio::sync::watch;
@@ -14,12 +13,11 @@ use tokio_util::sync::CancellationToken;
 use transport::network::PeerId;
 
 use crate::data::disk_space;
+use crate::membership::observer::role_name;
 use crate::serve::edge::url_source_name;
 
 /// How often a node reports its state by gossip.
 const REPORT_EVERY: Duration = Duration::from_millis(500);
-/// The role of a node that is about to stop.
-pub(crate) const DRAINING: &str = "draining";
 
 /// The unchanging parts of a node's report in gossip.
 pub(crate) struct GossipReporter {
@@ -78,16 +76,5 @@ impl GossipReporter {
         living
             .filter_map(|member| Some((member.peer, member.round_trip?)))
             .collect()
-    }
-}
-
-/// Returns the word for a node's role.
-pub(crate) fn role_name(role: Role, is_draining: bool) -> &'static str {
-    match role {
-        _ if is_draining => DRAINING,
-        Role::Leader => "leader",
-        Role::Voter => "voter",
-        Role::Learner => "learner",
-        Role::Outside => "joining",
     }
 }

@@ -29,23 +29,23 @@ use crate::admin::{checkup, drain};
 use crate::backup::job::Backups;
 use crate::backup::peer;
 use crate::backup::store::BackupAccess;
-use crate::config::cli::ServeArgs;
+use crate::config::flags::ServeArgs;
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::disk_space;
 use crate::data::log_and_state::LogAndState;
+use crate::data::open_files::OpenFiles;
 use crate::membership::admission::ClusterAdmission;
 use crate::membership::observer::Observer;
 use crate::membership::{bootstrap, recover};
-use crate::serve::open_files::OpenFiles;
-use crate::serve::peers::{open_endpoint, replica_options, start_gossip};
+use crate::random;
+use crate::serve::peers::{self, open_endpoint, replica_options, start_gossip};
 use crate::serve::run_count::RunCount;
 use crate::serve::services::ClusterServices;
 use crate::serve::startup::Startup;
-use crate::serve::{http_api, leadership, peers, prepare, signals};
-use crate::telemetry::log_writer;
-use crate::{admin, random, telemetry};
+use crate::serve::{http_api, leadership, operator_ports, prepare, signals};
+use crate::telemetry::{self, log_writer};
 
 /// How long a stopping node waits for running requests.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
@@ -88,7 +88,8 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
         ..NodeTasks::default()
     };
     let NodeTasks { tracker, stop, .. } = &tasks;
-    let admin_state = admin::open(&config, &directory, &startup, metrics, tracker, stop).await;
+    let admin_state =
+        operator_ports::open(&config, &directory, &startup, metrics, tracker, stop).await;
     tasks.for_admin = vec![part::service(&admin_state), checkup::service(&admin_state)];
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
     startup.report("taking its place in the cluster");

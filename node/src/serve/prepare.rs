@@ -6,10 +6,11 @@ use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::log_and_state::{self, LogAndState, OpenResult};
+use crate::data::open_files::OpenFiles;
 use crate::membership::join;
-use crate::serve::open_files::OpenFiles;
 use crate::serve::startup::Startup;
 use crate::telemetry;
+use crate::telemetry::logs::disk::DiskOptions;
 use crate::telemetry::logs::line;
 
 /// Opens the bucket, reads or gets the node's identity, and opens its stores. A new node joins here. A
@@ -23,7 +24,7 @@ pub(crate) async fn node(
     directory: &DataDirectory,
     startup: &Startup,
 ) -> Result<(MonitoredBucket, StoredIdentity, LogAndState)> {
-    telemetry::write_to_disk(config.storage.disk_log(directory.path()));
+    telemetry::write_to_disk(DiskOptions::of(&config.storage, directory.path()));
     let aside = startup.when_disk_has_space(directory.path(), || directory.finish_superseding());
     if let Some(aside) = aside.await? {
         tracing::warn!(kept = %aside.display(), "completed an interrupted change of identity");

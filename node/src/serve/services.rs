@@ -9,13 +9,13 @@ use transport::network::{Handler, Handlers, Service};
 use crate::admin::logs::{LOGS, LogHandler};
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
+use crate::data::cluster_settings::ClusterSettings;
 use crate::membership::admission::{
     ADMIT, ClusterAdmission, HELLO, HelloHandler, SEAL, SealHandler,
 };
 use crate::membership::certificates::{RENEW, RenewalHandler};
 use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
 use crate::serve::logins::{ClusterLogins, LOGINS};
-use crate::serve::settings::ClusterSettings;
 use crate::telemetry::logs::disk;
 use crate::telemetry::traces::cluster::ClusterTraces;
 

@@ -27,10 +27,10 @@ use tokio::sync::Mutex;
 
 use crate::admin::page::VERSION;
 use crate::admin::page::part::{self, NodePart};
+use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, unavailable};
-use crate::admin::settings::{self, HistoryRequest, RevisionShape, SettingsShape};
-use crate::admin::shapes::{MemberShape, StatusShape};
-use crate::admin::traffic::{self, TrafficQuery, TrafficShape};
+use crate::admin::settings::{self, HistoryRequest, RevisionInfo, SettingsResponse};
+use crate::admin::traffic::{self, TrafficQuery, TrafficResponse};
 use crate::admin::{status, traces};
 use crate::backup::health::{BackupRecord, Restorable};
 use crate::backup::make::BackupProgress;
@@ -40,7 +40,7 @@ use crate::telemetry::traces::cluster::RecentTraces;
 
 /// Pages that ask within this time share an answer.
 const FRESH: Duration = Duration::from_secs(4);
-/// How often the slower parts are gathered again: see [`DetailShape`].
+/// How often the slower parts are gathered again: see [`DetailInfo`].
 const DETAILS_EVERY: Duration = Duration::from_secs(20);
 /// How many slow requests, failed ones and changed settings are shown.
 const SLOWEST_SHOWN: usize = 10;
@@ -60,7 +60,7 @@ pub(crate) struct PageState {
 #[derive(Default)]
 struct LatestOverview {
     answer: Timed<OverviewAnswer>,
-    details: Timed<DetailShape>,
+    details: Timed<DetailInfo>,
 }
 
 /// A value, and when it was made.
@@ -81,7 +81,7 @@ struct OverviewAnswer {
 
 /// The whole cluster, as the asked node sees it.
 #[derive(Debug, Serialize)]
-struct OverviewShape<'a> {
+struct OverviewResponse<'a> {
     /// Differs if the files of the page do.
     files: &'a str,
     /// The asked node.
@@ -91,21 +91,21 @@ struct OverviewShape<'a> {
     data: String,
     leader: Option<u64>,
     failures_left: i64,
-    warnings: Vec<WarningShape>,
-    nodes: Vec<NodeShape>,
+    warnings: Vec<WarningInfo>,
+    nodes: Vec<NodeOverview>,
     /// The requests to all nodes in the last hour.
     minutes: Vec<MinuteCount>,
     /// The problems in all logs in the last day, by kind.
     problems: Vec<ProblemCount>,
-    backups: BackupShape,
+    backups: BackupInfo,
     /// Living nodes that did not tell their requests, problems and warnings.
     silent: Vec<u64>,
-    details: &'a DetailShape,
+    details: &'a DetailInfo,
 }
 
 /// Something that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct WarningShape {
+struct WarningInfo {
     /// Has commands between backquotes.
     text: String,
     /// The nodes that it is about; empty if it is about the cluster.
@@ -113,7 +113,7 @@ struct WarningShape {
 }
 
 #[derive(Clone, Debug, Serialize)]
-struct NodeShape {
+struct NodeOverview {
     node: u64,
     zone: String,
     is_alive: bool,
@@ -132,7 +132,7 @@ struct NodeShape {
 }
 
 #[derive(Clone, Debug, Serialize)]
-struct BackupShape {
+struct BackupInfo {
     /// Where the scheduled ones are; `None` if there are none.
     place: Option<String>,
     every_h: u64,
@@ -145,11 +145,11 @@ struct BackupShape {
 
 /// The parts that cost more, or change seldom. `None` stands for one that could not be read.
 #[derive(Debug, Default, Serialize)]
-struct DetailShape {
-    traffic: Option<TrafficShape>,
+struct DetailInfo {
+    traffic: Option<TrafficResponse>,
     traces: RecentTraces,
-    settings: Option<SettingsShape>,
-    history: Option<Vec<RevisionShape>>,
+    settings: Option<SettingsResponse>,
+    history: Option<Vec<RevisionInfo>>,
 }
 
 /// `GET /overview`
@@ -169,7 +169,7 @@ pub(crate) async fn show(
     Ok(latest.answer.value.for_client(&headers))
 }
 
-async fn details(state: &AdminState, admin: &AdminContext) -> DetailShape {
+async fn details(state: &AdminState, admin: &AdminContext) -> DetailInfo {
     let node = || ReadyNode(admin.clone());
     let day = Query(TrafficQuery::default());
     let changes = HistoryRequest {
@@ -184,7 +184,7 @@ async fn details(state: &AdminState, admin: &AdminContext) -> DetailShape {
     );
     traces.slowest.truncate(SLOWEST_SHOWN);
     traces.failed.truncate(FAILED_SHOWN);
-    DetailShape {
+    DetailInfo {
         traffic: if_answered(traffic),
         traces,
         settings: if_answered(settings),
@@ -206,8 +206,8 @@ fn if_answered<T>(answer: Result<Json<T>, Response>) -> Option<T> {
 async fn gather<'a>(
     state: &AdminState,
     admin: &AdminContext,
-    details: &'a DetailShape,
-) -> OverviewShape<'a> {
+    details: &'a DetailInfo,
+) -> OverviewResponse<'a> {
     let (Json(status), Json(members), own, others) = tokio::join!(
         status::show(State(state.clone()), ReadyNode(admin.clone())),
         status::members(ReadyNode(admin.clone())),
@@ -221,7 +221,7 @@ async fn gather<'a>(
         .filter_map(|(node, part)| Some((node, part?)));
     let parts: BTreeMap<u64, NodePart> = others.chain([(admin.me.0, own)]).collect();
     let options = admin.settings.used().backup.clone();
-    OverviewShape {
+    OverviewResponse {
         files: &VERSION,
         node: admin.me.0,
         cluster_id: admin.cluster_id.clone(),
@@ -232,7 +232,7 @@ async fn gather<'a>(
         nodes: nodes(&members, &status, &parts),
         minutes: minutes(&parts),
         problems: summary::by_kind(parts.into_values().flat_map(|part| part.problems)),
-        backups: BackupShape {
+        backups: BackupInfo {
             place: options.to,
             every_h: options.every_h,
             keep: options.keep,
@@ -246,17 +246,17 @@ async fn gather<'a>(
 }
 
 /// Joins the warnings of the asked node with those that each node has of itself.
-fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<WarningShape> {
-    let of_asked = of_asked.iter().map(|text| WarningShape {
+fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<WarningInfo> {
+    let of_asked = of_asked.iter().map(|text| WarningInfo {
         text: text.clone(),
         nodes: Vec::new(),
     });
-    let mut all: Vec<WarningShape> = of_asked.collect();
+    let mut all: Vec<WarningInfo> = of_asked.collect();
     for (node, part) in parts {
         for text in &part.warnings {
             match all.iter_mut().find(|it| it.text == *text) {
                 Some(same) => same.nodes.push(*node),
-                None => all.push(WarningShape {
+                None => all.push(WarningInfo {
                     text: text.clone(),
                     nodes: vec![*node],
                 }),
@@ -267,10 +267,10 @@ fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<Warning
 }
 
 fn nodes(
-    members: &[MemberShape],
-    status: &StatusShape,
+    members: &[MemberInfo],
+    status: &StatusResponse,
     parts: &BTreeMap<u64, NodePart>,
-) -> Vec<NodeShape> {
+) -> Vec<NodeOverview> {
     let living = members.iter().filter(|it| it.is_alive);
     let furthest = living.map(|it| it.applied).max().unwrap_or(0);
     let nodes = members.iter().map(|it| {
@@ -278,7 +278,7 @@ fn nodes(
             let part = parts.get(&it.node)?;
             Some(part.minutes.iter().map(count).sum::<u64>())
         };
-        NodeShape {
+        NodeOverview {
             node: it.node,
             zone: it.zone.clone(),
             is_alive: it.is_alive,
@@ -319,7 +319,7 @@ impl<T> Timed<T> {
 }
 
 impl OverviewAnswer {
-    fn new(overview: &OverviewShape<'_>) -> anyhow::Result<Self> {
+    fn new(overview: &OverviewResponse<'_>) -> anyhow::Result<Self> {
         let json = serde_json::to_vec(overview)?;
         let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
         gzip.write_all(&json)?;

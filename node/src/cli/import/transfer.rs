@@ -16,8 +16,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 use unicode_normalization::UnicodeNormalization as _;
 
-use crate::admin::client;
 use crate::admin::imports::{DigestsRequest, KnownRequest, VideoAnswer};
+use crate::cli::client;
 use crate::import::goyin::{GoyinData, GoyinUser, GoyinVideo, Ordered};
 use crate::import::report::{ImportReport, ImportTally};
 use crate::import::video_files::VideoFiles;
@@ -273,7 +273,7 @@ impl Transfer<'_> {
     async fn ask<A: Serialize, T: DeserializeOwned>(&self, path: &str, body: &A) -> Result<T> {
         let mut pause = PAUSE_MIN;
         loop {
-            match client::request(self.node, path, Some(body)).await {
+            match client::post(self.node, path, body).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => pause = pause_after(error, pause).await?,
             }

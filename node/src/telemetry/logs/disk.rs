@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use storage::free_space;
 
+use crate::config::settings::StorageConfig;
 use crate::telemetry::log_writer::count_lost;
 use crate::telemetry::logs::line;
 
@@ -43,6 +44,17 @@ pub(crate) struct DiskOptions {
     /// With less free space than this, only the two newest files are kept. A full disk would stop the replica's
     /// own log for good.
     pub(crate) reserve_bytes: u64,
+}
+
+impl DiskOptions {
+    /// Returns where the node in `data` stores its log files; `None` if they are disabled.
+    pub(crate) fn of(storage: &StorageConfig, data: &Path) -> Option<Self> {
+        (storage.logs_bytes_max > 0).then(|| Self {
+            folder: data.join(FOLDER),
+            bytes_max: storage.logs_bytes_max,
+            reserve_bytes: storage.disk_reserve_bytes,
+        })
+    }
 }
 
 enum DiskCommand {

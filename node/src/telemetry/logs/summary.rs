@@ -6,8 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::admin::table::table;
-
 /// The most rows, so that messages that are all different take limited memory.
 const ROWS_MAX: usize = 10_000;
 /// The most kinds of problems in one list.
@@ -113,25 +111,6 @@ pub(crate) fn by_kind(rows: impl IntoIterator<Item = ProblemCount>) -> Vec<Probl
     kinds
 }
 
-/// Prints the counts for people.
-pub(crate) fn print(rows: &[ProblemCount]) -> String {
-    if rows.is_empty() {
-        return "no errors, warnings or failed requests".to_owned();
-    }
-    let header = ["hour", "times", "level", "nodes", "what"].map(str::to_owned);
-    let rows = rows.iter().map(|row| {
-        let nodes: Vec<String> = row.nodes.iter().map(u64::to_string).collect();
-        [
-            row.hour.clone(),
-            row.times.to_string(),
-            row.level.clone(),
-            nodes.join(" "),
-            row.kind.clone(),
-        ]
-    });
-    table(std::iter::once(header).chain(rows))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,7 +154,7 @@ mod tests {
                 ("08:00Z", 1, 1, "storage: the disk refuses"),
             ]
         );
-        assert!(print(&rows).contains("2026-12-22T07:00Z"));
+        assert_eq!(rows[0].hour, "2026-12-22T07:00Z");
 
         let kinds = by_kind(rows);
         let short: Vec<_> = kinds

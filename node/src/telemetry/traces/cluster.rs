@@ -23,7 +23,7 @@ use transport::network::{
 
 use crate::config::operators::TraceConfig;
 use crate::telemetry::traces::export::Exporter;
-use crate::telemetry::traces::tree::{NodeSteps, StepShape, Trace};
+use crate::telemetry::traces::tree::{NodeSteps, StepInfo, Trace};
 
 /// Asks another node for its part of traces. An older build refuses it.
 const TRACES: Service = Service {
@@ -50,7 +50,7 @@ const FAILED_SHOWN: usize = 20;
 /// A question to another node, as JSON. Newer builds may add questions, which older ones refuse.
 #[derive(Debug, Serialize, Deserialize)]
 enum Question {
-    /// What did you do for these log entries? The answer is a list of [`StepShape`].
+    /// What did you do for these log entries? The answer is a list of [`StepInfo`].
     Steps(Vec<u64>),
     /// Which requests failed or took long? The answer is a [`RecentTraces`].
     Recent,
@@ -237,11 +237,11 @@ impl ClusterTraces {
         (peer, read.map(|answer| (told, answer)))
     }
 
-    fn own_steps(&self, entries: &[u64]) -> Vec<StepShape> {
+    fn own_steps(&self, entries: &[u64]) -> Vec<StepInfo> {
         let mut all = Vec::new();
         for entry in entries {
             let steps = self.replica.entry_steps(*entry).into_iter();
-            all.extend(steps.map(|step| StepShape::of(*entry, step)));
+            all.extend(steps.map(|step| StepInfo::of(*entry, step)));
         }
         all
     }

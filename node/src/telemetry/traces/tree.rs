@@ -45,7 +45,7 @@ pub(crate) struct Span {
 
 /// What a node did for an entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct StepShape {
+pub(crate) struct StepInfo {
     entry: u64,
     name: String,
     began_us_ago: u64,
@@ -56,10 +56,10 @@ pub(crate) struct StepShape {
 pub(crate) struct NodeSteps {
     pub(crate) node: u64,
     pub(crate) told: Instant,
-    pub(crate) steps: Vec<StepShape>,
+    pub(crate) steps: Vec<StepInfo>,
 }
 
-impl StepShape {
+impl StepInfo {
     pub(crate) fn of(entry: u64, step: EntryStep) -> Self {
         Self {
             entry,
@@ -229,7 +229,7 @@ pub(crate) fn example() -> Trace {
         told: began + ms(40),
         steps: steps
             .iter()
-            .map(|(name, ago, took)| StepShape {
+            .map(|(name, ago, took)| StepInfo {
                 entry: 9,
                 name: (*name).to_owned(),
                 began_us_ago: ago * 1_000,

@@ -1,0 +1,51 @@
+//! `yin dev`: development tools.
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use clap::{Args, Subcommand};
+
+use crate::config::settings;
+use crate::serve::signals;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DevCommand {
+    /// An S3 server for a demo or a single machine. Keys come from YIN_S3_ACCESS_KEY and
+    /// YIN_S3_SECRET_KEY.
+    S3(DevS3Args),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DevS3Args {
+    #[arg(long, default_value = "127.0.0.1:9000")]
+    pub(crate) listen: SocketAddr,
+    /// Directory of the buckets.
+    #[arg(long)]
+    pub(crate) dir: PathBuf,
+    /// Buckets to make at start.
+    #[arg(long, default_value = "yin", value_delimiter = ',')]
+    pub(crate) bucket: Vec<String>,
+}
+
+/// Runs an S3 server until the process receives a termination signal.
+pub(crate) async fn run_s3(flags: &DevS3Args) -> Result<()> {
+    signals::outlive_hangups()?;
+    let secret = |name: &str| -> Result<String> {
+        settings::environment_secret(name, None)?
+            .with_context(|| format!("set {name} (or {name}_FILE) to the key clients will use"))
+    };
+    let server = s3::Server::start(s3::Options {
+        listen: flags.listen,
+        dir: flags.dir.clone(),
+        access_key: secret("YIN_S3_ACCESS_KEY")?,
+        secret_key: secret("YIN_S3_SECRET_KEY")?,
+        buckets: flags.bucket.clone(),
+        ..Default::default()
+    })
+    .await
+    .context("starting the S3 server")?;
+    tracing::info!(address = %server.addr, dir = %flags.dir.display(), "S3 is up");
+    signals::signalled().await;
+    server.shutdown().await;
+    Ok(())
+}

@@ -1,0 +1,126 @@
+//! `yin import`: sends the data of another system to a running cluster, and prints a report.
+mod transfer;
+
+use anyhow::{Context, Result, ensure};
+use clap::{Args, Subcommand};
+use model::level;
+
+use crate::admin::protocol::StatusResponse;
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::import::transfer::Transfer;
+use crate::cli::output::{self, table};
+use crate::config::settings::environment_secret;
+use crate::import;
+use crate::import::report::ImportReport;
+use crate::import::video_files::VideoFiles;
+
+/// The password for `--try-login`.
+const LOGIN_PASSWORD: &str = "GOYIN_LOGIN_PASSWORD";
+
+/// How many notes stand below the table. The last line says how many more there are.
+const NOTES_MAX: usize = 100;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ImportCommand {
+    /// GoYin's users, videos, comments, likes, follows and messages. It can run again at any time, and then
+    /// takes only what is new.
+    Goyin(GoyinArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GoyinArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// GoYin's MySQL: a file of `mysqldump`, `-` for standard input, or `mysql://USER@HOST:PORT/DATABASE` with
+    /// the password in MYSQL_PWD. May be given several times.
+    #[arg(long, required = true)]
+    pub(crate) mysql: Vec<String>,
+    /// GoYin's Redis, which has the right follows: its `dump.rdb`, `-`, or `redis://HOST:PORT` with the
+    /// password in REDISCLI_AUTH. May be given several times.
+    #[arg(long)]
+    pub(crate) redis: Vec<String>,
+    /// GoYin's videos: a copy of its bucket in a directory, or `http://HOST:PORT/BUCKET` with the keys in
+    /// GOYIN_S3_ACCESS_KEY and GOYIN_S3_SECRET_KEY.
+    #[arg(long)]
+    pub(crate) videos: String,
+    /// The salt of GoYin's passwords: `mysql.salt` of its user service, in Nacos. If it was changed once, give
+    /// the old one too, in a second `--salt`.
+    #[arg(long, required = true)]
+    pub(crate) salt: Vec<String>,
+    /// A user of GoYin with a known password, to check the salt before anything is written. The password is in
+    /// GOYIN_LOGIN_PASSWORD.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) try_login: Option<String>,
+}
+
+/// Imports everything and prints what was read, taken and refused.
+///
+/// # Errors
+/// When a source cannot be read, or the node does not answer. What was taken until then stays.
+pub(crate) async fn run(flags: &GoyinArgs) -> Result<()> {
+    let status: StatusResponse = client::get(&flags.admin.data, "/status").await?;
+    ensure!(
+        status.level >= level::IMPORTS,
+        "the cluster is at feature level {} and imports need {}: start this build on all nodes first",
+        status.level,
+        level::IMPORTS
+    );
+    let files = VideoFiles::open(&flags.videos)?;
+    let (mysql, redis) = (flags.mysql.clone(), flags.redis.clone());
+    let reading = tokio::task::spawn_blocking(move || import::read(&mysql, &redis));
+    let data = reading.await.context("reading GoYin's data")??;
+    if let Some(name) = &flags.try_login {
+        let password = environment_secret(LOGIN_PASSWORD, None)?;
+        let password =
+            password.with_context(|| format!("set {LOGIN_PASSWORD} to the password of {name}"))?;
+        data.check_login(name, &password, &flags.salt)?;
+    }
+    let transfer = Transfer {
+        node: &flags.admin.data,
+        salts: &flags.salt,
+        files: &files,
+    };
+    let report = transfer.run(data).await?;
+    output::print(&flags.admin, &report, text)
+}
+
+fn text(report: &ImportReport) -> String {
+    let header = ["", "read", "taken", "here before", "left out", "why"];
+    let mut rows = vec![header.map(str::to_owned)];
+    for tally in &report.tallies {
+        let left_out: u64 = tally.refused.values().sum();
+        let mut reasons = tally
+            .refused
+            .iter()
+            .map(|(why, count)| format!("{count}: {why}"));
+        let numbers = [tally.read, tally.taken, tally.known, left_out].map(|it| it.to_string());
+        let [read, taken, known, left_out] = numbers;
+        let first = reasons.next().unwrap_or_default();
+        rows.push([tally.noun.to_owned(), read, taken, known, left_out, first]);
+        for reason in reasons {
+            rows.push(["", "", "", "", "", &reason].map(str::to_owned));
+        }
+    }
+    // Above the table, because there may be thousands.
+    let left_out = report.tallies.iter().flat_map(|tally| &tally.left_out);
+    let mut lines: Vec<String> = left_out.map(|it| format!("left out: {it}")).collect();
+    lines.push(table(rows));
+    let mut text = lines.join("\n");
+    for tally in report.tallies.iter().filter(|tally| tally.late > 0) {
+        text.push_str(&format!(
+            "\nnote: {} {} have a later date than in GoYin, because newer ones were here already",
+            tally.late, tally.noun
+        ));
+    }
+    // Those about whole tables come after those about single users.
+    let (earlier, last) = report
+        .notes
+        .split_at(report.notes.len().saturating_sub(NOTES_MAX));
+    for note in last {
+        text.push_str(&format!("\nnote: {note}"));
+    }
+    if !earlier.is_empty() {
+        text.push_str(&format!("\nand {} more notes, above", earlier.len()));
+    }
+    text
+}

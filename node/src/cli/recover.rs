@@ -1,0 +1,43 @@
+//! `yin recover`: makes a stopped node the only voter after the quorum was lost.
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::cli::backup::AccessArgs;
+use crate::config::host_port::HostPort;
+use crate::membership::recover::{self, RecoverOptions};
+
+#[derive(Debug, Args)]
+pub(crate) struct RecoverArgs {
+    /// The stopped node's data directory. If several nodes are left, compare what `--dry-run` says on each.
+    #[arg(long, env = "YIN_DATA")]
+    pub(crate) data: PathBuf,
+    /// Only reports what this node, the running nodes and the backup have.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// The backup location. Default: `backup.to`, as far as this node knows it.
+    #[arg(long, value_name = "LOCATION")]
+    pub(crate) from: Option<String>,
+    /// The cluster address of a running node that this one does not know. May be repeated.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) peer: Vec<HostPort>,
+    /// Continues although a running node or the backup has, or may have, writes that cannot be fetched. Those
+    /// writes are lost.
+    #[arg(long)]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
+}
+
+pub(crate) async fn run(flags: RecoverArgs) -> Result<()> {
+    let options = RecoverOptions {
+        access: flags.access.read()?,
+        data: flags.data,
+        dry_run: flags.dry_run,
+        from: flags.from,
+        peers: flags.peer.iter().map(|peer| peer.address).collect(),
+        force: flags.force,
+    };
+    recover::run(&options).await
+}

@@ -1,0 +1,216 @@
+//! `yin restore`: creates a new cluster from a backup, or tests that this is possible.
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context as _, Result, ensure};
+use clap::Args;
+use model::time::{LEAP_MS_MAX, Timestamp};
+use model::timeline::TimelineId;
+use raft::refounding::ReplayTarget;
+
+use crate::admin::protocol::StatusResponse;
+use crate::admin::settings::SettingsResponse;
+use crate::backup::drill;
+use crate::backup::founder::Restored;
+use crate::backup::manifest::{self, calendar_time};
+use crate::backup::plan::Selection;
+use crate::backup::restore::{RestoreOrder, RestoreSource, Videos, restore};
+use crate::cli::backup::AccessArgs;
+use crate::cli::{client, output};
+use crate::config::backup_location::BackupLocation;
+use crate::config::settings::Config;
+use crate::data::directory::is_there;
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// The data directory of the new cluster's first node: empty or missing.
+    #[arg(long, env = "YIN_DATA")]
+    pub(crate) data: PathBuf,
+    /// The backup location (a directory, or s3://BUCKET/FOLDER), or the data directory of one stopped node. It is
+    /// only read. Default, for --dry-run and --drill beside a running node: its cluster's `backup.to`.
+    #[arg(long, value_name = "LOCATION")]
+    pub(crate) from: Option<String>,
+    /// The id of the cluster to restore, if the location has several.
+    #[arg(long)]
+    pub(crate) cluster: Option<String>,
+    /// The timeline to restore, as `yin backup list` shows it. Default: the latest.
+    #[arg(long)]
+    pub(crate) timeline: Option<TimelineId>,
+    /// Restores this backup; with --index, --time or --latest, also the log after it.
+    #[arg(long)]
+    pub(crate) backup: Option<String>,
+    /// Restores everything up to and including this log entry.
+    #[arg(long, conflicts_with_all = ["time", "latest"])]
+    pub(crate) index: Option<u64>,
+    /// Restores everything that was written until this time, with its zone: 2026-12-22T07:15:00Z, or …+08:00.
+    #[arg(long, conflicts_with = "latest")]
+    pub(crate) time: Option<jiff::Timestamp>,
+    /// Restores up to the end of the archived log. This is the default, except with --backup.
+    #[arg(long)]
+    pub(crate) latest: bool,
+    /// Restores into a temporary folder, reports the result, and deletes it again.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// As --dry-run. Also verifies the copied videos, and starts and queries the restored cluster, on loopback and
+    /// without a bucket.
+    #[arg(long)]
+    pub(crate) drill: bool,
+    /// Copies the videos and covers that the bucket lacks from the backup.
+    #[arg(long)]
+    pub(crate) with_blobs: bool,
+    /// Restores as much as possible if parts of the backup are missing or corrupt, and exits with 0 despite
+    /// warnings. Without this, such a restore fails, and one with warnings exits with 3.
+    #[arg(long, alias = "despite-damage")]
+    pub(crate) allow_incomplete: bool,
+    /// The zone of the new node, for example a data centre.
+    #[arg(long, default_value = "")]
+    pub(crate) zone: String,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
+}
+
+/// Exits with 3 if it ended with warnings that the operator has not accepted.
+///
+/// # Errors
+/// When the requested moment cannot be restored, or the data directory is not empty.
+pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
+    let order = order(flags).await?;
+    let restored = if flags.dry_run || flags.drill {
+        let restored = drill::rehearse(&flags.data, drill::ON_DEMAND, &order, flags.drill).await?;
+        println!("{}\nAll of it was deleted again.", describe(&restored));
+        restored
+    } else {
+        let restored = restore(&flags.data, &order).await?;
+        let shown = flags.data.display();
+        println!(
+            "{}\nStart it:           yin serve --data {shown} …\nAdd further nodes:  yin token --data {shown}\n\
+             Users stay logged in. Nodes of the old cluster cannot join with their old data.",
+            describe(&restored)
+        );
+        if manifest::now_ms().saturating_sub(restored.moment.written_ms) > LEAP_MS_MAX {
+            println!(
+                "The last write is more than a week old: after the start, check the clock and run `yin clock --accept`."
+            );
+        }
+        restored
+    };
+    for warning in &restored.warnings {
+        eprintln!("warning: {warning}");
+    }
+    Ok(output::exit_code(
+        restored.warnings.is_empty() || flags.allow_incomplete,
+    ))
+}
+
+/// Reads the flags. Without a location there, asks the node that runs in the data directory.
+async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
+    let target = match (flags.index, flags.time) {
+        (Some(index), _) => Some(ReplayTarget::Index(index)),
+        (None, Some(time)) => {
+            let ms = u64::try_from(time.as_millisecond()).context("--time is before 1970")?;
+            Some(ReplayTarget::Time(Timestamp(ms)))
+        }
+        (None, None) => flags.latest.then_some(ReplayTarget::End),
+    };
+    let mut cluster = flags.cluster.clone();
+    let from = match &flags.from {
+        Some(from) if is_there(&Path::new(from).join("identity.json"))? => {
+            ensure!(
+                cluster.is_none()
+                    && flags.timeline.is_none()
+                    && flags.backup.is_none()
+                    && !flags.with_blobs,
+                "{from} is the data directory of a node, not a backup location: omit --cluster, --timeline, \
+                     --backup and --with-blobs"
+            );
+            RestoreSource::Node(PathBuf::from(from))
+        }
+        Some(from) => RestoreSource::Backups(BackupLocation::from_argument(from)?),
+        None => {
+            let scheduled = scheduled_location(&flags.data).await;
+            let (own, to) = scheduled.context("name the backup location with --from")?;
+            cluster = cluster.or(Some(own));
+            RestoreSource::Backups(BackupLocation::from_argument(&to)?)
+        }
+    };
+    let is_rehearsal = flags.dry_run || flags.drill;
+    let videos = if flags.drill || (flags.dry_run && flags.with_blobs) {
+        Videos::Verify
+    } else if flags.with_blobs {
+        Videos::Copy
+    } else if flags.access.names_video_bucket() {
+        Videos::Sample
+    } else {
+        Videos::Skip
+    };
+    let reserve = Config::default().storage.disk_reserve_bytes;
+    Ok(RestoreOrder {
+        from,
+        selection: Selection {
+            cluster,
+            timeline: flags.timeline,
+            backup: flags.backup.clone(),
+            target,
+        },
+        access: flags.access.read()?,
+        videos,
+        allow_incomplete: flags.allow_incomplete,
+        mib_per_s: None,
+        spare_bytes: if is_rehearsal { reserve } else { 0 },
+        zone: flags.zone.clone(),
+        tell: |text| eprintln!("{text}"),
+    })
+}
+
+/// Returns the id of the cluster of the running node in `data`, and where it keeps its backups.
+///
+/// # Errors
+/// When no node is running there, or its cluster has no backup location.
+async fn scheduled_location(data: &Path) -> Result<(String, String)> {
+    let status: StatusResponse = client::get(data, "/status").await?;
+    let all: SettingsResponse = client::get(data, "/config").await?;
+    let mut settings = all.settings.into_iter();
+    let place = settings.find(|setting| setting.name == "backup.to");
+    let place = place.map(|setting| setting.value);
+    let place = place.filter(|place| !place.is_empty());
+    Ok((
+        status.cluster_id,
+        place.context("this cluster has no backup location")?,
+    ))
+}
+
+fn describe(restored: &Restored) -> String {
+    let Restored {
+        cluster_id,
+        moment,
+        left_out,
+        report,
+        ..
+    } = restored;
+    let left_out = left_out.map(|entry| {
+        let time = entry
+            .time
+            .map(|time| format!(", written {}", calendar_time(time.0)));
+        format!(
+            "\nThe first one that was left out: {}{}",
+            entry.index,
+            time.unwrap_or_default()
+        )
+    });
+    let verdict = if report.difference_count == 0 {
+        "; every counter equals its set"
+    } else {
+        ""
+    };
+    format!(
+        "cluster {cluster_id}: all up to {moment}{}\n\
+         Recounted: {} users, {} videos, {} comments, {} follows, {} favorites, {} messages{verdict}",
+        left_out.unwrap_or_default(),
+        report.users,
+        report.videos,
+        report.comments,
+        report.follows,
+        report.favorites,
+        report.messages
+    )
+}

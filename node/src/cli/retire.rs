@@ -1,0 +1,102 @@
+//! `yin retire`: removes a node permanently, and waits until it has left.
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use clap::Args;
+
+use crate::admin::protocol::StatusResponse;
+use crate::admin::retire::{QuorumInfo, RetireRequest, RetireResponse};
+use crate::admin::socket;
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output;
+
+/// How often, and for how long, the command checks whether the node is gone.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+const GONE_WITHIN: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Args)]
+pub(crate) struct RetireArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// The node's number, as `yin members` shows it.
+    pub(crate) node: u64,
+    /// Only shows which nodes would vote then, and how many failures the cluster could survive.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+/// Retires a node, or shows what that would change.
+///
+/// # Errors
+/// When the cluster refuses, or the node does not leave in time.
+pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
+    let body = RetireRequest {
+        node: flags.node,
+        is_dry_run: flags.dry_run,
+    };
+    let shape: RetireResponse = client::post(&flags.admin.data, "/retire", &body).await?;
+    output::print(&flags.admin, &shape, text)?;
+    if flags.dry_run {
+        return Ok(());
+    }
+    until_gone(&flags.admin, flags.node, shape.asked_node == flags.node).await
+}
+
+/// Waits until the node is no longer a member. `is_asked_node`: the node that is asked is the one that leaves.
+///
+/// # Errors
+/// When it is still a member after a minute.
+async fn until_gone(args: &AdminArgs, node: u64, mut is_asked_node: bool) -> Result<()> {
+    let is_member =
+        |status: &StatusResponse| status.voters.contains(&node) || status.learners.contains(&node);
+    let gone = async {
+        loop {
+            match client::get::<StatusResponse>(&args.data, "/status").await {
+                Ok(status) if is_member(&status) => is_asked_node |= status.node == node,
+                Ok(_) => break,
+                // A retired node ends on its own.
+                Err(_) if is_asked_node => {
+                    if socket::connect(&args.data).await.is_err() {
+                        break;
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
+        Ok(())
+    };
+    match tokio::time::timeout(GONE_WITHIN, gone).await {
+        Ok(gone) => gone.context("waiting until the node is gone"),
+        Err(_) => bail!(
+            "node {node} is retired, but it is still a member after {} s: `yin status` says what the \
+             cluster waits for",
+            GONE_WITHIN.as_secs()
+        ),
+    }
+}
+
+/// `yin retire`.
+fn text(shape: &RetireResponse) -> String {
+    let line = |what: &str, quorum: &QuorumInfo| {
+        let voters: Vec<String> = quorum.voters.iter().map(u64::to_string).collect();
+        format!(
+            "{what}: voters {} ({} of {} alive), failures it can take: {}",
+            voters.join(", "),
+            quorum.voters_alive,
+            quorum.voters.len(),
+            quorum.failures_left
+        )
+    };
+    let repeated = if shape.is_repeated {
+        "\nit was already retired"
+    } else {
+        ""
+    };
+    format!(
+        "{}\n{}{repeated}",
+        line("before", &shape.before),
+        line("after", &shape.after)
+    )
+}

@@ -1,0 +1,167 @@
+//! `yin show`: prints a stored user, video or conversation, or records by key.
+use anyhow::Result;
+use clap::{Args, Subcommand};
+
+use crate::admin::show::{
+    BlobInfo, ConversationInfo, FoundRecord, ShowRequest, ShowResponse, ShowSubject,
+};
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output::{self, table};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ShowCommand {
+    /// Shows a user's record and counters.
+    User {
+        #[command(flatten)]
+        args: ShowArgs,
+        /// The user's id.
+        #[arg(required_unless_present = "name")]
+        user: Option<u64>,
+        /// The user's name, instead of the id.
+        #[arg(long, conflicts_with = "user")]
+        name: Option<String>,
+    },
+    /// Shows a video's record, counters and files.
+    Video {
+        #[command(flatten)]
+        args: ShowArgs,
+        /// The video's id.
+        video: u64,
+    },
+    /// Shows how many messages two users have sent to each other, and when the last ones. Not their texts.
+    Conversation {
+        #[command(flatten)]
+        args: ShowArgs,
+        /// The id of one user.
+        user: u64,
+        /// The id of the other one.
+        other: u64,
+    },
+    /// Shows records as they are stored, for example `Favorite 1025`: all likes of video 1025.
+    Key {
+        #[command(flatten)]
+        args: ShowArgs,
+        /// The kind of key. Any other word prints all kinds with their parts.
+        kind: String,
+        /// The first parts of the key: numbers, texts, and hashes in hexadecimal digits.
+        parts: Vec<String>,
+        /// The most records to show.
+        #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1_000))]
+        limit: u16,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ShowArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// Shows what this node has now, even if it is behind or has no majority.
+    #[arg(long)]
+    pub(crate) local: bool,
+}
+
+/// # Errors
+/// When there is no such record, or the node does not answer.
+pub(crate) async fn run(command: ShowCommand) -> Result<()> {
+    let (args, request) = request(command);
+    let shown: ShowResponse = client::post(&args.admin.data, "/show", &request).await?;
+    output::print(&args.admin, &shown, text)
+}
+
+/// Returns the flags of a command that all of them have, and its request.
+fn request(command: ShowCommand) -> (ShowArgs, ShowRequest) {
+    let (args, subject) = match command {
+        ShowCommand::User { args, user, name } => {
+            let by_id = || ShowSubject::User(user.expect("clap wants an id or a name"));
+            (args, name.map_or_else(by_id, ShowSubject::UserNamed))
+        }
+        ShowCommand::Video { args, video } => (args, ShowSubject::Video(video)),
+        ShowCommand::Conversation { args, user, other } => {
+            (args, ShowSubject::Conversation(user, other))
+        }
+        ShowCommand::Key {
+            args,
+            kind,
+            parts,
+            limit,
+        } => {
+            let limit = usize::from(limit);
+            (args, ShowSubject::Records { kind, parts, limit })
+        }
+    };
+    let is_local = args.local;
+    (args, ShowRequest { subject, is_local })
+}
+
+fn text(shown: &ShowResponse) -> String {
+    let mut text = match &shown.found {
+        FoundRecord::User(user) => table([
+            ["user".to_owned(), user.id.to_string()],
+            ["name".to_owned(), user.name.clone()],
+            ["registered".to_owned(), time(user.registered_ms)],
+            ["follows".to_owned(), user.follow_count.to_string()],
+            ["followers".to_owned(), user.follower_count.to_string()],
+            ["videos".to_owned(), user.work_count.to_string()],
+            [
+                "likes received".to_owned(),
+                user.total_favorited.to_string(),
+            ],
+            ["likes given".to_owned(), user.favorite_count.to_string()],
+            ["logins".to_owned(), user.session_count.to_string()],
+        ]),
+        FoundRecord::Video(video) => table([
+            ["video".to_owned(), video.id.to_string()],
+            ["title".to_owned(), video.title.clone()],
+            ["author".to_owned(), format!("user {}", video.author)],
+            ["published".to_owned(), time(video.published_ms)],
+            ["likes".to_owned(), video.favorite_count.to_string()],
+            ["comments".to_owned(), video.comment_count.to_string()],
+            ["file".to_owned(), blob(&video.video)],
+            ["cover".to_owned(), blob(&video.cover)],
+        ]),
+        FoundRecord::Conversation(conversation) => messages(conversation),
+        FoundRecord::Records(records) if records.list.is_empty() => "no such record".to_owned(),
+        FoundRecord::Records(records) => {
+            let lines = records
+                .list
+                .iter()
+                .map(|[key, value]| format!("{key}\n  {value}"));
+            let mut lines: Vec<String> = lines.collect();
+            if records.has_more {
+                lines.push("there are more: name more parts of the key, or set --limit".to_owned());
+            }
+            lines.join("\n")
+        }
+    };
+    text.push_str(&format!("\nas of log index {}", shown.index));
+    text
+}
+
+fn messages(conversation: &ConversationInfo) -> String {
+    let [low, high] = conversation.users;
+    let header = ["message", "id", "from", "sent"].map(str::to_owned);
+    let rows = conversation.messages.iter().map(|message| {
+        [
+            message.number.to_string(),
+            message.id.to_string(),
+            format!("user {}", message.from),
+            time(message.created_ms),
+        ]
+    });
+    let count = conversation.message_count;
+    let rows = table(std::iter::once(header).chain(rows));
+    format!("users {low} and {high}: {count} messages. The last ones:\n{rows}")
+}
+
+fn blob(blob: &BlobInfo) -> String {
+    format!("{}, {} bytes, {}", blob.content_type, blob.bytes, blob.key)
+}
+
+/// Formats a time of the log, in UTC.
+fn time(ms: u64) -> String {
+    let time = i64::try_from(ms).map(jiff::Timestamp::from_millisecond);
+    match time {
+        Ok(Ok(time)) => time.to_string(),
+        Ok(Err(_)) | Err(_) => format!("{ms} ms after 1970"),
+    }
+}

@@ -1,0 +1,145 @@
+//! `yin status`: shows the state of a node and its cluster.
+use std::process::ExitCode;
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::admin::protocol::{ReadinessResponse, StatusResponse};
+use crate::backup::health::{BackupRecord, Restorable};
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output::{self, gib, table};
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// Only asks whether clients may be sent to this node, as health checks do; exit 3 if not.
+    #[arg(long)]
+    pub(crate) ready: bool,
+}
+
+/// Exits with 3 if there is a warning or, with `--ready`, if the node is not ready.
+pub(crate) async fn run(flags: &StatusArgs) -> Result<ExitCode> {
+    if flags.ready {
+        let response = client::readiness(&flags.admin.data).await?;
+        output::print(&flags.admin, &response, readiness)?;
+        return Ok(output::exit_code(response.ready));
+    }
+    let response: StatusResponse = client::get(&flags.admin.data, "/status").await?;
+    output::print(&flags.admin, &response, status)?;
+    Ok(output::exit_code(response.warnings.is_empty()))
+}
+
+/// `yin status`.
+fn status(status: &StatusResponse) -> String {
+    let leader = status
+        .leader
+        .map_or_else(|| "none".to_owned(), |leader| leader.to_string());
+    let voters = format!(
+        "{} ({} of {} alive)",
+        ids(&status.voters),
+        status.voters_alive,
+        status.voters.len()
+    );
+    let rows = [
+        ("cluster", status.cluster_id.clone()),
+        (
+            "node",
+            format!("{} ({}), yin {}", status.node, status.role, status.version),
+        ),
+        ("leader", format!("{leader}, term {}", status.term)),
+        ("voters", voters),
+        ("learners", ids(&status.learners)),
+        ("failures it can take", status.failures_left.to_string()),
+        (
+            "log",
+            format!(
+                "last {}, committed {}, applied {}, snapshot {}, purged {}",
+                status.last_log_index,
+                status.committed_index,
+                status.applied_index,
+                status.snapshot_index,
+                status.purged_index
+            ),
+        ),
+        ("free disk", gib(status.disk_free_bytes)),
+        ("circuit breakers", breakers(status)),
+        ("feature level", level(status)),
+        (
+            "latest backup",
+            status
+                .backup
+                .as_ref()
+                .map_or("none".to_owned(), BackupRecord::describe),
+        ),
+        (
+            "restorable up to",
+            status
+                .restorable
+                .as_ref()
+                .map_or("no log is archived".to_owned(), Restorable::describe),
+        ),
+        ("operators' page", page(status)),
+    ];
+    let rows = rows.map(|(name, value)| [name.to_owned(), value]);
+    let roles = status.roles.iter();
+    let roles = roles.map(|(node, why)| [format!("node {node}"), why.clone()]);
+    let mut text = table(rows.into_iter().chain(roles));
+    if status.failures_left == 0 && status.voters_alive == status.voters.len() {
+        text.push_str("\nnote: if a voter fails, all writes stop. Three nodes survive one failure");
+    }
+    if status.warnings.is_empty() {
+        text.push_str("\nall is well");
+    }
+    for warning in &status.warnings {
+        text.push_str("\nwarning: ");
+        text.push_str(warning);
+    }
+    text
+}
+
+/// `yin status --ready`.
+fn readiness(readiness: &ReadinessResponse) -> String {
+    if readiness.ready {
+        return "ready".to_owned();
+    }
+    format!("not ready: {}", readiness.reasons.join("; "))
+}
+
+fn level(status: &StatusResponse) -> String {
+    if status.level_waits_for.is_empty() {
+        return status.level.to_string();
+    }
+    format!(
+        "{}; the next one waits until this build runs on node {}",
+        status.level,
+        ids(&status.level_waits_for)
+    )
+}
+
+/// Says how to open the page, or how to make that possible.
+fn page(status: &StatusResponse) -> String {
+    match &status.page {
+        Some(page) => format!(
+            "{} (any user name; the password is in {})",
+            page.url, page.token_file
+        ),
+        None => "closed: set admin.listen, for example to 127.0.0.1:9180".to_owned(),
+    }
+}
+
+fn breakers(status: &StatusResponse) -> String {
+    let breakers = status.breakers.iter();
+    let breakers = breakers.map(|(name, state)| format!("{name} {state}"));
+    breakers.collect::<Vec<_>>().join(", ")
+}
+
+fn ids(ids: &[u64]) -> String {
+    if ids.is_empty() {
+        return "none".into();
+    }
+    ids.iter()
+        .map(u64::to_string)
+        .collect::<Vec<_>>()
+        .join(", ")
+}

@@ -1,0 +1,47 @@
+//! `yin token`: creates a join token.
+use std::net::SocketAddr;
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::admin::tokens::{TokenRequest, TokenResponse};
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output;
+
+#[derive(Debug, Args)]
+pub(crate) struct TokenArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// How many nodes may join with it.
+    #[arg(long, default_value_t = 1)]
+    pub(crate) uses: u32,
+    /// How long it is valid.
+    #[arg(long, default_value_t = 1)]
+    pub(crate) ttl_hours: u32,
+}
+
+/// `yin token`.
+///
+/// # Errors
+/// When the cluster refuses.
+pub(crate) async fn run(flags: &TokenArgs) -> Result<()> {
+    let body = TokenRequest {
+        uses: flags.uses,
+        ttl_hours: flags.ttl_hours,
+    };
+    let token: TokenResponse = client::post(&flags.admin.data, "/token", &body).await?;
+    output::print(&flags.admin, &token, |token| token.token.clone())?;
+    // Not on standard output, so that a script gets only the token.
+    eprintln!(
+        "on the new machine: YIN_TOKEN={} yin serve --config /etc/yin/yin.toml --join {}",
+        token.token, token.join
+    );
+    let address = token.join.parse::<SocketAddr>();
+    if address.is_ok_and(|address| address.ip().is_loopback()) {
+        eprintln!(
+            "note: other machines cannot reach this loopback address. For them, restart this node with \
+             another `cluster.listen`"
+        );
+    }
+    Ok(())
+}

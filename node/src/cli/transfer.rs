@@ -1,0 +1,28 @@
+//! `yin transfer`: transfers leadership to another voter.
+use anyhow::Result;
+use clap::Args;
+
+use crate::admin::protocol::TransferRequest;
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output;
+
+#[derive(Debug, Args)]
+pub(crate) struct TransferArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// The voter that becomes leader.
+    #[arg(long)]
+    pub(crate) to: u64,
+}
+
+/// # Errors
+/// When the target cannot become leader, or another node was elected.
+pub(crate) async fn run(flags: &TransferArgs) -> Result<()> {
+    let body = TransferRequest { to: flags.to };
+    // An older build may respond before it knows the leader.
+    let leader: Option<u64> = client::post(&flags.admin.data, "/transfer", &body).await?;
+    output::print(&flags.admin, &leader, |leader| match leader {
+        Some(leader) => format!("node {leader} leads"),
+        None => "leadership is on its way".to_owned(),
+    })
+}

@@ -1,0 +1,87 @@
+//! `yin verify`: checks the counters of a node, or that all videos are in the bucket.
+use std::process::ExitCode;
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::admin::blobs::BlobsResponse;
+use crate::admin::protocol::VerifyResponse;
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output::{self, table};
+
+#[derive(Debug, Args)]
+pub(crate) struct VerifyArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    /// Checks instead that every video and cover is in the bucket, and counts blobs without a video.
+    #[arg(long)]
+    pub(crate) blobs: bool,
+}
+
+/// Exits with 1 if a counter is wrong or a blob is missing.
+pub(crate) async fn run(flags: &VerifyArgs) -> Result<ExitCode> {
+    let faults = if flags.blobs {
+        let report: BlobsResponse = client::recount(&flags.admin.data, "/verify/blobs").await?;
+        output::print(&flags.admin, &report, blobs)?;
+        report.missing_count
+    } else {
+        let report: VerifyResponse = client::recount(&flags.admin.data, "/verify").await?;
+        output::print(&flags.admin, &report, verify)?;
+        report.difference_count
+    };
+    Ok(ExitCode::from(u8::from(faults > 0)))
+}
+
+/// `yin verify`.
+fn verify(report: &VerifyResponse) -> String {
+    let mut text = format!(
+        "node {} recounted its state at log index {}: {} users, {} videos, {} comments, {} follows, \
+         {} favorites, {} messages\n",
+        report.node,
+        report.index,
+        report.users,
+        report.videos,
+        report.comments,
+        report.follows,
+        report.favorites,
+        report.messages
+    );
+    if report.difference_count == 0 {
+        text.push_str("no difference: every counter equals its set");
+        return text;
+    }
+    let rows = report.differences.iter().map(|difference| {
+        [&difference.what, &difference.stored, &difference.recounted].map(String::as_str)
+    });
+    text.push_str(&format!(
+        "{} differences (the first {} are shown)\n{}",
+        report.difference_count,
+        report.differences.len(),
+        table(std::iter::once(["what", "stored", "recounted"]).chain(rows)),
+    ));
+    text
+}
+
+/// `yin verify --blobs`.
+fn blobs(blobs: &BlobsResponse) -> String {
+    let orphaned = format!(
+        "{} blobs belong to no video and will be deleted",
+        blobs.orphaned
+    );
+    if blobs.missing_count == 0 {
+        return format!(
+            "all {} videos and covers are in the bucket; {orphaned}",
+            blobs.named
+        );
+    }
+    let mut text = format!(
+        "{} of {} videos and covers are not in the bucket (the first {} are shown); {orphaned}",
+        blobs.missing_count,
+        blobs.named,
+        blobs.missing.len()
+    );
+    for missing in &blobs.missing {
+        text.push_str(&format!("\n  video {}: {}", missing.video, missing.key));
+    }
+    text
+}
