@@ -1,5 +1,5 @@
-//! `yin`: the only binary. It starts and stops the parts of a node in order, and runs the other
-//! commands.
+//! The `yin` binary: parses the command line, sets up logging and the async runtime, and runs a command from
+//! `cli`.
 mod admin;
 mod backup;
 mod cli;
@@ -27,7 +27,7 @@ use crate::telemetry::pprof::sampler;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// How long the process waits at its end until its last log lines were read.
+/// How long the process waits at exit for its last log lines to be written.
 const LAST_LINES: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
@@ -36,7 +36,7 @@ fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return explain_usage(&error),
     };
-    // The confined child must not start threads before it is confined.
+    // The child must not start threads before it is sandboxed.
     if let CliCommand::Internal(InternalCommand::Cover { arguments }) = cli.command {
         return media::worker::child_main(arguments.into_iter());
     }
@@ -60,7 +60,7 @@ fn main() -> ExitCode {
         Next::Exit(code) => Ok(code),
         Next::Restart => {
             logs.flush(LAST_LINES);
-            Err(restart()).context("starting anew")
+            Err(restart()).context("restarting")
         }
     });
     let code = ended(result, is_server);
@@ -68,8 +68,7 @@ fn main() -> ExitCode {
     code
 }
 
-/// Prints help, or what is wrong with the command line and the environment. For a server that no terminal
-/// shows, this is a line of its log.
+/// Prints help or a usage error. A server without a terminal logs the error instead.
 fn explain_usage(error: &clap::Error) -> ExitCode {
     let command = std::env::args_os().nth(1).unwrap_or_default();
     let is_server = command == "serve" || command == "dev";
@@ -84,14 +83,14 @@ fn explain_usage(error: &clap::Error) -> ExitCode {
     ExitCode::from(2)
 }
 
-/// Replaces this program by itself. Returns only if that fails.
+/// Re-executes this program. Returns only on failure.
 fn restart() -> std::io::Error {
     // If the file was replaced meanwhile, `/proc/self/exe` still leads to the running program.
     let program = std::env::current_exe().and_then(|path| path.canonicalize());
     let program = program.unwrap_or_else(|_| "/proc/self/exe".into());
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_else(|| "yin".into());
-    // The timer of a running profile would go on, and end the new program.
+    // The timer of a running profile would survive `exec` and kill the new program.
     sampler::halt();
     std::process::Command::new(program)
         .arg0(name)
@@ -99,7 +98,7 @@ fn restart() -> std::io::Error {
         .exec()
 }
 
-/// Says why a command failed. For a server, this is a line of its log, which collectors and the journal read.
+/// Reports a command's error. A server without a terminal logs it, for collectors and the journal.
 fn ended(result: Result<ExitCode>, is_server: bool) -> ExitCode {
     result.unwrap_or_else(|error| {
         if is_server && !std::io::stderr().is_terminal() {

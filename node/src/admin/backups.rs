@@ -1,4 +1,4 @@
-//! The node's side of `yin backup`, and the check of a new backup location.
+//! The handlers for `yin backup`, and the validation of a new backup location.
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -15,10 +15,10 @@ use crate::backup::peer;
 use crate::backup::retention::Retention;
 use crate::config::backup_location::BackupLocation;
 
-/// Asks for a backup.
+/// A request for a backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct BackupRequest {
-    /// `None`: where the scheduled backups are.
+    /// `None`: the location of scheduled backups.
     pub(crate) to: Option<String>,
     pub(crate) keep: Option<usize>,
     pub(crate) with_blobs: bool,
@@ -26,7 +26,7 @@ pub(crate) struct BackupRequest {
     pub(crate) is_claim: bool,
 }
 
-/// Begins a backup, and returns its number.
+/// Starts a backup, and returns its number.
 pub(crate) async fn make(
     ReadyNode(admin): ReadyNode,
     Json(asked): Json<BackupRequest>,
@@ -35,7 +35,7 @@ pub(crate) async fn make(
     let mut options = admin.settings.used().backup.clone();
     options.to = asked.to.or(options.to);
     let Some(to) = options.location().map_err(refuse)? else {
-        let why = "name a location with --to, or set one for the cluster: `yin config set backup.to LOCATION`";
+        let why = "specify a location with --to, or set one for the cluster: `yin config set backup.to LOCATION`";
         return Err(refuse(why.to_owned()));
     };
     let order = BackupOrder {
@@ -51,17 +51,17 @@ pub(crate) async fn make(
     Ok(Json(number))
 }
 
-/// Returns how far the latest backup is that an operator asked for.
+/// Returns the progress of the latest on-demand backup.
 pub(crate) async fn progress(ReadyNode(admin): ReadyNode) -> Json<BackupProgress> {
     Json(admin.backups.progress())
 }
 
-/// Returns the backups where the cluster keeps them.
+/// Lists the backups in the cluster's backup location.
 pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<Vec<ListedBackup>>, Response> {
     let refuse = |why: String| failure(StatusCode::CONFLICT, why);
     let options = admin.settings.used().backup.clone();
     let Some(location) = options.location().map_err(refuse)? else {
-        let why = "this cluster has no backup location: name one with --from";
+        let why = "this cluster has no backup location: specify one with --from";
         return Err(refuse(why.to_owned()));
     };
     let listed = async { listing::of_location(&admin.backups.access.open(&location)?).await };
@@ -72,7 +72,7 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<Vec<ListedB
 }
 
 /// If `edits` change `backup.to` or `backup.node`, checks that the location works on each node that may write
-/// there: `backup.node`, or else every living voter.
+/// there: `backup.node`, or else every live voter.
 ///
 /// # Errors
 /// Says which node fails, and why.
@@ -105,7 +105,7 @@ pub(crate) async fn check_settings(
         && edits.iter().any(|edit| edit.name == "backup.node")
     {
         return Err(format!(
-            "node {node} is not in the cluster: `yin members` lists all nodes"
+            "node {node} is not a member: `yin members` lists all nodes"
         ));
     }
     let Some(location) = options.location()?.filter(|_| is_changed) else {

@@ -1,6 +1,6 @@
-//! Asks the members how they are right now, before a command relies on them.
+//! Queries the current state of the members, before a command relies on them.
 //!
-//! Gossip is not enough for that: it reports a failed or draining node seconds later, and an operator's next
+//! Gossip is not sufficient: it reports a failed or draining node only after seconds, and an operator's next
 //! command may come sooner.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::admin::server::{AdminContext, AdminState};
 use crate::admin::setting_warnings::{self, SettingsReport};
 use crate::membership::observer::DRAINING;
 
-/// Asks a node for its [`Checkup`]. The request is a JSON boolean: whether to include the settings.
+/// Queries a node for its [`Checkup`]. The request is a JSON boolean: whether to include the settings.
 const CHECKUP: Service = Service {
     number: 76,
     class: TrafficClass::Forward,
@@ -30,7 +30,7 @@ const CHECKUP: Service = Service {
 /// How long a command waits for a member, and for a change of the voters to end.
 const WITHIN: Duration = Duration::from_secs(2);
 
-/// What a node reports about itself. It travels as JSON, so builds may add fields.
+/// What a node reports about itself. It is encoded as JSON, so builds may add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Checkup {
@@ -53,7 +53,7 @@ pub(crate) struct Availability {
 }
 
 impl Availability {
-    /// Asks all members. Takes 2 s if one does not respond.
+    /// Queries all members. Takes 2 s if one does not respond.
     ///
     /// # Errors
     /// When this node cannot read its state.
@@ -108,12 +108,12 @@ impl Availability {
 
 struct CheckupHandler(AdminState);
 
-/// Returns the service through which other nodes ask.
+/// Returns the service that other nodes query.
 pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
     (CHECKUP, Arc::new(CheckupHandler(state.clone())))
 }
 
-/// Asks `nodes` concurrently. Returns the responses that came `within` the time limit.
+/// Queries `nodes` concurrently. Returns the responses that arrived `within` the timeout.
 pub(crate) async fn ask_all(
     state: &AdminState,
     admin: &AdminContext,

@@ -1,4 +1,4 @@
-//! The members' clocks for operators: shows their errors, and accepts them as right.
+//! The handlers for `yin clock`, and the clock warnings of `yin status`.
 use std::time::Duration;
 
 use anyhow::Result;
@@ -15,12 +15,11 @@ use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
 
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// The clocks as the asked node measured them, at most a few seconds ago.
+/// The clock offsets that the queried node measured, at most a few seconds ago.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ClocksResponse {
     pub(crate) members: Vec<ClockOffset>,
-    /// How far the clocks of a majority are ahead of the cluster's own time, by which tokens expire. `None`
-    /// when too few members answered.
+    /// How far the majority's clocks are ahead of cluster time. `None` if too few members responded.
     pub(crate) ahead_of_cluster_time_ms: Option<i64>,
 }
 
@@ -35,7 +34,7 @@ pub(crate) struct ClockOffset {
 /// What `yin clock --accept` did.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct AcceptedClocks {
-    /// How far the cluster's time jumped.
+    /// How far cluster time jumped.
     pub(crate) leapt_ms: u64,
 }
 
@@ -61,7 +60,7 @@ pub(crate) async fn accept(ReadyNode(admin): ReadyNode) -> Result<Json<AcceptedC
     }))
 }
 
-/// Checks that accepting the clocks can help. The cluster's time never moves back, so a wrong jump is permanent.
+/// Checks that accepting the clocks is safe. Cluster time never decreases, so a wrong jump is permanent.
 fn check(survey: &Survey) -> Result<(), String> {
     let ahead_ms = survey.ahead_of_log_ms.unwrap_or_default();
     if ahead_ms.unsigned_abs() <= LAG_MS_MAX {
@@ -69,18 +68,18 @@ fn check(survey: &Survey) -> Result<(), String> {
     }
     if ahead_ms < 0 {
         return Err(format!(
-            "the clocks are {} the cluster's own time, which cannot move back: correct them if they are \
-             wrong. Otherwise it waits for them, and until then no login expires",
+            "the clocks are {} cluster time, which cannot move back: correct them if they are wrong. Otherwise \
+             cluster time pauses until they catch up, and no login expires until then",
             beside(ahead_ms)
         ));
     }
-    // This member's clock would be far behind the cluster's time afterwards, and it may be the right one.
+    // This member's clock would be far behind cluster time afterwards, and it may be the correct one.
     let is_behind = |it: &MemberReport| it.off_ms < 0 && it.off_ms.unsigned_abs() > LAG_MS_MAX;
     match survey.members.iter().find(|(_, it)| is_behind(it)) {
         None => Ok(()),
         Some((node, member)) => Err(format!(
-            "the clocks disagree: that of node {node} is {} the others. A jump of {} cannot be undone, and \
-             expires logins and join tokens: set all clocks right first",
+            "the clocks disagree: the clock of node {node} is {} the others. A jump of {} cannot be undone, and \
+             expires logins and join tokens: correct all clocks first",
             beside(member.off_ms),
             span(ahead_ms.unsigned_abs())
         )),
@@ -102,8 +101,8 @@ pub(crate) fn warnings(survey: &Survey) -> Vec<String> {
     let mut warnings: Vec<String> = wrong
         .map(|(node, member)| {
             format!(
-                "the clock of node {node} is {} the other voters'. `sudo timedatectl set-ntp true` there sets \
-                 it right",
+                "the clock of node {node} is {} the other voters' clocks: run `sudo timedatectl set-ntp true` on \
+                 that node",
                 beside(member.off_ms)
             )
         })
@@ -111,12 +110,12 @@ pub(crate) fn warnings(survey: &Survey) -> Vec<String> {
     let far = survey.ahead_of_log_ms;
     if let Some(far) = far.filter(|far| far.unsigned_abs() > LAG_MS_MAX) {
         let remedy = if far > 0 {
-            "set them right; if they are right, run `yin clock --accept`"
+            "correct them or, if they are correct, run `yin clock --accept`"
         } else {
-            "it waits for them, and until then no login expires"
+            "cluster time pauses until they catch up, and no login expires until then"
         };
         warnings.push(format!(
-            "the clocks of a majority are {} the cluster's own time: {remedy}",
+            "the majority's clocks are {} cluster time: {remedy}",
             beside(far)
         ));
     }

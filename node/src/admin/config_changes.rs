@@ -1,17 +1,18 @@
-//! What a change of cluster settings means: what it leaves as it was, and how a rollback undoes it.
+//! Changes of cluster settings: their differences, their consequences, and the target of a rollback.
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::setting;
 
 use crate::admin::settings::RevisionInfo;
 
-/// The reason of a rollback begins with this and the revision. Later rollbacks recognise it by that.
+/// The prefix of a rollback's stored reason, followed by the revision. Later rollbacks parse it, so it must not
+/// change.
 const ROLLBACK: &str = "rollback to revision ";
 
 /// By name: the value before and after; `None` is the default.
 pub(crate) type Differences = BTreeMap<String, [Option<String>; 2]>;
 
-/// Says what a new value of a setting does to data, logins and requests from before the change.
+/// Describes how a new value affects existing data, logins and requests.
 pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'static str> {
     Some(match (setting::split_node(stored_name).0, new) {
         ("token.lifetime_days", _) => {
@@ -30,10 +31,10 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
         }
         ("api.upload.bytes_max", _) => "stored videos and running uploads are not affected",
         ("api.list_items_max" | "api.friends_max" | "api.chat_messages_max", Some(_)) => {
-            "nothing is deleted, but clients that do not page see only this many entries of a longer list"
+            "nothing is deleted, but clients that do not paginate see only this many entries of a longer list"
         }
         (name, _) if name.starts_with("api.words.") => {
-            "this applies to new texts only. Stored texts and names are neither masked nor unmasked"
+            "this applies to new text only. Stored text and names are neither masked nor unmasked"
         }
         _ => return None,
     })

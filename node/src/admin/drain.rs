@@ -1,5 +1,4 @@
-//! `yin drain`: stops a node in steps, so that load balancers send its clients to other nodes
-//! first.
+//! The handler for `yin drain`: checks that the cluster keeps its quorum, and starts a graceful shutdown.
 use std::time::Duration;
 
 use anyhow::Result;
@@ -21,13 +20,13 @@ const FORCE: &str = "To stop this node anyway, use --force";
 /// How an operator wants a node to stop.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Departure {
-    /// How long load balancers have to notice.
+    /// How long load balancers have to react.
     pub(crate) wait: Duration,
     /// The node retires itself after its last request.
     pub(crate) is_for_good: bool,
 }
 
-/// In the query, so that the body stays as older builds know it.
+/// These are query parameters, so that the body stays compatible with older builds.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct DrainQuery {
@@ -44,8 +43,8 @@ pub(crate) async fn begin(
     let me = admin.me;
     if retire && admin.replica.status().voters.contains(&me) {
         let why = format!(
-            "node {me} votes: use `yin retire {me}`, which checks that the others keep a majority, or drain \
-             it without --retire"
+            "node {me} is a voter: use `yin retire {me}`, which checks that the others keep a quorum, or drain it \
+             without --retire"
         );
         return Err(failure(StatusCode::CONFLICT, why));
     }
@@ -71,33 +70,34 @@ fn check(members: &Availability, me: NodeId, retire: bool) -> Result<(), String>
     let is_needed = voters.contains(&me) && voters.len() > 1;
     match members.check_majority(voters, me) {
         Err(missing) if retire => Err(format!(
-            "node {me} could not retire, because no majority of the voters is available ({missing}): \
-             restore the majority first"
+            "node {me} cannot retire, because no quorum is available ({missing}): restore the quorum first"
         )),
         Err(missing) if is_needed && missing.is_empty() => Err(format!(
-            "without node {me} no majority of the two voters would be left, and writes would stop: add a \
-             third node first, or remove this one for good with `yin retire {me}`"
+            "without node {me} the two voters would lose their quorum, and writes would stop: add a third node \
+             first, or remove this one permanently with `yin retire {me}`"
         )),
         Err(missing) if is_needed => Err(format!(
-            "without node {me} no majority of the voters would be available, and writes would stop \
-             ({missing}): first bring the others back, or retire those that are gone for good"
+            "without node {me} the cluster would lose its quorum, and writes would stop ({missing}): first \
+             restart the other voters, or retire those that are permanently lost"
         )),
         Ok(()) | Err(_) => Ok(()),
     }
 }
 
-/// Takes this node out of the cluster, if the `departure` is for good. Call it after the last request of a client.
+/// Retires this node if the `departure` is permanent. Call it after the last client request.
 pub(crate) async fn finish(departure: Option<Departure>, replica: &Replica, me: NodeId) {
-    // It may have got a vote meanwhile.
+    // It may have become a voter in the meantime.
     if !departure.is_some_and(|it| it.is_for_good) || replica.status().voters.contains(&me) {
         return;
     }
     match server::write(replica, Operation::RetireNode(RetireNode { node: me })).await {
-        Ok(Reply::Rejected(why)) => tracing::warn!(%why, "the cluster refused to retire this node"),
+        Ok(Reply::Rejected(why)) => {
+            tracing::warn!(%why, "the cluster rejected this node's retirement")
+        }
         Ok(_) => tracing::info!(target: "audit", peer = me.0, "a node was retired"),
         Err(error) => tracing::warn!(
             %error,
-            "this node may still be a member; then the others remove it after cluster.replace_after_s"
+            "this node may still be a member; if so, the others remove it after cluster.replace_after_s"
         ),
     }
 }

@@ -1,5 +1,4 @@
-//! The gauges about the cluster as this node sees it. They are only updated when an operator asks for the
-//! metrics.
+//! Gauges that describe the cluster as this node sees it. They are updated on each scrape.
 use metrics::gauge;
 use model::id::NodeId;
 use transport::network::PeerId;
@@ -23,7 +22,7 @@ impl AdminContext {
         let voters_alive = voters.filter(|it| self.is_alive(**it, &members)).count();
         gauge!("yin_cluster_voters_alive").set(voters_alive as f64);
         for member in members.values().filter(|it| it.peer != PeerId(self.me.0)) {
-            // "Not a number" for a dead node: the last time would look as if it still answered.
+            // NaN for a dead node: its last value would suggest that it still responds.
             let time = member.round_trip.filter(|_| member.is_alive);
             let time = time.map_or(f64::NAN, |time| time.as_secs_f64());
             let peer = member.peer.to_string();

@@ -1,4 +1,4 @@
-//! `/readyz` with its reasons, and `/metrics`. Operators can read them from the beginning of a start.
+//! The handlers for `/readyz` and `/metrics`. Both are available during startup.
 use api::ReadyFor;
 use axum::Json;
 use axum::extract::{Query, State};
@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::admin::server::AdminState;
 use crate::telemetry::process_metrics;
 
-/// `GET /readyz`: 200 when clients may be sent to this node, otherwise 503 with the reasons.
+/// `GET /readyz`: 200 if this node is ready for clients, otherwise 503 with the reasons.
 pub(crate) async fn readyz(
     State(state): State<AdminState>,
     Query(asked): Query<ReadyFor>,

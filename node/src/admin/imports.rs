@@ -1,4 +1,4 @@
-//! The node's side of `yin import`: hashes old passwords, stores videos, and writes records to the log.
+//! The handlers for `yin import`: they hash old passwords, store videos, and write records to the log.
 use std::time::Duration;
 
 use api::import::{ImportError, Importer};
@@ -18,24 +18,24 @@ use crate::admin::server::{AdminState, ReadyNode, unavailable};
 
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// The longest request without a video. Some hundred long texts need more than the 2 MB that axum allows.
+/// The maximum size of a request without a video. A batch of long texts exceeds axum's default of 2 MB.
 const RECORDS_BYTES_MAX: usize = 32 << 20;
 
-/// Asks which objects were imported before.
+/// Queries which objects were already imported.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct KnownRequest {
     pub(crate) noun: OldNoun,
     pub(crate) old: Vec<u64>,
 }
 
-/// Asks for the stored form of GoYin's password hashes.
+/// Requests the stored form of GoYin's password hashes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct DigestsRequest {
     pub(crate) digests: Vec<String>,
     pub(crate) salts: Vec<String>,
 }
 
-/// What became of a video's file.
+/// The result of uploading a video file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum VideoAnswer {
     Stored { video: BlobRef, cover: BlobRef },
@@ -57,7 +57,9 @@ async fn records(
 ) -> Result<Json<Vec<ImportResult>>, Response> {
     match admin.write(Operation::Import(Import { records })).await? {
         Reply::Imported { results } => Ok(Json(results)),
-        other => Err(unavailable(format!("the log answered {other:?}"))),
+        other => Err(unavailable(format!(
+            "unexpected reply to the import: {other:?}"
+        ))),
     }
 }
 
@@ -88,7 +90,7 @@ async fn video(State(state): State<AdminState>, body: Body) -> Result<Json<Video
     let mut file = body.into_data_stream();
     let stored = importer.store_video(&mut file).await;
     if stored.is_err() {
-        // The command reads no answer before it has sent the whole file.
+        // The client does not read the response until it has sent the whole file.
         while let Some(Ok(_)) = file.next().await {}
     }
     match stored {
@@ -98,7 +100,7 @@ async fn video(State(state): State<AdminState>, body: Body) -> Result<Json<Video
     }
 }
 
-/// Returns what takes videos and passwords over. The error says what a starting node is doing.
+/// Returns the importer. The error describes what a starting node is doing.
 fn importer(state: &AdminState) -> Result<Importer, String> {
     let importer = state.importer().cloned();
     importer.ok_or_else(|| state.startup_progress())

@@ -1,7 +1,7 @@
-//! `yin limits`: which clients the limits of a node refuse most, and stricter limits for one node.
+//! The handlers for `yin limits`: the most rate-limited clients, and stricter limits for one node.
 //!
-//! A node that gets too much may be cut off from the others, or make them fail, too. So an operator can limit it
-//! without a change of the cluster's settings.
+//! An overloaded node may be unable to reach a quorum, so its limits can be tightened without changing a cluster
+//! setting.
 use anyhow::Result;
 use api::RefusedClient;
 use axum::Json;
@@ -13,7 +13,7 @@ use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
 use crate::config::cluster_options::{self, OwnLimits};
 use crate::config::cluster_settings::SETTINGS;
 
-/// The most rows in an answer.
+/// The maximum number of rows in a response.
 const CLIENTS: usize = 10;
 
 pub(crate) async fn show(
@@ -24,7 +24,7 @@ pub(crate) async fn show(
     Ok(Json(refusals.most(CLIENTS)))
 }
 
-/// Makes limits of this node stricter, or ends that. Returns those that hold from now on.
+/// Tightens or resets this node's limits. Returns the limits now in effect.
 pub(crate) async fn tighten(
     ReadyNode(admin): ReadyNode,
     Json(asked): Json<OwnLimits>,
@@ -33,8 +33,8 @@ pub(crate) async fn tighten(
     let limits = limits.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
     let limited = admin.settings.limit_this_node(&limits).await;
     limited.map_err(|error| unavailable(format!("{error:#}")))?;
-    tracing::info!(target: "audit", ?limits, "an operator limited this node");
-    // Where the cluster's limit is stricter, that one holds.
+    tracing::info!(target: "audit", ?limits, "an operator changed this node's rate limits");
+    // A stricter cluster limit takes precedence.
     let used = admin.settings.used();
     let rows = SETTINGS.iter();
     let rows = rows.filter(|row| limits.contains_key(row.spec.name));

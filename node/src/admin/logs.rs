@@ -1,5 +1,5 @@
-//! The node's side of `yin logs` and `yin log-level`: it reads its own log, asks the other nodes for theirs,
-//! and changes the filter.
+//! The handlers for `yin logs` and `yin log-level`: they read the logs of all nodes, and change this node's
+//! filter.
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::telemetry::logs::disk;
 use crate::telemetry::logs::merge::{ClusterLogRequest, NodeLogPage};
 use crate::telemetry::logs::page::{self, LogPage, LogQuery};
 
-/// Reads a page of another node's log. An older build refuses it, and `yin logs` says so.
+/// Reads a page of another node's log. An older build rejects the request, and `yin logs` reports that.
 pub(crate) const LOGS: Service = Service {
     number: 72,
     class: TrafficClass::Bulk,
@@ -31,12 +31,12 @@ pub(crate) const LOGS: Service = Service {
 /// How long reading a page may take.
 const WITHIN: Duration = Duration::from_secs(5);
 
-/// Each read takes a thread, for as long as the disk takes to answer.
+/// Limits concurrent reads, because each blocks a thread until the disk responds.
 static READS: Semaphore = Semaphore::const_new(2);
 
 /// Lets other nodes read this node's log.
 pub(crate) struct LogHandler {
-    /// Where its files are.
+    /// The directory of the log files.
     pub(crate) folder: PathBuf,
 }
 
@@ -73,7 +73,7 @@ pub(crate) async fn show(
             Ok(page) => (page, None),
             Err(why) => (
                 LogPage::default(),
-                Some(format!("the log of node {node} is missing here: {why}")),
+                Some(format!("the log of node {node} is unavailable: {why}")),
             ),
         };
         NodeLogPage {
@@ -86,13 +86,13 @@ pub(crate) async fn show(
     Json(join_all(pages).await)
 }
 
-/// Returns the present filter of the log.
+/// Returns the current log filter.
 pub(crate) async fn level() -> Json<String> {
     Json(telemetry::filter_in_use())
 }
 
-/// Changes the filter of this node's log until it ends, or until the cluster's setting `log.filter` changes. An
-/// empty one stands for that setting or, if there is none, for the filter of the start.
+/// Changes this node's log filter until it restarts, or until the cluster setting `log.filter` changes. An empty
+/// filter reverts to that setting or, if it is not set, to the filter at startup.
 pub(crate) async fn set_level(
     State(state): State<AdminState>,
     Json(mut filter): Json<String>,
@@ -116,7 +116,7 @@ async fn ask(
         return read(admin.directory.path().join(disk::FOLDER), query).await;
     }
     if !member.is_alive {
-        return Err("it is not alive; run `yin logs` on its machine".to_owned());
+        return Err("it is down; run `yin logs` on its machine".to_owned());
     }
     let body = serde_json::to_vec(&query).map_err(|error| error.to_string())?;
     let answer = admin
@@ -141,7 +141,7 @@ async fn read(folder: PathBuf, query: LogQuery) -> Result<LogPage, String> {
     let page = tokio::time::timeout(WITHIN, reading).await;
     page.unwrap_or_else(|_| {
         Err(format!(
-            "its disk gave no answer within {} s",
+            "its disk did not respond within {} s",
             WITHIN.as_secs()
         ))
     })

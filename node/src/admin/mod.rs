@@ -1,8 +1,8 @@
-//! Administration of a running node through a local socket: `yin status` and similar commands use it.
+//! The server side of administration: the HTTP handlers that the commands in `cli` call.
 //!
-//! Only the node's own user and root may use the socket; the kernel tells which user connects. On a file
-//! system without sockets, the node runs without it. The admin port, if there is one, offers the read-only
-//! parts to clients with its token.
+//! They are served on a Unix socket, which only the node's own user and root may use; the kernel reports the
+//! peer's user id. If the file system does not support sockets, the node runs without it. The optional admin port
+//! serves the read-only routes to clients with its token. Start reading at `server`.
 pub(crate) mod backups;
 pub(crate) mod blobs;
 pub(crate) mod checkup;

@@ -1,8 +1,7 @@
-//! The ports for operators: the admin port, at which browsers and Prometheus read the state of a node, and
-//! the one for profiles.
+//! The TCP ports for operators: the admin port, for browsers and Prometheus, and the pprof port.
 //!
-//! They are read-only, and each request needs the port's token. They have their own connections, so they
-//! answer even when the clients' port is full.
+//! Both are read-only, and every request needs the port's token. They have their own connection limits, so they
+//! respond even when the client port is saturated.
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,12 +24,12 @@ use crate::config::operators::CONNECTIONS_MAX;
 use crate::config::settings;
 use crate::random;
 
-/// Time limit for running answers after the node has stopped.
+/// The grace period for requests in flight at shutdown.
 const GRACE: Duration = Duration::from_secs(1);
-/// The port does not slow down an attacker that guesses tokens, so a short token is refused.
+/// The port does not rate-limit guesses, so short tokens are rejected.
 const TOKEN_CHARACTERS_MIN: usize = 16;
 
-/// An open port, before it answers.
+/// A bound port that is not serving yet.
 pub(crate) struct OperatorPort {
     pub(crate) address: SocketAddr,
     pub(crate) token_file: PathBuf,
@@ -39,10 +38,10 @@ pub(crate) struct OperatorPort {
 }
 
 impl OperatorPort {
-    /// Opens the port and reads its token.
+    /// Binds the port and reads its token from `file`.
     ///
     /// # Errors
-    /// When another program uses the port, the address is not one of this machine, or there is no token.
+    /// When the address is in use or not local, or the token is invalid.
     pub(crate) async fn open(
         table: &'static str,
         listen: &HostPort,
@@ -50,19 +49,20 @@ impl OperatorPort {
     ) -> Result<Self> {
         let listener = TcpListener::bind(listen.address)
             .await
-            .with_context(|| format!("listening for operators on {listen} ({table}.listen)"))?;
-        let address = listener.local_addr().context("the port for operators")?;
+            .with_context(|| format!("listening on {listen} ({table}.listen)"))?;
+        let address = listener
+            .local_addr()
+            .context("reading the port's local address")?;
         let token = read(table, &file)?;
         tracing::info!(
             %address,
             token_file = %file.display(),
-            "the {table} port is open to clients that show the token in this file"
+            "the {table} port is listening; clients authenticate with the token in this file"
         );
         if !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
-                "the {table} token crosses the network in clear, unless a TLS proxy or a private network \
-                 is in between"
+                "the {table} token is sent over the network unencrypted: use a TLS proxy or a private network"
             );
         }
         Ok(Self {
@@ -73,7 +73,7 @@ impl OperatorPort {
         })
     }
 
-    /// Answers operators with `router` until `stop`.
+    /// Serves `router` until `stop`.
     pub(crate) async fn serve(
         self,
         router: Router,
@@ -94,7 +94,7 @@ impl OperatorPort {
         if let Err(error) = served.await {
             tracing::error!(
                 error = format!("{error:#}"),
-                "the {table} port is gone until this node starts again"
+                "the {table} port failed, and stays closed until this node restarts"
             );
         }
     }
@@ -104,15 +104,15 @@ fn read(table: &'static str, file: &Path) -> Result<PortToken> {
     let token = settings::secret(None, Some(file))?.unwrap_or_default();
     if token.len() < TOKEN_CHARACTERS_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         bail!(
-            "{} holds no {table} token: write at least {TOKEN_CHARACTERS_MIN} letters and digits there, for \
-             example those of `openssl rand -hex 32`",
+            "{} contains no valid {table} token: it needs at least {TOKEN_CHARACTERS_MIN} letters and digits, for \
+             example from `openssl rand -hex 32`",
             file.display()
         );
     }
     Ok(PortToken::new(table, &token))
 }
 
-/// Checks the token of a port. The comparison takes the same time for every input.
+/// Verifies a port's token in constant time.
 #[derive(Clone)]
 struct PortToken {
     /// The name of the port.
@@ -152,8 +152,8 @@ async fn admit(State(token): State<PortToken>, request: Request, next: Next) -> 
     if !token.is_shown(request.headers()) {
         let how = [(WWW_AUTHENTICATE, "Basic realm=\"yin\"")];
         let why = format!(
-            "this port is for the node's operators: send the {} token as `Authorization: Bearer TOKEN`, or as \
-             the password of any user name\n",
+            "authentication required: send the {} token as `Authorization: Bearer TOKEN`, or as the password with \
+             any user name\n",
             token.table
         );
         return (StatusCode::UNAUTHORIZED, how, why).into_response();

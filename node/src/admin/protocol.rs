@@ -1,4 +1,4 @@
-//! The JSON on the admin socket, which `--output json` prints unchanged.
+//! The JSON types that several admin routes share. `--output json` prints responses unchanged.
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -21,8 +21,7 @@ pub(crate) struct StatusResponse {
     pub(crate) purged_index: u64,
     pub(crate) voters: Vec<u64>,
     pub(crate) learners: Vec<u64>,
-    /// Why each member votes or not, e.g. `votes: the only node of zone eu`. Empty while the node cannot read
-    /// its state.
+    /// Why each member is a voter or a learner. Empty while the node cannot read its state.
     #[serde(default)]
     pub(crate) roles: BTreeMap<u64, String>,
     /// Voters that are alive according to gossip, this node included.
@@ -34,17 +33,17 @@ pub(crate) struct StatusResponse {
     /// Why this node cannot store or fetch videos, and which setting to change.
     pub(crate) bucket_problem: Option<String>,
     /// The state of each circuit breaker: `closed`, `half-open` or `open`. Requests through an open one fail
-    /// at once.
+    /// immediately.
     #[serde(default)]
     pub(crate) breakers: BTreeMap<String, String>,
     /// Why this replica stopped, if it did.
     pub(crate) stopped: Option<String>,
-    /// Problems for the operator to solve; empty when all is well.
+    /// Problems that need an operator; empty if the cluster is healthy.
     pub(crate) warnings: Vec<String>,
     /// The cluster's feature level. A node that still runs an older build may not report it.
     #[serde(default)]
     pub(crate) level: u32,
-    /// The members that block the next level: they run an older build, or are silent.
+    /// The members that block the next level: they run an older build, or are unreachable.
     #[serde(default)]
     pub(crate) level_waits_for: Vec<u64>,
     /// The latest complete backup that any node made.
@@ -53,7 +52,7 @@ pub(crate) struct StatusResponse {
     /// The latest moment that can be restored from `backup.to`.
     #[serde(default)]
     pub(crate) restorable: Option<Restorable>,
-    /// Where the page for operators is. `None` if the admin port is closed.
+    /// The address of the operators' page. `None` if the admin port is disabled.
     #[serde(default)]
     pub(crate) page: Option<PageInfo>,
 }
@@ -62,11 +61,11 @@ pub(crate) struct StatusResponse {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PageInfo {
     pub(crate) url: String,
-    /// The file with the password. Any user name will do.
+    /// The file that contains the password. The user name is ignored.
     pub(crate) token_file: String,
 }
 
-/// Whether clients may be sent to a node.
+/// Whether a node is ready for clients.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ReadinessResponse {
     pub(crate) ready: bool,
@@ -74,7 +73,7 @@ pub(crate) struct ReadinessResponse {
     pub(crate) reasons: Vec<String>,
 }
 
-/// One member as the asked node sees it.
+/// One member as the queried node sees it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct MemberInfo {
     pub(crate) node: u64,
@@ -88,8 +87,7 @@ pub(crate) struct MemberInfo {
     pub(crate) load: u32,
     pub(crate) disk_free_bytes: u64,
     pub(crate) round_trip_ms: Option<f64>,
-    /// This member's clock minus the asked node's, with an error of up to half a round trip. `None`
-    /// without an answer.
+    /// This member's clock minus the queried node's, accurate to half a round trip. `None` if it did not respond.
     pub(crate) clock_offset_ms: Option<i64>,
 }
 
@@ -118,7 +116,7 @@ pub(crate) struct VerifyResponse {
     pub(crate) differences: Vec<DifferenceInfo>,
 }
 
-/// Asks to hand leadership over.
+/// A request to transfer leadership.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct TransferRequest {
     pub(crate) to: u64,

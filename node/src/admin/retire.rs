@@ -1,4 +1,4 @@
-//! `yin retire`: shows what would change, and does it.
+//! The handler for `yin retire`: predicts the resulting quorum, and retires the node.
 use anyhow::Result;
 use axum::Json;
 use axum::extract::State;
@@ -16,7 +16,7 @@ use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
 /// More steps than the membership plan needs for one node.
 const STEPS_MAX: usize = 16;
 
-/// Asks to retire a node.
+/// A request to retire a node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct RetireRequest {
     pub(crate) node: u64,
@@ -37,10 +37,10 @@ pub(crate) struct QuorumInfo {
 pub(crate) struct RetireResponse {
     pub(crate) before: QuorumInfo,
     pub(crate) after: QuorumInfo,
-    /// The log already says that the node is retired, for example because two operators did it at once.
+    /// The node was already retired, for example by a concurrent request.
     #[serde(default)]
     pub(crate) is_repeated: bool,
-    /// The node that answers.
+    /// The node that sent this response.
     #[serde(default)]
     pub(crate) asked_node: u64,
 }
@@ -64,16 +64,16 @@ impl QuorumInfo {
 /// Why the node cannot leave now, and what would help.
 pub(crate) fn check(members: &Availability, node: NodeId) -> Result<(), String> {
     let standing = &members.standing;
-    // This has every node that was ever admitted. One that was dropped for its silence may still come back.
+    // `zones` has every node that was ever admitted. One that was removed as unreachable may still return.
     if !standing.zones.contains_key(&node) {
         return Err(format!(
-            "node {node} is no member, and never was: `yin status` lists those that are"
+            "node {node} has never been a member: `yin status` lists the members"
         ));
     }
     if !standing.can_decide(&standing.voters) {
         return Err(format!(
-            "node {node} cannot be removed while no majority of the voters responds: start them again, or, \
-             if they are gone for good, see `yin recover`"
+            "node {node} cannot be removed without a quorum: restart the other voters or, if they are permanently \
+             lost, use `yin recover`"
         ));
     }
     let mut stay = standing.staying();
@@ -88,12 +88,11 @@ pub(crate) fn check(members: &Availability, node: NodeId) -> Result<(), String> 
     members.check_majority(&stay, node).map_err(|missing| {
         let dead = stay.difference(&standing.alive).map(NodeId::to_string);
         let remedy = match dead.collect::<Vec<_>>().join(", ").as_str() {
-            "" => "try again when all voters are ready".to_owned(),
-            dead => format!("first start node {dead} again, or retire it if it is gone for good"),
+            "" => "retry when all voters are ready".to_owned(),
+            dead => format!("first restart node {dead}, or retire it if it is permanently lost"),
         };
         format!(
-            "without node {node} no majority of the voters would be available, and writes would stop \
-             ({missing}): {remedy}"
+            "without node {node} the cluster would lose its quorum, and writes would stop ({missing}): {remedy}"
         )
     })
 }

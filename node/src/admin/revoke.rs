@@ -1,4 +1,4 @@
-//! `yin revoke`: shuts out a node after its key may have been stolen.
+//! The handler for `yin revoke`: removes a node whose key may be compromised.
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(crate) struct RevokeQuery {
     keep_tokens: bool,
 }
 
-/// What a revocation did, and which ways into the cluster remain.
+/// The result of a revocation, and the access that remains.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RevokeResponse {
     /// It was a voter, so its disk has the key of the CA. A former voter's has it too, but is not recognised.
@@ -53,7 +53,7 @@ pub(crate) async fn revoke(
     if node == admin.me {
         return Err(failure(
             StatusCode::CONFLICT,
-            "a node cannot shut itself out: run this command at another node",
+            "a node cannot revoke itself: run this command on another node",
         ));
     }
     let members = Availability::now(&state, &admin).await;
@@ -72,7 +72,7 @@ pub(crate) async fn revoke(
     tracing::warn!(target: "audit", peer = node.0, "a node was revoked");
     let view = newest_view(&admin).await.map_err(|_| {
         unavailable(format!(
-            "node {node} is revoked, but the checks after that failed: run the command again"
+            "node {node} is revoked, but the subsequent checks failed: run the command again"
         ))
     })?;
     let tickets = model::cluster::tickets(&view).map_err(unavailable)?;
@@ -123,16 +123,16 @@ async fn remove(admin: &AdminContext, node: NodeId) -> Result<(), Response> {
     if admin.replica.status().leader == Some(node)
         && let Err(error) = admin.replica.transfer_leader(None).await
     {
-        // The other nodes elect a new leader when this one falls silent.
-        tracing::warn!(%error, "the node that is revoked did not hand leadership over");
+        // The other nodes elect a new leader when this one becomes unreachable.
+        tracing::warn!(%error, "the revoked node did not transfer leadership");
     }
     let retiring = Operation::RetireNode(RetireNode { node });
     admin.propose(retiring).await?;
     if admin.replica.status().addresses.contains_key(&node) {
         admin.replica.remove(node).await.map_err(|error| {
             unavailable(format!(
-                "node {node} is retired, but still a member, and not shut out yet ({error}): `yin status` \
-                 shows when it is gone"
+                "node {node} is retired, but still a member with a valid certificate ({error}): `yin status` \
+                 shows when it has been removed"
             ))
         })?;
     }

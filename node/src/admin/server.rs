@@ -1,4 +1,4 @@
-//! The node's side of the admin socket, and what the admin port shares with it.
+//! The router of the admin socket and the admin port, and the state that their handlers share.
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -44,10 +44,10 @@ use crate::random;
 use crate::telemetry::traces::cluster::ClusterTraces;
 
 const WITHIN: Duration = Duration::from_secs(10);
-/// How long a stopping node still works for commands.
+/// The grace period for requests in flight at shutdown.
 const GRACE: Duration = Duration::from_secs(2);
 const NOTHING_HERE: &str =
-    "there is nothing under this path: /, /metrics, /readyz, /status, /members and /traffic are\n";
+    "not found; the available paths are /, /metrics, /readyz, /status, /members and /traffic\n";
 
 /// The parts of the node that administration uses.
 #[derive(Clone)]
@@ -67,7 +67,7 @@ pub(crate) struct AdminContext {
     pub(crate) observer: Observer,
     pub(crate) settings: ClusterSettings,
     pub(crate) backups: Backups,
-    /// Set when the node has to end: how long load balancers have to notice.
+    /// Set when `yin drain` requests a shutdown.
     pub(crate) leave: watch::Sender<Option<drain::Departure>>,
     /// Why the cluster does not accept this node at its address.
     pub(crate) misplaced: watch::Receiver<Option<String>>,
@@ -145,7 +145,7 @@ async fn owner_only(
     )
 }
 
-/// Gives a request up that still runs when the node stops. A recount or the import of a video may take minutes.
+/// Aborts requests that outlast the grace period at shutdown. A recount or a video import may take minutes.
 async fn end_with_node(
     State(stop): State<CancellationToken>,
     request: Request,
@@ -180,14 +180,14 @@ struct ServingApi {
     importer: Importer,
 }
 
-/// The shared state of the handlers: the progress of the start, later the running node.
+/// The shared state of the handlers: the startup progress, and later the running node.
 #[derive(Clone)]
 pub(crate) struct AdminState {
     startup_progress: watch::Receiver<String>,
     running: Arc<OnceLock<AdminContext>>,
     serving: Arc<OnceLock<ServingApi>>,
     pub(crate) metrics: PrometheusHandle,
-    /// IANA name of the time zone in which operators read hours.
+    /// IANA name of the time zone in which hours are displayed.
     pub(crate) time_zone: Arc<str>,
     pub(crate) page: Arc<PageState>,
     pub(crate) node_limits: NodeLimits,
@@ -198,7 +198,7 @@ pub(crate) struct AdminState {
 }
 
 impl AdminState {
-    /// Makes the state of a starting node. `startup_progress` says what the node is doing.
+    /// Creates the state of a starting node. `startup_progress` describes what the node is doing.
     pub(crate) fn new(
         startup_progress: watch::Receiver<String>,
         metrics: PrometheusHandle,
@@ -224,7 +224,7 @@ impl AdminState {
         let _ = self.running.set(admin);
     }
 
-    /// Notes that clients are served from now on.
+    /// Records that the node now serves clients.
     pub(crate) fn set_serving(&self, tuner: &api::Tuner) {
         // This happens only once, too.
         let _ = self.serving.set(ServingApi {
@@ -235,14 +235,14 @@ impl AdminState {
         });
     }
 
-    /// Notes where the admin port answers.
+    /// Records the address of the admin port.
     pub(crate) fn set_port(&self, address: SocketAddr, token_file: PathBuf) {
         // It is opened only once.
         let _ = self.port.set((address, token_file));
     }
 
-    /// Returns where the page for operators is; `None` if the admin port is closed. A wildcard is replaced by
-    /// the address in `cluster`, at which the other nodes reach this one.
+    /// Returns the address of the operators' page; `None` if the admin port is disabled. A wildcard is replaced by
+    /// the IP address in `cluster`.
     pub(crate) fn page_address(&self, cluster: &str) -> Option<PageInfo> {
         let (mut address, token_file) = self.port.get().cloned()?;
         if address.ip().is_unspecified()
@@ -256,7 +256,7 @@ impl AdminState {
         })
     }
 
-    /// Returns the running node; `None` during the start.
+    /// Returns the running node; `None` during startup.
     pub(crate) fn running(&self) -> Option<&AdminContext> {
         self.running.get()
     }
@@ -266,7 +266,7 @@ impl AdminState {
         self.serving.get().map(|it| &it.health)
     }
 
-    /// Returns the count of refused requests; `None` while clients are not served yet.
+    /// Returns the count of rejected requests; `None` while clients are not served yet.
     pub(crate) fn refusals(&self) -> Option<&api::Refusals> {
         self.serving.get().map(|it| &it.refusals)
     }
@@ -276,7 +276,7 @@ impl AdminState {
         self.serving.get().map(|it| &it.recent_requests)
     }
 
-    /// Returns what takes videos and passwords over; `None` while clients are not served yet.
+    /// Returns the importer of videos and passwords; `None` while clients are not served yet.
     pub(crate) fn importer(&self) -> Option<&Importer> {
         self.serving.get().map(|it| &it.importer)
     }
@@ -287,7 +287,7 @@ impl AdminState {
     }
 }
 
-/// The running node. During the start, requests get a "starting" error instead.
+/// Extracts the running node. During startup, the request fails with 503.
 pub(crate) struct ReadyNode(pub(crate) AdminContext);
 
 impl FromRequestParts<AdminState> for ReadyNode {
@@ -299,7 +299,7 @@ impl FromRequestParts<AdminState> for ReadyNode {
     }
 }
 
-/// Returns the answers of the admin port.
+/// Returns the router of the admin port.
 pub(crate) fn port_router(state: AdminState) -> Router {
     readable()
         .fallback(|| async { (StatusCode::NOT_FOUND, NOTHING_HERE) })
@@ -349,7 +349,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         () = cut_off => Ok(()),
     };
     if let Err(error) = served {
-        tracing::error!(%error, "the admin socket is gone: `yin status` and others cannot ask this node");
+        tracing::error!(%error, "the admin socket failed: `yin status` and other commands cannot reach this node");
     }
 }
 

@@ -1,8 +1,8 @@
-//! Finds the values of cluster settings, and parts of them, that have no effect on some node. `yin status` and
-//! `yin config` warn about them.
+//! Finds cluster settings that have no effect, or only a partial one, on some node. `yin status` and `yin config`
+//! warn about them.
 //!
-//! Each node checks its own options, because it alone knows its files and limits. A setting that depends on
-//! another one, or that something can cap or override, needs a rule in [`why_not`].
+//! Each node checks its own options, because only it knows its files and limits. A setting that depends on
+//! another, or that can be capped or overridden, needs a rule in [`why_not`].
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,15 +21,15 @@ use crate::config::cluster_options::ClusterOptions;
 use crate::config::cluster_settings::SETTINGS;
 use crate::telemetry;
 
-/// How long `yin status` waits for a node's report. A node that stays silent is soon reported as not alive.
+/// How long `yin status` waits for a node's report. An unresponsive node is soon reported as down.
 const WITHIN: Duration = Duration::from_secs(1);
-/// The breaker for the leader waits for at least so many heartbeats, whatever its setting is.
+/// The leader's circuit breaker waits for at least this many heartbeats, regardless of its setting.
 const SLOW_HEARTBEATS_MIN: u64 = 4;
 
 /// What caps cluster settings on this node until it restarts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeLimits {
-    /// The most client connections that the limit of open files allows.
+    /// The maximum number of client connections that the open file limit allows.
     pub(crate) connections: usize,
     pub(crate) heartbeat_ms: u64,
 }
@@ -57,7 +57,7 @@ impl SettingsReport {
     }
 }
 
-/// Asks all living members, and returns one warning for each finding.
+/// Queries all live members, and returns one warning for each finding.
 ///
 /// # Errors
 /// When this node cannot read its state.
@@ -90,7 +90,7 @@ pub(crate) async fn on_this_node(
     used: Arc<ClusterOptions>,
     limits: NodeLimits,
 ) -> Result<SettingsReport> {
-    // The word file is read.
+    // This reads the word file.
     Ok(tokio::task::spawn_blocking(move || report(&used, limits)).await?)
 }
 
@@ -104,7 +104,7 @@ fn report(used: &ClusterOptions, limits: NodeLimits) -> SettingsReport {
             let reasons = reasons.chain(is_overridden.then(|| {
                 let own = used.value(row);
                 format!(
-                    "`yin limits --set` overrides it with {own}: run `yin limits --reset` there"
+                    "`yin limits --set` overrides it with {own}: run `yin limits --reset` on that node"
                 )
             }));
             let findings = reasons.map(|why| (name.to_owned(), why));
@@ -129,20 +129,20 @@ fn why_not(name: &str, value: &str, used: &ClusterOptions, limits: NodeLimits) -
     };
     match name {
         "api.read_timeout_ms" | "api.write_timeout_ms" if exceeds(request_ms) => Some(format!(
-            "requests end after {request_ms} ms: raise api.request_timeout_ms in the node's configuration"
+            "requests time out after {request_ms} ms: raise api.request_timeout_ms in the node's configuration"
         )),
         "api.chat_wait_ms_max" if exceeds(0) && api.chat_waiting_max == 0 => {
             Some("it has no effect while api.chat_waiting_max is 0".to_owned())
         }
         "api.chat_wait_ms_max" if exceeds(wait_ms) => Some(format!(
-            "polls wait {wait_ms} ms at most, which is api.request_timeout_ms in the node's \
-             configuration minus api.read_timeout_ms"
+            "long polls wait {wait_ms} ms at most, which is api.request_timeout_ms in the node's configuration \
+             minus api.read_timeout_ms"
         )),
-        "api.chat_waiting_max" if exceeds(0) && api.chat_wait_ms_max.min(wait_ms) == 0 => {
-            Some("it has no effect while polls cannot wait: see api.chat_wait_ms_max".to_owned())
-        }
+        "api.chat_waiting_max" if exceeds(0) && api.chat_wait_ms_max.min(wait_ms) == 0 => Some(
+            "it has no effect while long polls cannot wait: see api.chat_wait_ms_max".to_owned(),
+        ),
         "api.connections_max" if api.connections_max > limits.connections => Some(format!(
-            "the node accepts {} connections at most: see its limit of open files (`LimitNOFILE=`)",
+            "the node accepts {} connections at most: raise its open file limit (`LimitNOFILE=`)",
             limits.connections
         )),
         "api.limits.per_route" => of_routes(value),
@@ -165,7 +165,7 @@ fn of_rate(limit: &str) -> Option<&'static str> {
     let (rate, burst) = limit.split_once('/')?;
     match (rate.parse::<u32>().ok()?, burst.parse::<u32>().ok()?) {
         (0, 1..) => Some("a rate of 0 means no limit, so the burst has no effect"),
-        (1.., 0) => Some("a burst of 0 rejects no more than a burst of 1"),
+        (1.., 0) => Some("a burst of 0 has the same effect as a burst of 1"),
         _ => None,
     }
 }
@@ -198,8 +198,8 @@ fn of_words(name: &str, value: &str, used: &ClusterOptions) -> Option<String> {
         "api.words.file" => match api::words::file_checksum(value) {
             Err(why) => Some(format!("its words will be lost at the next restart: {why}")),
             Ok(checksum) if Some(checksum) != used.words.file_checksum => Some(format!(
-                "{value} was changed after it was read, and the change has no effect: give the file a new \
-                 name, and set that"
+                "{value} was changed after it was read, and the change has no effect: rename the file, and set \
+                 the new name"
             )),
             Ok(_) => used.words.of_file.clone(),
         },
@@ -232,8 +232,8 @@ fn merge(reports: impl Iterator<Item = (NodeId, SettingsReport)>) -> Vec<String>
     let differing = differing.map(|(path, versions)| {
         let groups: Vec<String> = versions.values().map(named).collect();
         format!(
-            "api.words.file: {path} has other words on {}. Copy one file to all nodes under a new name, \
-             and set that",
+            "api.words.file: {path} has different contents on {}. Copy one version to all nodes under a new name, \
+             and set that name",
             groups.join(" than on ")
         )
     });
@@ -254,8 +254,8 @@ fn of_membership(
                  set {name} --default --canary {node}`"
         )),
         ("cluster.voters", None) if setting.value != voters.to_string() => Some(format!(
-            "cluster.voters is {}, but the number of voters is {voters}: the change needs enough \
-                 running nodes that may vote",
+            "cluster.voters is {}, but the number of voters is {voters}: the change needs enough running nodes \
+             that may become voters",
             setting.value
         )),
         _ => None,

@@ -1,4 +1,4 @@
-//! Settings of the whole cluster for operators: the node's side of `yin config`.
+//! The handlers for `yin config`: they list and change cluster settings, and report the rollout.
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -23,10 +23,10 @@ use crate::config::cluster_settings::{self, SETTINGS};
 use crate::data::cluster_settings::UsedSettings;
 
 const WITHIN: Duration = Duration::from_secs(10);
-/// How long the cluster may take to say what is committed, before an operator gets what this node has.
+/// The timeout for a linearizable read, after which this node's local state is used.
 const NEWEST_WITHIN: Duration = Duration::from_secs(1);
 
-/// All settings of the cluster, as the asked node uses them.
+/// All cluster settings, as the queried node uses them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SettingsResponse {
     /// Counts the changes of all settings.
@@ -38,12 +38,12 @@ pub(crate) struct SettingsResponse {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SettingInfo {
     pub(crate) name: String,
-    /// The value that the asked node uses; empty if there is none.
+    /// The value that the queried node uses; empty if there is none.
     pub(crate) value: String,
     pub(crate) origin: SettingOrigin,
     /// The value for the cluster; `None` if it has none.
     pub(crate) cluster_value: Option<String>,
-    /// What holds without a value for the cluster, on the asked node.
+    /// The value that applies on the queried node if there is no cluster value.
     pub(crate) default: String,
     /// Which values are allowed.
     pub(crate) range: String,
@@ -51,9 +51,9 @@ pub(crate) struct SettingInfo {
     pub(crate) purpose: String,
     /// The last change of the value for the cluster; 0 if there was none.
     pub(crate) revision: u64,
-    /// Values that hold for one node only, by node.
+    /// Values that apply to one node only, by node id.
     pub(crate) canaries: BTreeMap<u64, String>,
-    /// Why the asked node does not use the cluster's value.
+    /// Why the queried node does not use the cluster value.
     pub(crate) problem: Option<String>,
 }
 
@@ -61,19 +61,19 @@ pub(crate) struct SettingInfo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SettingOrigin {
-    /// The program.
+    /// The built-in default.
     Default,
-    /// The file, the environment or the flags of the asked node.
+    /// The queried node's configuration file, environment or flags.
     Node,
     /// The cluster's value.
     Cluster,
-    /// A value of the cluster for the asked node only.
+    /// A cluster value for the queried node only.
     Canary,
-    /// `yin limits --set` at the asked node.
+    /// `yin limits --set` on the queried node.
     OwnLimit,
 }
 
-/// Asks to change settings: all of them or none.
+/// A request to change settings atomically.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ChangeRequest {
     pub(crate) edits: Vec<EditRequest>,
@@ -86,9 +86,9 @@ pub(crate) struct ChangeRequest {
 pub(crate) struct EditRequest {
     /// `NAME`, or `NAME@NODE` for one node only.
     pub(crate) name: String,
-    /// Empty: the default holds again.
+    /// Empty to revert to the default.
     pub(crate) value: String,
-    /// The revision of the value that the author saw. `None`: the present one.
+    /// The revision that the author saw, to detect concurrent changes. `None`: the current one.
     pub(crate) seen: Option<u64>,
 }
 
@@ -110,15 +110,15 @@ pub(crate) struct RolloutResponse {
 pub(crate) struct NodeSettingsInfo {
     pub(crate) node: u64,
     pub(crate) is_current: bool,
-    /// `None`: it has not read any yet, or did not answer.
+    /// `None`: it has not read the settings yet, or did not respond.
     pub(crate) revision: Option<u64>,
     /// Why it does not use a stored value, by its name.
     pub(crate) problems: BTreeMap<String, String>,
-    /// Why it did not answer.
+    /// Why it did not respond.
     pub(crate) error: Option<String>,
 }
 
-/// Asks for the latest changes.
+/// A request for the latest changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HistoryRequest {
     /// Only those of this setting.
@@ -133,11 +133,11 @@ pub(crate) struct HistoryRequest {
 pub(crate) struct RevisionInfo {
     pub(crate) revision: u64,
     pub(crate) name: String,
-    /// `None`: the default held.
+    /// `None`: the default.
     pub(crate) old: Option<String>,
-    /// `None`: the default holds again.
+    /// `None`: the default.
     pub(crate) new: Option<String>,
-    /// By the cluster's own time, in milliseconds since 1970.
+    /// Cluster time, in milliseconds since the Unix epoch.
     pub(crate) changed_ms: u64,
     pub(crate) author: String,
     pub(crate) reason: String,
@@ -181,7 +181,7 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsRes
     Ok(Json(SettingsResponse { revision, settings }))
 }
 
-/// Returns a setting with its default in force.
+/// Describes a setting that has its default value.
 fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>) -> SettingInfo {
     let its = stored.get(spec.name);
     let value = its.map(|setting| setting.value.clone());
@@ -202,7 +202,7 @@ fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>
     }
 }
 
-/// Returns the values of a setting that hold for one node only, with their stored names.
+/// Returns the canary values of a setting, with their stored names.
 fn canaries<'a>(
     name: &'a str,
     stored: &'a BTreeMap<String, Setting>,
@@ -232,7 +232,7 @@ pub(crate) async fn change(
     } = request;
     let members = admin.replica.status().addresses.into_keys();
     let members: BTreeSet<NodeId> = members.collect();
-    // A file with sensitive words is read for that.
+    // Validation may read a file of sensitive words.
     let before = stored.clone();
     let checked = tokio::task::spawn_blocking(move || edits(&members, &asked, &stored));
     let checked = checked.await.map_err(unavailable)?;
@@ -258,12 +258,12 @@ pub(crate) async fn change(
         author,
         reason,
         settings = names.join(" "),
-        "settings of the cluster were changed"
+        "cluster settings were changed"
     );
     spread(&state, &admin, Some(changes)).await
 }
 
-/// Checks what an operator asks for. A value for all nodes ends those that one node tried before.
+/// Validates the requested edits. A value for all nodes removes the setting's canary values.
 fn edits(
     members: &BTreeSet<NodeId>,
     asked: &[EditRequest],
@@ -273,13 +273,13 @@ fn edits(
     let mut edits = BTreeMap::new();
     for EditRequest { name, value, seen } in asked {
         let (setting, node) = setting::split_node(name);
-        // What stays as it is needs no check. A rollback has such edits, and perhaps only other builds know the
-        // setting, or the node that tried the value has left.
+        // Unchanged values are not validated. A rollback contains them, and they may belong to a setting that only
+        // other builds know, or to a node that has left.
         let stays = stored.get(name).is_some_and(|it| it.value == *value);
         let value = if stays {
             value.clone()
         } else if value.trim().is_empty() {
-            // The value of a setting that only other builds know can be taken back, too.
+            // A setting that only other builds know can still be reset.
             let is_known = cluster_settings::specs().any(|spec| spec.name == setting);
             if !is_known && !stored.contains_key(name) {
                 return Err(cluster_settings::unknown(name));
@@ -308,12 +308,12 @@ fn edits(
 fn check_canary(members: &BTreeSet<NodeId>, setting: &str, node: NodeId) -> Result<(), String> {
     if APPLIED.iter().any(|spec| spec.name == setting) {
         return Err(format!(
-            "{setting} cannot be tried on one node: commands read it, and every node must apply them alike"
+            "{setting} cannot be set for one node: log commands read it, and every node must apply them identically"
         ));
     }
     if !members.contains(&node) {
         return Err(format!(
-            "node {node} is not in the cluster: `yin members` shows all"
+            "node {node} is not a member: `yin members` lists all nodes"
         ));
     }
     Ok(())
@@ -326,7 +326,7 @@ pub(crate) async fn status(
     spread(&state, &admin, None).await
 }
 
-/// Asks all members which settings they use, and gives them some seconds for the latest ones.
+/// Queries which revision each member uses, allowing a few seconds for the latest one to take effect.
 async fn spread(
     state: &AdminState,
     admin: &AdminContext,
@@ -352,7 +352,7 @@ async fn spread(
         },
         Err(error) => without_answer(node, format!("{error:#}")),
     });
-    let why = "it is not alive, and gets the settings when it is back";
+    let why = "it is down, and receives the settings when it returns";
     let silent = silent.into_iter();
     let silent = silent.map(|node| without_answer(node, why.to_owned()));
     let mut nodes: Vec<NodeSettingsInfo> = answers.chain(silent).collect();
@@ -384,7 +384,7 @@ pub(crate) async fn history(
     let view = newest_view(&admin).await?;
     let latest = setting::revision(&view).map_err(unavailable)?;
     let newer = usize::try_from(latest.saturating_sub(request.after)).unwrap_or(usize::MAX);
-    // All changes ever may be much to read, and the page for operators asks often.
+    // The full history may be long, and the operators' page polls it.
     let newer = if request.name.is_none() {
         newer.min(request.limit)
     } else {
@@ -423,8 +423,7 @@ pub(crate) async fn as_of(
     Ok(Json(values))
 }
 
-/// Returns all changes that are committed, also those that were just made at another node. Without a quorum, an
-/// operator can still read what this node has.
+/// Returns a view with all committed changes. Without a quorum, falls back to this node's local state.
 async fn newest_view(admin: &AdminContext) -> Result<SharedView, Response> {
     let newest = admin.replica.read(Consistency::Linearizable, NEWEST_WITHIN);
     if let Ok(reading) = newest.await {

@@ -1,5 +1,4 @@
-//! `yin show`: what is stored of a user, a video or a conversation, and any record by its key. For support;
-//! it only reads.
+//! The handler for `yin show`: reads a user, a video, a conversation, or raw records by key.
 use std::time::Duration;
 
 use anyhow::Result;
@@ -122,7 +121,7 @@ pub(crate) struct RecordList {
     pub(crate) has_more: bool,
 }
 
-/// The status and the reason of an answer that shows nothing.
+/// The HTTP status and message of a failed lookup.
 struct NotShown(StatusCode, String);
 
 impl From<Fault> for NotShown {
@@ -141,7 +140,7 @@ pub(crate) async fn show(
         reading.map_err(unavailable)?
     } else {
         let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
-        let hint = "with --local, this node shows what it has";
+        let hint = "use --local to read this node's possibly stale state";
         reading.map_err(|error| unavailable(format!("{error}; {hint}")))?
     };
     let index = reading.position.index;
@@ -172,7 +171,7 @@ fn find(view: &impl View, subject: ShowSubject) -> Result<FoundRecord, NotShown>
 }
 
 fn missing(what: String) -> NotShown {
-    NotShown(StatusCode::NOT_FOUND, format!("there is no {what}"))
+    NotShown(StatusCode::NOT_FOUND, format!("no such {what}"))
 }
 
 fn stored_user(view: &impl View, user: UserId) -> Result<StoredUser, NotShown> {
@@ -251,7 +250,7 @@ fn records(
         let kinds: Vec<String> = key::TABLE.iter().map(Row::usage).collect();
         let kinds = kinds.join("\n  ");
         return Err(wrong(format!(
-            "{kind:?} is none of the kinds of keys:\n  {kinds}"
+            "unknown key type {kind:?}; the types are:\n  {kinds}"
         )));
     };
     let prefix = row.prefix(parts).map_err(wrong)?;
@@ -262,7 +261,7 @@ fn records(
             "(not shown)".to_owned()
         } else {
             let value = (row.describe_value)(&value);
-            value.unwrap_or_else(|| "(damaged: run `yin verify`)".to_owned())
+            value.unwrap_or_else(|| "(corrupt: run `yin verify`)".to_owned())
         };
         list.push([key::describe(&key), value]);
     }

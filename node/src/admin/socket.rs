@@ -20,7 +20,7 @@ const PATH_BYTES_MAX: usize = 107;
 /// Creates the socket of the node in `data`, or at the path `elsewhere`.
 ///
 /// # Errors
-/// When the file system has no sockets, or another process answers at that path.
+/// When the file system does not support sockets, or another process listens at that path.
 pub(crate) fn bind(data: &Path, elsewhere: Option<&Path>) -> Result<UnixListener> {
     let path = match elsewhere {
         Some(path) => std::path::absolute(path).context("the path of the admin socket")?,
@@ -42,19 +42,19 @@ pub(crate) fn bind(data: &Path, elsewhere: Option<&Path>) -> Result<UnixListener
         }
         Ok(listener)
     };
-    made().with_context(|| format!("making {}", path.display()))
+    made().with_context(|| format!("creating {}", path.display()))
 }
 
 /// Connects to the node that is running in `data`.
 ///
 /// # Errors
-/// When no node answers there.
+/// When no node listens there.
 pub(crate) async fn connect(data: &Path) -> Result<UnixStream> {
     let path = socket_path(data)?;
     let connected = async { UnixStream::connect(&ShortPath::of(&path)?.path).await };
     connected.await.with_context(|| {
         format!(
-            "no node answers at {}: is `yin serve --data {}` running, and are you its user?",
+            "no node is listening at {}: is `yin serve --data {}` running, and are you its user or root?",
             path.display(),
             data.display()
         )

@@ -1,4 +1,4 @@
-//! The state of a node and its cluster, and what needs an operator: `yin status` and `yin members`.
+//! The handlers for `yin status` and `yin members`, and the warnings that they report.
 use std::collections::BTreeSet;
 
 use axum::Json;
@@ -15,8 +15,8 @@ use crate::admin::{blobs, clocks, setting_warnings};
 use crate::data::disk_space;
 use crate::membership::observer::role_name;
 
-/// Returns the members and the nodes in gossip, except `retired` ones that are silent. Gossip forgets a dead
-/// node after 15 minutes, but its vote still counts.
+/// Returns the members and the nodes in gossip, except `retired` ones that are down. Gossip forgets a dead node
+/// after 15 minutes, but its vote still counts.
 pub(crate) fn present(admin: &AdminContext, retired: &BTreeSet<NodeId>) -> MemberList {
     let mut members = MemberList::clone(&admin.members.borrow());
     for (node, address) in admin.replica.status().addresses {
@@ -33,7 +33,7 @@ pub(crate) fn present(admin: &AdminContext, retired: &BTreeSet<NodeId>) -> Membe
     members
 }
 
-/// Returns what this node reads in its state; nothing while it cannot read it.
+/// Returns the result of a read, or the default while this node cannot read its state.
 pub(crate) async fn if_readable<T: Default>(reading: impl Future<Output = anyhow::Result<T>>) -> T {
     reading.await.unwrap_or_else(|error| {
         tracing::debug!(
@@ -105,24 +105,24 @@ pub(crate) async fn show(
     Json(shape)
 }
 
-/// Returns what an operator should know of the cluster, most urgent first.
+/// Returns the warnings about the cluster, most urgent first.
 fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<String> {
     let mut warnings = Vec::new();
     if status.leader.is_none() {
         warnings.push(
-            "no leader is known, so writes wait: `yin members` shows which nodes are dead"
+            "no leader is known, so writes are blocked: `yin members` shows which nodes are down"
                 .to_owned(),
         );
     }
     match status.failures_left {
         ..0 => warnings.push(
-            "no quorum of voters is alive: writes wait. Start the others again, or, if they are gone for \
-             good, go on from this node with `yin recover`"
+            "there is no quorum, so writes are blocked. Restart the other voters or, if they are permanently \
+             lost, run `yin recover` on this node"
                 .to_owned(),
         ),
-        // A cluster of one or two voters is like that when all is well.
+        // This is normal for a healthy cluster of one or two voters.
         0 if status.voters_alive < status.voters.len() => warnings.push(
-            "one more failed voter stops all writes: `yin members` shows which nodes are dead"
+            "one more voter failure would stop all writes: `yin members` shows which nodes are down"
                 .to_owned(),
         ),
         0.. => {}
@@ -138,7 +138,7 @@ fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<Str
             None => format!("add a node and run `yin retire {peer}`"),
         };
         warnings.push(format!(
-            "node {peer} is not alive: start it again, or, if it is gone for good, {replace}"
+            "node {peer} is down: restart it or, if it is permanently lost, {replace}"
         ));
     }
     warnings
@@ -153,14 +153,14 @@ fn pod_of(name: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// Returns what an operator should know of this node itself. The page for operators shows that of all nodes.
+/// Returns the warnings about this node. The operators' page shows those of all nodes.
 pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     let status = admin.replica.status();
     let data = admin.directory.path().display();
     let mut warnings = Vec::new();
     if let Some(why) = &status.stopped {
         warnings.push(format!(
-            "this replica has stopped: {why}. `yin logs --level error` says more"
+            "this replica has stopped: {why}. See `yin logs --level error`"
         ));
     }
     let open = admin
@@ -168,36 +168,35 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
         .filter(|it| it.status() == BreakerStatus::Open);
     warnings.extend(open.map(|it| {
         format!(
-            "the {} is too slow: requests that need it fail at once, until one that tries is answered. \
-             `yin trace` shows how long they waited",
+            "the {} is too slow, so its circuit breaker is open: requests that need it fail immediately until a \
+             trial request succeeds. `yin trace` shows their latency",
             it.name()
         )
     }));
     if disk_space::check(&admin.reserve).is_low {
         warnings.push(format!(
-            "little room on this node's disk, so it refuses writes: `du -h --max-depth=1 {data}` shows what \
-             takes it"
+            "this node is low on disk space and rejects writes: `du -h --max-depth=1 {data}` shows the usage"
         ));
     }
     warnings.extend(admin.misplaced.borrow().clone());
     let refused = status.refused.iter();
-    warnings.extend(refused.map(|what| {
-        format!("this node's disk refuses reads: {what}. `sudo dmesg` may show its errors")
-    }));
+    warnings.extend(
+        refused.map(|what| format!("this node's disk has read errors: {what}. Check `sudo dmesg`")),
+    );
     warnings.extend(warnings_of_damage(admin));
     warnings.extend(blobs::warnings(admin));
     warnings.extend(admin.https.iter().flat_map(api::Https::warnings));
     warnings
 }
 
-/// Warns about damaged data that was kept. It takes space until an operator deletes it.
+/// Warns about corrupt data that was set aside. It uses disk space until an operator deletes it.
 fn warnings_of_damage(admin: &AdminContext) -> Vec<String> {
     match admin.directory.kept_damage() {
         Ok(kept) => kept
             .iter()
             .map(|path| {
                 let path = path.display();
-                format!("damaged data is kept for an analysis: `rm -r {path}` gives its room back")
+                format!("corrupt data was kept for analysis: `rm -r {path}` frees its disk space")
             })
             .collect(),
         Err(error) => vec![format!("{error:#}")],

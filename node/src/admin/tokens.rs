@@ -1,4 +1,4 @@
-//! Makes, lists and withdraws join tokens.
+//! The handlers that create, list and withdraw join tokens.
 use std::time::Duration;
 
 use anyhow::Result;
@@ -41,7 +41,7 @@ pub(crate) struct JoinTokenInfo {
     pub(crate) id: String,
     /// How many more nodes may join with it.
     pub(crate) uses: u32,
-    /// By the cluster's own time.
+    /// Measured in cluster time.
     pub(crate) expires_in_s: u64,
 }
 
@@ -58,14 +58,14 @@ pub(crate) async fn make(
     if request.uses == 0 || request.ttl_hours == 0 {
         return Err(failure(
             StatusCode::BAD_REQUEST,
-            "a token needs at least one use and one hour",
+            "--uses and --ttl-hours must be at least 1",
         ));
     }
     let token = PlainJoinToken::generate(&admin.ca_certificate);
     let hash = TokenHash(token.hash());
     let reading = admin.replica.read(Consistency::Local, WITHIN).await;
     let reading = reading.map_err(unavailable)?;
-    // It expires by the cluster's own time.
+    // The token expires by cluster time.
     let now = model::time::log_time(&reading.view).map_err(unavailable)?;
     let making = Operation::CreateJoinToken(CreateJoinToken {
         token: hash,
@@ -79,7 +79,7 @@ pub(crate) async fn make(
         id,
         uses = request.uses,
         ttl_hours = request.ttl_hours,
-        "a join token was made"
+        "a join token was created"
     );
     Ok(Json(TokenResponse {
         token: token.to_string(),
@@ -113,7 +113,7 @@ pub(crate) async fn withdraw(
     let Some(ticket) = tickets.iter().find(|ticket| id(&ticket.token) == wanted) else {
         return Err(failure(
             StatusCode::NOT_FOUND,
-            format!("no join token {wanted} admits nodes: `yin tokens` lists those that do"),
+            format!("{wanted} is not a valid join token: `yin tokens` lists the valid ones"),
         ));
     };
     let token = ticket.token;

@@ -1,4 +1,4 @@
-//! `yin trace`: shows as trees where the time of slow and failed requests went.
+//! The handler for `yin trace`: collects recent traces from all nodes.
 use axum::Json;
 
 use crate::admin::server::ReadyNode;

@@ -1,4 +1,4 @@
-//! Shows operators where and when clients get feeds: `yin traffic`, and `/traffic` on the admin port.
+//! The handler for `yin traffic` and `/traffic` on the admin port: feed requests by hour and location.
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const LISTED: usize = 20;
 #[derive(Debug, Deserialize)]
 #[serde(default)]
 pub(crate) struct TrafficQuery {
-    /// 1 to 30. A day is the last 24 hours, the present one included.
+    /// 1 to 30. A day is the last 24 hours, including the current one.
     days: u64,
 }
 
@@ -33,9 +33,9 @@ pub(crate) struct TrafficResponse {
     /// IANA name of the time zone of all hours (`api.time_zone`).
     pub(crate) time_zone: String,
     pub(crate) total: u64,
-    /// Feeds for addresses of which no place is known. Without city data these are all.
+    /// Feeds for addresses with an unknown location. Without a GeoIP database, this is the total.
     pub(crate) unknown: u64,
-    /// Feeds for places that are not counted apart.
+    /// Feeds for locations that are not counted separately.
     pub(crate) other: u64,
     /// Every hour, oldest first.
     pub(crate) hours: Vec<HourInfo>,
@@ -77,7 +77,7 @@ pub(crate) async fn show(
 ) -> Result<Json<TrafficResponse>, Response> {
     let hours = query.days.saturating_mul(24);
     if hours == 0 || hours > KEPT_HOURS {
-        let why = "`days` must be 1 to 30: older sums are deleted";
+        let why = "`days` must be between 1 and 30: older data is deleted";
         return Err(failure(StatusCode::BAD_REQUEST, why));
     }
     let zone = TimeZone::get(&state.time_zone).map_err(unavailable)?;
@@ -123,7 +123,7 @@ pub(crate) fn summarize(
     }
 }
 
-/// Returns the start of an hour as people in `zone` write it.
+/// Formats the start of an hour in `zone`.
 fn local(hour: u64, zone: &TimeZone) -> String {
     let second = i64::try_from(hour.saturating_mul(HOUR_S)).unwrap_or(i64::MAX);
     let start = jiff::Timestamp::from_second(second).unwrap_or(jiff::Timestamp::MAX);

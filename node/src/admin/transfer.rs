@@ -1,4 +1,4 @@
-//! `yin transfer`: hands leadership to another voter.
+//! The handler for `yin transfer`: transfers leadership to another voter.
 use std::time::Duration;
 
 use axum::Json;
@@ -11,7 +11,7 @@ use crate::admin::checkup::Availability;
 use crate::admin::protocol::TransferRequest;
 use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
 
-/// How long the asked node may take to learn of the new leader.
+/// How long the queried node may take to learn of the new leader.
 const KNOWN_WITHIN: Duration = Duration::from_secs(3);
 
 /// Returns the new leader, which is the requested one.

@@ -237,10 +237,10 @@ fn encode(entries: &[(u64, Bytes)]) -> Result<Bytes> {
 fn decode(mut bytes: Bytes) -> Result<Vec<(u64, Bytes)>> {
     let mut entries = Vec::new();
     while !bytes.is_empty() {
-        ensure!(bytes.len() >= HEAD_BYTES, "its last entry is cut off");
+        ensure!(bytes.len() >= HEAD_BYTES, "its last entry is truncated");
         let (index, length) = (bytes.get_u64_le(), bytes.get_u32_le());
         let length = usize::try_from(length)?;
-        ensure!(bytes.len() >= length, "entry {index} is cut off");
+        ensure!(bytes.len() >= length, "entry {index} is truncated");
         entries.push((index, bytes.split_to(length)));
     }
     Ok(entries)

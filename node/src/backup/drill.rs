@@ -1,5 +1,5 @@
-//! Proves that a backup can be restored: restores it beside a running node, asks the restored cluster, and
-//! deletes it again. It has no bucket, so it cannot change the videos.
+//! Test restores: restores a backup beside a running node, starts and queries the restored cluster, and deletes
+//! it. The restored cluster has no bucket, so it cannot change the videos.
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::time::Duration;
@@ -55,7 +55,7 @@ impl Drop for DrillFolder {
         let removed = std::fs::remove_dir_all(&self.path);
         let removed = removed.and_then(|()| self.around.iter().try_for_each(std::fs::remove_dir));
         if let Err(error) = removed {
-            tracing::warn!(%error, "the data of a drill stays until the next one");
+            tracing::warn!(%error, "could not delete the data of a test restore; the next one will");
         }
     }
 }
@@ -148,12 +148,12 @@ pub(crate) async fn rehearse(
     let path = data.join(name);
     remove(&path)?;
     let around = (!is_there(data)?).then(|| data.to_owned());
-    std::fs::create_dir_all(&path).with_context(|| format!("making {}", path.display()))?;
+    std::fs::create_dir_all(&path).with_context(|| format!("creating {}", path.display()))?;
     let folder = DrillFolder { path, around };
     let rehearsed = rehearse_in(&folder.path, data, order, is_drill).await;
     // Many files are deleted, and the node goes on meanwhile.
     let deleted = tokio::task::spawn_blocking(move || drop(folder)).await;
-    deleted.context("deleting what was restored")?;
+    deleted.context("deleting the restored data")?;
     rehearsed
 }
 
@@ -191,12 +191,15 @@ async fn ask_restored(data: &Path) -> Result<Recount> {
             let log = std::fs::read_to_string(&log).unwrap_or_default();
             let lines: Vec<&str> = log.lines().collect();
             let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n");
-            bail!("the restored node does not serve. Its last lines:\n{last}");
+            bail!(
+                "the restored node did not become ready. The end of its log:\n\
+                   {last}"
+            );
         }
         sleep(ASK_EVERY).await;
     }
     let found = recount(data).await;
-    node.kill().await.context("ending the restored node")?;
+    node.kill().await.context("stopping the restored node")?;
     found
 }
 
@@ -219,7 +222,7 @@ async fn query(data: &Path, arguments: &[&str]) -> Result<Output> {
 }
 
 fn start(data: &Path, log: &Path) -> Result<Child> {
-    let output = std::fs::File::create(log).context("making the log of the drill")?;
+    let output = std::fs::File::create(log).context("creating the log file of the test restore")?;
     let mut command = Command::new(THIS_PROGRAM);
     // These configure the running node.
     for (name, _) in std::env::vars_os() {

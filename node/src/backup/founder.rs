@@ -1,4 +1,4 @@
-//! Makes the first node of a new cluster from a copy of another cluster's state.
+//! Creates the first node of a new cluster from a copy of another cluster's state.
 use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -115,7 +115,7 @@ impl NewDirectory {
         let is_data = |name: &OsString| NO_DATA.iter().all(|known| name != known);
         ensure!(
             has_remains || !names.iter().any(is_data),
-            "{shown} is not empty: name a new directory, or move away what is in this one"
+            "{shown} is not empty: specify a new directory, or move its contents away"
         );
         Ok(())
     }
@@ -165,7 +165,7 @@ impl NewDirectory {
         };
         ensure!(
             !is_too_new,
-            "this data begins with entry {index}, written {}: for an earlier moment, take an older backup",
+            "this data begins with entry {index}, written {}: for an earlier point, use an older backup",
             manifest::calendar_time(written.0)
         );
         Ok(Replayed {
@@ -256,12 +256,12 @@ struct NewIdentity {
 
 impl NewIdentity {
     fn make(view: &SharedView, zone: &str) -> Result<Self> {
-        let old = cluster::identity(view)?.context("the copy has no cluster in it")?;
+        let old = cluster::identity(view)?.context("the restored state contains no cluster")?;
         let node = refounding::founder(view)?;
         let cluster_id = init::new_cluster_id();
-        let authority = Authority::generate(&cluster_id).context("making the cluster's CA")?;
+        let authority = Authority::generate(&cluster_id).context("generating the cluster's CA")?;
         let seal = SealKey::generate();
-        let request = CertificateRequest::generate().context("making the node's key")?;
+        let request = CertificateRequest::generate().context("generating the node's key")?;
         let certificate = authority
             .renew(&request.csr, PeerId(node.0), 0, SystemTime::now())
             .context("signing the first node's certificate")?;
@@ -338,8 +338,7 @@ async fn replay(
     if let ReplayTarget::Index(index) = target {
         ensure!(
             end >= index,
-            "the log ends with entry {end}, so entry {index} cannot be restored: name that one, \
-             or use --latest"
+            "the log ends with entry {end}, so entry {index} cannot be restored: specify that entry, or use --latest"
         );
     }
     Ok(replay.left_out())

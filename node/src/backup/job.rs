@@ -160,7 +160,9 @@ impl Backups {
         // Read under the lock, because `begin_ordered` changes both under it.
         let progress = self.progress();
         if waiting.is_some() || progress.is_running {
-            bail!("this node is making a backup: wait for its end, or ask another node");
+            bail!(
+                "this node is already creating a backup: wait until it finishes, or use another node"
+            );
         }
         *waiting = Some(order);
         self.shared.ordered.notify_one();
@@ -338,7 +340,7 @@ impl Backups {
     ) -> bool {
         let (source, options) = (&job.source, job.options());
         let made = make::make(source, order, progress).await;
-        let made = made.map_err(|error| failed("no backup was made", &error));
+        let made = made.map_err(|error| failed("the backup failed", &error));
         if let Ok(name) = &made {
             tracing::info!(%name, location = %order.to, "a backup is complete");
         }

@@ -86,7 +86,7 @@ impl WorkDirectory {
     fn create(data: &Path) -> Result<Self> {
         remove_leftovers(data)?;
         let path = data.join(WORK);
-        std::fs::create_dir(&path).with_context(|| format!("making {}", path.display()))?;
+        std::fs::create_dir(&path).with_context(|| format!("creating {}", path.display()))?;
         Ok(Self(path))
     }
 }
@@ -94,7 +94,7 @@ impl WorkDirectory {
 impl Drop for WorkDirectory {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(%error, "the links of a backup stay until the next one");
+            tracing::warn!(%error, "could not delete the checkpoint of a backup; the next backup will");
         }
     }
 }
@@ -197,7 +197,7 @@ async fn announce(
     let id = u64::from_ne_bytes(random::bytes());
     match source.report(vec![BackupEvent::Started { id }]).await {
         Err(error) if order.is_scheduled => return Err(error),
-        Err(error) => tracing::warn!(%error, "making a backup without a quorum"),
+        Err(error) => tracing::warn!(%error, "creating a backup without a quorum"),
         Ok(()) => {}
     }
     Ok(id)
@@ -252,7 +252,7 @@ impl Making<'_> {
         let mut owned = ownership::acquire(source, &order.to).await?;
         ensure!(
             owned.timeline.id == name.timeline,
-            "a new timeline began during the backup: make it again"
+            "a new timeline started during the backup: repeat the backup"
         );
         check_is_complete(store, manifest).await?;
         manifest::write_json(store, &format!("{BACKUPS}/{name}"), manifest).await?;
@@ -270,7 +270,7 @@ impl Making<'_> {
 
         let archived = archive::extend(source, &mut owned, name.index, &self.pace).await;
         self.warn(
-            "moments since the previous backup cannot be restored",
+            "point-in-time recovery is not possible between the previous backup and this one",
             archived.err(),
         );
         if name.timeline != TimelineId::LEGACY {
@@ -380,7 +380,8 @@ impl Making<'_> {
         if missing > 0 {
             tracing::warn!(
                 missing,
-                "the bucket lacks videos or covers, and so does the backup: `yin verify --blobs` names them"
+                "videos or covers are missing from the bucket, and therefore from the backup: `yin verify \
+                 --blobs` lists them"
             );
         }
         Ok(lists)
@@ -407,11 +408,11 @@ impl Making<'_> {
             let key = &file.path;
             tracing::warn!(
                 key,
-                "a blob is not as its video's record says; it is copied as it is"
+                "a blob does not match its video's record; it is copied unchanged"
             );
             file = copied;
         }
-        bail!("the blob {} changes while it is copied", file.path)
+        bail!("the blob {} changed while it was copied", file.path)
     }
 }
 
@@ -430,7 +431,7 @@ pub(crate) fn list(root: &Path, directory: &Path) -> Result<Vec<(String, u64)>> 
         };
         if metadata.is_file() {
             let below = path.strip_prefix(root)?.to_str();
-            let below = below.context("the state has a file with a strange name")?;
+            let below = below.context("the state contains a file with an invalid name")?;
             files.push((below.to_owned(), metadata.len()));
         } else {
             files.extend(list(root, &path)?);

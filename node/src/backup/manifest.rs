@@ -49,7 +49,8 @@ impl BackupManifest {
         let format = manifest.format;
         ensure!(
             format == FORMAT,
-            "backup {name} has format {format}, and this build reads {FORMAT}: restore it with the build that made it"
+            "backup {name} has format {format}, and this build reads {FORMAT}: restore it with the build that \
+             created it"
         );
         Ok(manifest)
     }
@@ -118,7 +119,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(store: &BackupStore, name: &s
         "{name} is corrupt: checksum mismatch"
     );
     serde_json::from_slice(body)
-        .with_context(|| format!("{name} comes from another version of yin: use that"))
+        .with_context(|| format!("{name} was written by another version of yin: use that version"))
 }
 
 /// Returns this machine's time in milliseconds since the Unix epoch.

@@ -1,12 +1,12 @@
 //! Backups, log archiving and point-in-time recovery.
 //!
-//! - Storage: `location` names a place, `store` reads and writes files there, `encryption` encrypts them, and
-//!   `catalog` describes the layout.
-//! - Writing: `ownership` decides whether this cluster may write; then `make` takes a backup, `archive` copies
-//!   the log, and `retention` deletes. `tasks` combines them and records the results, `job` schedules the
-//!   tasks inside a node, and `health` reports the results.
+//! - Storage: `store` reads and writes the files in a backup location, `encryption` encrypts them, and `catalog`
+//!   describes the layout.
+//! - Writing: `ownership` decides whether this cluster may write; then `make` takes a backup, `archive` copies the
+//!   log, and `retention` deletes. `tasks` combines them and records the results, `job` schedules the tasks inside
+//!   a node, and `health` reports the results.
 //! - Reading: `plan` chooses a backup and log segments, `founder` builds a new cluster from them, and `restore`
-//!   is the command. `drill` is a test restore.
+//!   combines the two. `drill` is a test restore.
 pub(crate) mod archive;
 pub(crate) mod catalog;
 pub(crate) mod drill;

@@ -1,4 +1,4 @@
-//! Slows a backup down, so that the node's own reads and syncs do not wait for it.
+//! Throttles a backup, so that it does not delay the node's own reads and syncs.
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! What nodes ask each other about backups and recovery: how far a log goes, its entries, and whether a backup
-//! location works.
+//! Requests between nodes for backups and recovery: the extent of a log, its entries, and a test of a backup
+//! location.
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! `yin restore`: founds a new cluster from a backup, or from the data of one stopped node.
+//! Creates a new cluster from a backup, or from the data of one stopped node.
 //!
 //! The source is only read. The identity is written last, so an interrupted restore leaves no node that could
-//! start. If less than the requested moment can be restored, the command fails before it writes anything. If the
+//! start. If less than the requested point can be restored, the command fails before it writes anything. If the
 //! result is usable but needs attention, it ends with warnings.
 use std::fs::{self, File};
 use std::path::{Component, Path, PathBuf};
@@ -92,7 +92,7 @@ pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restore
     let count = restored.report.difference_count;
     if count > 0 {
         restored.warnings.push(format!(
-            "{count} counters differ from their sets: run `yin verify` after the start"
+            "{count} counters are wrong: run `yin verify` after starting the node"
         ));
     }
     Ok(restored)
@@ -210,7 +210,7 @@ async fn copy_videos(
     Ok(missing.first().map(|first| {
         format!(
             "{} videos and covers are neither in the bucket nor intact in a backup, so they will not play. After \
-             the start, `yin verify --blobs` names them. The first one is {first:#}",
+             the start, `yin verify --blobs` lists them. The first one is {first:#}",
             missing.len()
         )
     }))
@@ -265,7 +265,9 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     let source = DataDirectory::lock(&copy)?;
     let mut identity = match source.identity()? {
         Some(identity) if identity.is_established => identity,
-        _ => bail!("{shown} holds no node that ever ran: name the data directory of one that did"),
+        _ => bail!(
+            "{shown} contains no node that has ever run: specify the data directory of one that has"
+        ),
     };
     level::check(identity.level).map_err(|Fault(why)| anyhow!(why))?;
     let (config, files) = (Config::default(), OpenFiles::claim(0));
@@ -277,7 +279,7 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     };
     let extent = quorum_recovery::extent(&*stores.log, &*stores.state)?;
     (order.tell)(&format!(
-        "node {}: all up to log entry {}. Other nodes or a backup may have writes after entry {}",
+        "the log of node {} ends at entry {}. Other nodes or a backup may have writes after entry {}",
         identity.node, extent.last_index, extent.committed_index
     ));
     drop(block_in_place(|| {

@@ -1,4 +1,4 @@
-//! The parts of a running node that backups read, and its way to report results through the log.
+//! The parts of a running node that backups read, and the recording of their results in the log.
 use std::sync::Arc;
 use std::time::Duration;
 

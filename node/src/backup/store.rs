@@ -202,7 +202,8 @@ impl BackupStore {
             (false, _) => Ok(Some((chunks, false))),
             (true, Some(key)) => Ok(Some((key.decrypt(name, chunks).await?, true))),
             (true, None) => bail!(
-                "{name} is encrypted, and no key is configured: set key_file in the section [backup] of the                  configuration file, or pass --key-file"
+                "{name} is encrypted, and no key is configured: set key_file in the section [backup] of the \
+                 configuration file, or pass --key-file"
             ),
         }
     }
@@ -336,7 +337,7 @@ impl BackupStore {
         if let Err(error) = self.delete(name).await {
             tracing::warn!(
                 error = format!("{error:#}"),
-                "an unused file stays in the backup location"
+                "could not delete an unused file from the backup location"
             );
         }
     }
@@ -396,7 +397,7 @@ pub(crate) async fn write_file(
     mut chunks: impl Stream<Item = Result<Bytes>> + Send + Unpin,
 ) -> Result<()> {
     let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
-        bail!("{} is no path of a file", path.display());
+        bail!("{} is not a file path", path.display());
     };
     let what = || format!("writing {}", path.display());
     let created = directory

@@ -1,4 +1,4 @@
-//! The videos and covers of a state, and their way from a backup back into a bucket.
+//! Lists the videos and covers of a state, and copies them from a backup to a bucket.
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};

@@ -1,4 +1,4 @@
-//! `yin backup`: asks a node for a backup and shows its progress, or lists the backups that there are.
+//! `yin backup`: requests a backup from a node and shows its progress, or lists existing backups.
 use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,17 +19,18 @@ use crate::config::settings::Config;
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const BAR: usize = 30;
-/// Each text for the progress is shorter.
+/// The width of the progress line. Every progress message is shorter.
 const LINE: usize = 60;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
-    /// Without an action, a backup is made.
+    /// The action. Default: create a backup.
     #[arg(value_enum)]
     pub(crate) action: Option<BackupAction>,
-    /// Data directory of the running node that makes the backup.
+    /// Data directory of the running node that creates the backup.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: Option<PathBuf>,
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub(crate) output: Output,
     /// The backup location: a directory, or s3://BUCKET/FOLDER. Default: the cluster's setting `backup.to`.
@@ -49,36 +50,37 @@ pub(crate) struct BackupArgs {
 pub(crate) enum BackupAction {
     /// Shows the backups and timelines in the location.
     List,
-    /// Takes the location over from a copy of this cluster: starts a new timeline, and makes a backup.
+    /// Takes over the location from a copy of this cluster: starts a new timeline and creates a backup.
     Claim,
     /// Writes a new encryption key to --key-file.
     Keygen,
 }
 
-/// How a command without a running node reaches backups and videos.
+/// Flags for accessing backups and videos without a running node.
 #[derive(Debug, Default, Args)]
 pub(crate) struct AccessArgs {
-    /// Configuration file of a node, for its sections `s3` and `backup`.
+    /// A node's configuration file, from which the sections `s3` and `backup` are read.
     #[arg(long, env = "YIN_CONFIG")]
     pub(crate) config: Option<PathBuf>,
     /// File with the encryption key of the backups. Default: `backup.key_file` in the configuration file.
     #[arg(long)]
     pub(crate) key_file: Option<PathBuf>,
-    /// Address of the S3 server.
+    /// S3 endpoint URL.
     #[arg(long, env = "YIN_S3_ENDPOINT")]
     pub(crate) s3_endpoint: Option<String>,
-    /// The bucket with the videos.
+    /// The bucket that stores the videos.
     #[arg(long, env = "YIN_S3_BUCKET")]
     pub(crate) s3_bucket: Option<String>,
+    /// S3 region.
     #[arg(long, env = "YIN_S3_REGION")]
     pub(crate) s3_region: Option<String>,
-    /// Use ENDPOINT/BUCKET instead of BUCKET.ENDPOINT.
+    /// Uses path-style URLs (ENDPOINT/BUCKET) instead of BUCKET.ENDPOINT.
     #[arg(long, env = "YIN_S3_PATH_STYLE", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) s3_path_style: Option<bool>,
 }
 
 impl AccessArgs {
-    /// Returns whether the operator said where the videos are.
+    /// Returns whether the flags specify the video bucket.
     pub(crate) fn names_video_bucket(&self) -> bool {
         self.config.is_some() || self.s3_endpoint.is_some() || self.s3_bucket.is_some()
     }
@@ -106,10 +108,8 @@ impl AccessArgs {
     }
 }
 
-/// Runs the command.
-///
 /// # Errors
-/// When the backup is incomplete, or the location does not answer.
+/// When the backup fails, or the location is unreachable.
 pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
     match flags.action {
         Some(BackupAction::List) => return list(flags).await,
@@ -118,10 +118,11 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
     }
     ensure!(
         flags.access.key_file.is_none(),
-        "the node makes the backup with its own key: set key_file in the section [backup] of its configuration file"
+        "the node encrypts the backup with its own key: set key_file in the section [backup] of its configuration \
+         file"
     );
     let data = flags.data.as_deref();
-    let data = data.context("name the data directory of the running node with --data")?;
+    let data = data.context("specify the data directory of the running node with --data")?;
     let to = flags
         .to
         .as_deref()
@@ -146,8 +147,9 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
     );
     if progress.missing_blobs > 0 {
         let warning = format!(
-            "\nwarning: the bucket lacks {} videos or covers, and so does the backup: `yin verify --blobs` \
-             names them",
+            "\n\
+             warning: {} videos or covers are missing from the bucket, and therefore from the backup: `yin verify \
+             --blobs` lists them",
             progress.missing_blobs
         );
         text.push_str(&warning);
@@ -161,7 +163,7 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
 
 fn keygen(flags: &BackupArgs) -> Result<()> {
     let path = flags.access.key_file.as_deref();
-    let path = std::path::absolute(path.context("name the new file with --key-file")?)?;
+    let path = std::path::absolute(path.context("specify the new key file with --key-file")?)?;
     BackupKey::generate(&path)?;
     println!(
         "Wrote a new key to {0}.\n\
@@ -175,14 +177,14 @@ fn keygen(flags: &BackupArgs) -> Result<()> {
     Ok(())
 }
 
-/// Waits for the end of a backup, and shows a bar meanwhile.
+/// Waits until a backup has finished, and shows a progress bar.
 async fn finish(data: &Path, number: u64) -> Result<BackupProgress> {
     let is_shown = std::io::stderr().is_terminal();
     loop {
         let progress: BackupProgress = client::get(data, "/backup").await?;
         if progress.number > number {
             bail!(
-                "another backup was asked for meanwhile: `yin backup list` shows whether this one is complete"
+                "another backup was requested in the meantime: `yin backup list` shows whether this one is complete"
             );
         }
         let is_over = progress.number == number && !progress.is_running;
@@ -190,7 +192,7 @@ async fn finish(data: &Path, number: u64) -> Result<BackupProgress> {
             let text = if is_over {
                 String::new()
             } else if progress.number < number {
-                "waiting for another backup of this node".to_owned()
+                "waiting for another backup on this node".to_owned()
             } else {
                 bar(&progress)
             };
@@ -224,7 +226,7 @@ async fn list(flags: &BackupArgs) -> Result<()> {
             listing::of_location(&flags.access.read()?.open(&location)?).await?
         }
         (None, Some(data)) => client::get(data, "/backups").await?,
-        (None, None) => bail!("name the location with --from, or a running node with --data"),
+        (None, None) => bail!("specify the location with --from, or a running node with --data"),
     };
     let admin = admin(flags, data.unwrap_or(Path::new("")));
     output::print(&admin, &backups, |backups| rows(backups))

@@ -1,7 +1,6 @@
-//! `yin bench`: measures any cluster through its public API.
+//! `yin bench`: benchmarks a cluster through its public API.
 //!
-//! It needs only the addresses of the nodes, so they may run another version. The `load` package
-//! does the work. This file reads the flags and prints the results.
+//! It needs only the nodes' addresses, so they may run another version. The `load` crate generates the load.
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -20,50 +19,51 @@ const LIKES_PER_USER: u64 = 10;
 
 #[derive(Debug, Args)]
 pub(crate) struct BenchArgs {
-    /// A node, `http://host:port`; may be given several times. Connections are spread over the nodes.
+    /// A node's URL, `http://host:port`. May be repeated; connections are distributed across the nodes.
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) node: Vec<String>,
-    /// What to measure: like, like-hot, follow, comment, chat, register, login, feed, feed-viewer,
-    /// feed-roaming, read, read-roaming, read-staying, read-local, read-linearizable, publish, media.
+    /// Scenarios to run: like, like-hot, follow, comment, chat, register, login, feed, feed-viewer, feed-roaming,
+    /// read, read-roaming, read-staying, read-local, read-linearizable, publish, media.
     #[arg(
         long,
         value_delimiter = ',',
         default_value = "feed,read,like,comment,chat"
     )]
     pub(crate) scenario: Vec<String>,
-    /// Number of connections. Each scenario runs once with each number.
+    /// Number of concurrent connections. Each scenario runs once for each value.
     #[arg(long, value_delimiter = ',', default_value = "1,64,256")]
     pub(crate) connections: Vec<usize>,
-    /// Length of one measurement, after a warm-up of a fifth of it.
+    /// Duration of each measurement in seconds, after a warm-up of one fifth of that time.
     #[arg(long, default_value_t = 10.0)]
     pub(crate) seconds: f64,
-    /// Operations that start per second, however slow the nodes are (open loop). Latency then counts from the
-    /// planned start. Without this flag, each connection starts the next operation when the last one ended.
+    /// Starts this many operations per second, regardless of response times (open loop). Latency is then measured
+    /// from the scheduled start. Default: each connection starts an operation when its previous one completes.
     #[arg(long)]
     pub(crate) rate: Option<f64>,
-    /// Users that are registered first.
+    /// Number of users to register before measuring.
     #[arg(long, default_value_t = 100)]
     pub(crate) users: usize,
-    /// Videos that are published first.
+    /// Number of videos to publish before measuring.
     #[arg(long, default_value_t = 30)]
     pub(crate) videos: usize,
-    /// Threads for the clients.
+    /// Number of client threads.
     #[arg(long, default_value_t = 1)]
     pub(crate) threads: usize,
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub(crate) output: Output,
 }
 
-/// Measures what the flags ask for and prints it.
+/// Runs the scenarios and prints the results.
 ///
 /// # Errors
-/// When a flag makes no sense, a node cannot be reached, or nothing at all succeeded.
+/// When a flag is invalid, a node is unreachable, or no operation succeeded.
 pub(crate) fn run(flags: &BenchArgs) -> Result<()> {
     let (nodes, scenarios) = (nodes(flags)?, scenarios(flags)?);
     let prefix = prefix();
     eprintln!(
-        "This writes: {} users whose names begin with {prefix}, {} videos, and whatever they do. \
-         None of it is deleted afterwards.",
+        "This benchmark creates {} users whose names begin with {prefix}, {} videos, and their activity. The data \
+         is not deleted afterwards.",
         flags.users, flags.videos
     );
     let sizes = Sizes {
@@ -81,7 +81,7 @@ pub(crate) fn run(flags: &BenchArgs) -> Result<()> {
         clip,
         &PrintProgress,
     );
-    let world = world.context("making users and videos")?;
+    let world = world.context("creating users and videos")?;
     let mut all = Vec::new();
     for scenario in scenarios {
         for &connections in &flags.connections {
@@ -104,7 +104,7 @@ pub(crate) fn run(flags: &BenchArgs) -> Result<()> {
     }
     ensure!(
         all.iter().any(|figures| figures.done > 0),
-        "nothing succeeded: see the errors above"
+        "no operation succeeded: see the errors above"
     );
     Ok(())
 }
@@ -119,17 +119,20 @@ fn nodes(flags: &BenchArgs) -> Result<Vec<Node>> {
 fn scenarios(flags: &BenchArgs) -> Result<Vec<Scenario>> {
     ensure!(
         flags.users >= 2,
-        "--users: at least 2, since they follow each other"
+        "--users must be at least 2, because users follow each other"
     );
     ensure!(
         flags.videos >= 2,
-        "--videos: at least 2, one of them is the hot one"
+        "--videos must be at least 2, because one is reserved as the hot video"
     );
-    ensure!(flags.seconds > 0.0, "--seconds: more than 0");
-    ensure!(!flags.connections.contains(&0), "--connections: at least 1");
+    ensure!(flags.seconds > 0.0, "--seconds must be greater than 0");
+    ensure!(
+        !flags.connections.contains(&0),
+        "--connections must be at least 1"
+    );
     ensure!(
         flags.rate.is_none_or(|rate| rate > 0.0),
-        "--rate: more than 0"
+        "--rate must be greater than 0"
     );
     let names = flags.scenario.iter();
     names
@@ -137,7 +140,7 @@ fn scenarios(flags: &BenchArgs) -> Result<Vec<Scenario>> {
             let Some(scenario) = Scenario::parse(name) else {
                 let known: Vec<&str> = Scenario::ALL.map(Scenario::name).to_vec();
                 bail!(
-                    "--scenario: nothing is called `{name}`; there are {}",
+                    "--scenario: unknown scenario `{name}`; choose from {}",
                     known.join(", ")
                 );
             };
@@ -171,7 +174,7 @@ struct PrintProgress;
 
 impl Progress for PrintProgress {
     fn stage(&self, name: &str, total: u64, _: &Arc<AtomicU64>) {
-        eprintln!("making {total}: {name}");
+        eprintln!("creating {total}: {name}");
     }
 }
 
@@ -208,24 +211,24 @@ fn table(all: &[Figures]) -> String {
     table.to_string()
 }
 
-/// Explains unusual figures to the reader.
+/// Returns notes that explain unusual results.
 fn hints(all: &[Figures]) -> Vec<&'static str> {
     let has = |what: &str| all.iter().any(|figures| figures.errors.contains_key(what));
     let mut hints = Vec::new();
     if has("HTTP 429") {
         hints.push(
-            "HTTP 429: the nodes limit writes per address and user ([api.limits]); all of this \
-             load comes from one address",
+            "HTTP 429: the nodes rate-limit writes per address and user ([api.limits]), and all of this load \
+             comes from one address",
         );
     }
     if all.iter().any(is_behind) {
         hints.push(
-            "more came than was served: latency counts the waiting, and grows with --seconds; a \
-             lower --rate tells what it is when they keep up",
+            "the request rate exceeded the throughput: latency includes queueing and grows with --seconds; use a \
+             lower --rate to measure it without a backlog",
         );
     }
     if has("HTTP 503") {
-        hints.push("HTTP 503: the nodes refused what they could not do in time");
+        hints.push("HTTP 503: the nodes rejected requests that they could not complete in time");
     }
     hints
 }
@@ -279,7 +282,7 @@ mod tests {
     fn nobody_there_is_said_at_once() {
         let error = run(&flags(&["--users", "2"])).unwrap_err();
         assert!(
-            format!("{error:#}").contains("making users and videos: connection"),
+            format!("{error:#}").contains("creating users and videos: connection"),
             "{error:#}"
         );
     }

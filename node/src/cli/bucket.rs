@@ -7,13 +7,13 @@ use crate::cli::output;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BucketCommand {
-    /// Declares that a copy of this cluster, which used the same bucket, is gone for good. After that, blobs
-    /// with this cluster's id and without a video are deleted again.
+    /// Declares that a copy of this cluster that shared the bucket is permanently gone. Deletion of orphaned blobs
+    /// with this cluster's id then resumes.
     Claim {
         #[command(flatten)]
         admin: AdminArgs,
-        /// Also deletes such blobs of builds before feature level 1. Their names have no cluster id: if
-        /// another cluster uses the bucket, it loses its old videos.
+        /// Also deletes orphaned blobs written before feature level 1. Their names contain no cluster id, so any
+        /// other cluster that uses the bucket loses its old videos.
         #[arg(long)]
         old_names: bool,
         /// Claims the bucket even if the copy used it in the last 20 minutes.
@@ -33,12 +33,11 @@ pub(crate) async fn run(command: BucketCommand) -> Result<()> {
     output::print(&admin, &(), |()| claimed(old_names))
 }
 
-/// `yin bucket claim`.
 fn claimed(old_names: bool) -> String {
     let old = if old_names {
-        ", also those that older builds named without a cluster's id"
+        ", including those that older builds stored without a cluster id"
     } else {
         ""
     };
-    format!("blobs of this cluster that no video names are deleted again{old}")
+    format!("deletion of this cluster's orphaned blobs has resumed{old}")
 }

@@ -1,4 +1,4 @@
-//! Sends requests to a running node over its admin socket.
+//! The client of a running node's admin socket: HTTP and JSON over a Unix socket.
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -26,9 +26,10 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Args)]
 pub(crate) struct AdminArgs {
-    /// Data directory of the running node, which holds its admin socket.
+    /// Data directory of the running node, which contains its admin socket.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: PathBuf,
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub(crate) output: Output,
 }
@@ -54,20 +55,20 @@ pub(crate) async fn post<T: DeserializeOwned>(
     parse(send(data, Method::POST, path, body, TIMEOUT).await?)
 }
 
-/// Asks whether clients may be sent to this node, and if not, why.
+/// Returns whether the node is ready for clients, and if not, why.
 ///
 /// # Errors
-/// When no node is running in `data`, or it does not answer in time.
+/// When no node is running in `data`, or the request times out.
 pub(crate) async fn readiness(data: &Path) -> Result<ReadinessResponse> {
     // The body is the same for 200 and 503.
     let (_, body) = send(data, Method::GET, "/readyz", Full::default(), TIMEOUT).await?;
     parse((StatusCode::OK, body))
 }
 
-/// Sends the bytes of a file to `path`.
+/// Streams a file to `path`.
 ///
 /// # Errors
-/// See [`get`]. Also when the file cannot be read to its end.
+/// See [`get`]. Also when the file cannot be read.
 pub(crate) async fn upload<T: DeserializeOwned>(
     data: &Path,
     path: &str,
@@ -77,8 +78,7 @@ pub(crate) async fn upload<T: DeserializeOwned>(
     parse(send(data, Method::POST, path, body, LONG_TIMEOUT).await?)
 }
 
-/// Requests `path`, for which the node reads its whole state. First checks with a short request that the node
-/// answers at all.
+/// Sends a request that scans the whole state. A short request first checks that the node responds at all.
 ///
 /// # Errors
 /// See [`get`].
@@ -132,7 +132,7 @@ where
     let stream = socket::connect(data).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
         .await
-        .context("speaking to the node")?;
+        .context("connecting to the node")?;
     let driver = tokio::spawn(connection);
     let request = Request::builder()
         .method(method)
@@ -143,12 +143,12 @@ where
     let response = sender
         .send_request(request)
         .await
-        .context("asking the node")?;
+        .context("sending the request to the node")?;
     let status = response.status();
     let bytes = http_body_util::Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
         .collect()
         .await
-        .map_err(|error| anyhow::anyhow!("reading the node's answer: {error}"))?
+        .map_err(|error| anyhow::anyhow!("reading the node's response: {error}"))?
         .to_bytes();
     drop(sender);
     driver.await.context("closing the admin connection")??;

@@ -11,17 +11,15 @@ use crate::cli::output;
 pub(crate) struct ClockArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Confirms that the clocks are right. Then the cluster's own time, by which logins expire, jumps to the
-    /// time of a majority. This is only needed for jumps of more than 7 days, or 30 minutes while there is a
-    /// leader. It cannot be undone, so it is rejected while the clocks disagree by more than an hour.
+    /// Confirms that the clocks are correct. Cluster time, which determines when logins expire, then jumps to the
+    /// majority's time. Only needed for jumps of more than 7 days, or 30 minutes while there is a leader. The jump
+    /// is irreversible, so it is rejected while the clocks differ by more than an hour.
     #[arg(long)]
     pub(crate) accept: bool,
 }
 
-/// Runs `yin clock`.
-///
 /// # Errors
-/// When the node does not answer, or cannot accept the clocks.
+/// When the node does not respond, or rejects `--accept`.
 pub(crate) async fn run(flags: &ClockArgs) -> Result<()> {
     let data = &flags.admin.data;
     if flags.accept {
@@ -45,14 +43,13 @@ fn text(clocks: &ClocksResponse) -> String {
         })
         .collect();
     lines.push(match clocks.ahead_of_cluster_time_ms {
-        None => {
-            "too few voters answered to compare their clocks with the cluster's time".to_owned()
-        }
+        None => "too few voters responded to compare their clocks with cluster time".to_owned(),
         Some(far) if far.unsigned_abs() <= LAG_MS_MAX => {
-            "the cluster's own time, by which logins expire, follows them".to_owned()
+            "cluster time, which determines when logins expire, is in sync with these clocks"
+                .to_owned()
         }
         Some(far) => format!(
-            "they are {} the cluster's own time, by which logins expire",
+            "these clocks are {} cluster time, which determines when logins expire",
             beside(far)
         ),
     });
@@ -61,7 +58,7 @@ fn text(clocks: &ClocksResponse) -> String {
 
 fn accepted_text(accepted: &AcceptedClocks) -> String {
     format!(
-        "the cluster's own time leapt by {} and follows the clocks again",
+        "cluster time advanced by {} and follows the clocks again",
         span(accepted.leapt_ms)
     )
 }

@@ -1,4 +1,4 @@
-//! `yin config`: shows and changes the settings of the whole cluster.
+//! `yin config`: shows and changes cluster settings.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -19,25 +19,25 @@ use crate::admin::settings::{
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};
 
-/// How often `yin config watch` asks the node.
+/// The polling interval of `yin config watch`.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
-/// More changes than one command makes.
+/// An upper bound on the revisions that one command creates.
 const ONE_CHANGE_MAX: usize = 1_000;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Lists all settings: the value that this node uses, and where it comes from.
+    /// Lists all settings with the value that this node uses and its source.
     List(AdminArgs),
     /// Shows one setting with its default and the allowed values.
     Get {
         #[command(flatten)]
         admin: AdminArgs,
-        /// For example `api.list_items_max`.
+        /// The setting, for example `api.list_items_max`.
         name: String,
     },
     /// Changes a setting. Prints the old and the new value, and the nodes on which it has no effect.
     Set(ConfigSetArgs),
-    /// Opens all settings in $VISUAL or $EDITOR, and applies what was changed there: all of it or nothing.
+    /// Opens all settings in $VISUAL or $EDITOR, and applies the changes atomically.
     Edit {
         #[command(flatten)]
         admin: AdminArgs,
@@ -48,33 +48,34 @@ pub(crate) enum ConfigCommand {
     History {
         #[command(flatten)]
         admin: AdminArgs,
-        /// Only the changes of this setting.
+        /// Lists only the changes of this setting.
         name: Option<String>,
-        /// The most changes to list.
+        /// Maximum number of changes to list.
         #[arg(long, default_value_t = 20)]
         limit: usize,
     },
-    /// Shows what differs between two revisions.
+    /// Shows the differences between two revisions.
     Diff {
         #[command(flatten)]
         admin: AdminArgs,
-        /// A revision, as `yin config history` shows it; 0: no setting was changed yet.
+        /// The first revision, as shown by `yin config history`. 0 is the state before any change.
         from: u64,
-        /// Default: the latest.
+        /// The second revision. Default: the latest.
         to: Option<u64>,
     },
-    /// Sets all settings as they were at a revision, and prints what changed.
+    /// Restores all settings to an earlier revision, and prints what changed.
     Rollback {
         #[command(flatten)]
         admin: AdminArgs,
         #[command(flatten)]
         note: ChangeNote,
-        /// Default: the one before the latest change that is still in force, so each rollback goes further back.
+        /// The revision to restore. Default: the one before the latest change that is still in effect, so repeated
+        /// rollbacks go further back.
         to: Option<u64>,
     },
-    /// Prints each further change, until it is interrupted.
+    /// Prints changes as they happen, until interrupted.
     Watch(AdminArgs),
-    /// Shows which settings each node uses.
+    /// Shows which revision each node uses.
     Status(AdminArgs),
 }
 
@@ -84,32 +85,32 @@ pub(crate) struct ConfigSetArgs {
     pub(crate) admin: AdminArgs,
     #[command(flatten)]
     pub(crate) note: ChangeNote,
+    /// The setting, for example `api.list_items_max`.
     pub(crate) name: String,
+    /// The new value.
     #[arg(required_unless_present = "default")]
     pub(crate) value: Option<String>,
-    /// Takes the cluster's value back, so that the default holds again.
+    /// Removes the cluster value, so that the default applies again.
     #[arg(long, conflicts_with = "value")]
     pub(crate) default: bool,
-    /// Tries the value on this node only. The next value for all nodes ends that.
+    /// Applies the value to this node only, until the setting is next changed for all nodes.
     #[arg(long, value_name = "NODE")]
     pub(crate) canary: Option<u64>,
 }
 
-/// What the history tells of a change besides its time.
+/// The metadata that the history records for a change.
 #[derive(Debug, Args)]
 pub(crate) struct ChangeNote {
-    /// Why the setting is changed, for the history.
+    /// The reason for the change, recorded in the history.
     #[arg(long, default_value = "")]
     pub(crate) reason: String,
-    /// Default: the user of this shell.
+    /// The author recorded in the history. Default: the current user.
     #[arg(long)]
     pub(crate) author: Option<String>,
 }
 
-/// Runs one of the commands.
-///
 /// # Errors
-/// When no node is running there, or it refuses.
+/// When no node is running, or it rejects the request.
 pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
     match command {
         ConfigCommand::List(admin) => {
@@ -119,7 +120,7 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
         ConfigCommand::Get { admin, name } => {
             let mut all = settings(&admin.data).await?.settings.into_iter();
             let Some(setting) = all.find(|setting| setting.name == *name) else {
-                bail!("{name} is no setting of the cluster: `yin config list` shows all");
+                bail!("{name} is not a cluster setting: `yin config list` shows all settings");
             };
             output::print(admin, &setting, describe)
         }
@@ -169,7 +170,7 @@ async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
 async fn set(flags: &ConfigSetArgs) -> Result<()> {
     let value = flags.value.clone().unwrap_or_default();
     if !flags.default && value.trim().is_empty() {
-        bail!("give a value, or `--default` to take the cluster's value back");
+        bail!("specify a value, or `--default` to remove the cluster value");
     }
     let name = match flags.canary {
         Some(node) => format!("{}@{node}", flags.name),
@@ -213,7 +214,7 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
     };
     for target in targets {
         let mut new = as_of(&admin.data, target).await?;
-        // A node that has left since needs no value of its own.
+        // Drop the canary values of nodes that have left since then.
         new.retain(|name, _| {
             let node = setting::split_node(name).1;
             node.is_none_or(|node| members.contains(&node.0))
@@ -222,7 +223,7 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
         if to.is_none() && new == old {
             continue;
         }
-        // All of them: a value for all nodes would end one that a single node had at that revision, too.
+        // Send every name: a value for all nodes would otherwise remove a canary value of that revision.
         let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
         let edits = names.into_iter().map(|name| EditRequest {
             name: name.clone(),
@@ -260,7 +261,7 @@ async fn watch(admin: &AdminArgs) -> Result<()> {
     }
 }
 
-/// Lets an editor change the settings. If the node refuses, the text stays in its file.
+/// Edits the settings in an editor. If the node rejects them, the file is kept.
 async fn edit(admin: &AdminArgs, note: &ChangeNote) -> Result<()> {
     let all = settings(&admin.data).await?;
     let text = to_text(&all);
@@ -277,7 +278,7 @@ async fn edit(admin: &AdminArgs, note: &ChangeNote) -> Result<()> {
     };
     let changed = changed.await;
     if changed.is_err() {
-        return changed.with_context(|| format!("your text is kept in {}", file.display()));
+        return changed.with_context(|| format!("your edits are saved in {}", file.display()));
     }
     std::fs::remove_file(&file).with_context(|| format!("deleting {}", file.display()))
 }
@@ -307,10 +308,10 @@ fn open_editor(file: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes each setting as a line `name = value`. Those without a value of the cluster are comments.
+/// Formats each setting as a line `name = value`. Settings without a cluster value are commented out.
 fn to_text(all: &SettingsResponse) -> String {
-    let mut text = "# Settings of the whole cluster. Lines have the form `name = value`.\n\
-                    # Without a line, the default holds.\n"
+    let mut text = "# Cluster settings, one `name = value` per line.\n\
+         # A setting without a line has its default value.\n"
         .to_owned();
     for setting in &all.settings {
         let unit = match setting.unit.as_str() {
@@ -337,14 +338,14 @@ fn to_edits(all: &SettingsResponse, text: &str) -> Result<Vec<EditRequest>> {
             continue;
         }
         let Some((name, value)) = line.split_once('=') else {
-            bail!("{line:?} has not the form `name = value`");
+            bail!("{line:?} is not of the form `name = value`");
         };
         let (name, value) = (name.trim(), value.trim());
         if all.settings.iter().all(|setting| setting.name != name) {
-            bail!("{name} is no setting of the cluster: `yin config list` shows all");
+            bail!("{name} is not a cluster setting: `yin config list` shows all settings");
         }
         if values.insert(name, value).is_some() {
-            bail!("{name} is there twice");
+            bail!("{name} appears twice");
         }
     }
     let edits = all.settings.iter().filter_map(|setting| {
@@ -389,7 +390,7 @@ fn origin(setting: &SettingInfo) -> &'static str {
         SettingOrigin::Node => "this node's file, environment or flags",
         SettingOrigin::Cluster => "cluster",
         SettingOrigin::Canary => "cluster, for this node only",
-        SettingOrigin::OwnLimit => "`yin limits --set` at this node",
+        SettingOrigin::OwnLimit => "`yin limits --set` on this node",
     }
 }
 
@@ -409,7 +410,7 @@ fn describe(setting: &SettingInfo) -> String {
     rows.extend(canaries.map(|(node, value)| [format!("on node {node}"), value.clone()]));
     let mut text = table(rows);
     if let Some(problem) = &setting.problem {
-        text.push_str("\nwarning: this node cannot use the cluster's value: ");
+        text.push_str("\nwarning: this node cannot use the cluster value: ");
         text.push_str(problem);
     }
     text
@@ -473,7 +474,7 @@ fn each_node(spread: &RolloutResponse) -> String {
     let rows = spread.nodes.iter().map(|node| {
         let revision = node.revision.map(|revision| revision.to_string());
         let standing = if node.is_current {
-            "the latest".to_owned()
+            "up to date".to_owned()
         } else {
             why_late(node)
         };
@@ -491,7 +492,7 @@ fn each_node(spread: &RolloutResponse) -> String {
     text
 }
 
-/// Says what changed and whether all nodes use it, and names those that do not.
+/// Describes what changed, and lists the nodes that do not use the new revision yet.
 fn nodes(spread: &RolloutResponse) -> String {
     let late = spread.nodes.iter().filter(|node| !node.is_current);
     let mut lines = match late.clone().count() {

@@ -10,19 +10,20 @@ use crate::serve::signals;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DevCommand {
-    /// An S3 server for a demo or a single machine. Keys come from YIN_S3_ACCESS_KEY and
+    /// Runs an S3 server for a demo or a single machine. Credentials are read from YIN_S3_ACCESS_KEY and
     /// YIN_S3_SECRET_KEY.
     S3(DevS3Args),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct DevS3Args {
+    /// Listen address.
     #[arg(long, default_value = "127.0.0.1:9000")]
     pub(crate) listen: SocketAddr,
-    /// Directory of the buckets.
+    /// Directory in which the buckets are stored.
     #[arg(long)]
     pub(crate) dir: PathBuf,
-    /// Buckets to make at start.
+    /// Buckets to create at startup.
     #[arg(long, default_value = "yin", value_delimiter = ',')]
     pub(crate) bucket: Vec<String>,
 }
@@ -31,8 +32,9 @@ pub(crate) struct DevS3Args {
 pub(crate) async fn run_s3(flags: &DevS3Args) -> Result<()> {
     signals::outlive_hangups()?;
     let secret = |name: &str| -> Result<String> {
-        settings::environment_secret(name, None)?
-            .with_context(|| format!("set {name} (or {name}_FILE) to the key clients will use"))
+        settings::environment_secret(name, None)?.with_context(|| {
+            format!("set {name} (or {name}_FILE) to the key that clients will use")
+        })
     };
     let server = s3::Server::start(s3::Options {
         listen: flags.listen,
@@ -44,7 +46,7 @@ pub(crate) async fn run_s3(flags: &DevS3Args) -> Result<()> {
     })
     .await
     .context("starting the S3 server")?;
-    tracing::info!(address = %server.addr, dir = %flags.dir.display(), "S3 is up");
+    tracing::info!(address = %server.addr, dir = %flags.dir.display(), "the S3 server is listening");
     signals::signalled().await;
     server.shutdown().await;
     Ok(())

@@ -9,38 +9,39 @@ use crate::admin::socket;
 use crate::cli::client::{self, AdminArgs};
 use crate::data::directory::UNARCHIVED;
 
-/// How often the command checks whether the node has ended.
+/// How often the command checks whether the node has exited.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
-/// How long a node may take to finish its requests and hand over leadership.
+/// How long a node may take to finish its requests and transfer leadership.
 const ENDS_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct DrainArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// How many seconds load balancers have to notice. Requests are still served meanwhile.
+    /// Seconds to keep serving requests while reporting "not ready", so that load balancers can react.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(..=3_600))]
     pub(crate) wait_s: u64,
-    /// After its last request, the node leaves the cluster for good. For nodes without a vote whose disk is deleted.
+    /// Permanently removes the node from the cluster after its last request. For learners whose disk will be
+    /// deleted.
     #[arg(long)]
     pub(crate) retire: bool,
-    /// Stops the node even if the cluster then accepts no writes.
+    /// Stops the node even if the cluster then loses its quorum.
     #[arg(long, env = "YIN_DRAIN_FORCE")]
     pub(crate) force: bool,
 }
 
-/// Drains the node, prints the progress, and returns when the node accepts no more connections.
+/// Drains the node, and returns when it no longer accepts connections.
 ///
 /// # Errors
-/// When no node is running there, the cluster needs it for a majority, or it does not end.
+/// When no node is running, the quorum depends on it, or it does not exit in time.
 pub(crate) async fn run(flags: &DrainArgs) -> Result<()> {
     let data = &flags.admin.data;
     let before: StatusResponse = client::get(data, "/status").await?;
     let path = format!("/drain?retire={}&force={}", flags.retire, flags.force);
     client::post::<()>(data, &path, &flags.wait_s).await?;
     eprintln!(
-        "node {} is not ready any more; balancers have {} s to notice",
+        "node {} now reports \"not ready\"; load balancers have {} s to react",
         before.node, flags.wait_s
     );
     if before.voters == [before.node] {
@@ -57,7 +58,7 @@ pub(crate) async fn run(flags: &DrainArgs) -> Result<()> {
     let within = ENDS_WITHIN + Duration::from_secs(flags.wait_s);
     if tokio::time::timeout(within, ended).await.is_err() {
         bail!(
-            "node {} has not ended within {} s: look at its log",
+            "node {} did not exit within {} s: check its log",
             before.node,
             within.as_secs()
         );
@@ -69,7 +70,9 @@ pub(crate) async fn run(flags: &DrainArgs) -> Result<()> {
         ),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
         Err(error) => {
-            bail!("the node has stopped, but whether it archived its log cannot be read: {error}")
+            bail!(
+                "the node has stopped, but could not determine whether its log was archived: {error}"
+            )
         }
     }
 }

@@ -8,16 +8,16 @@ use crate::membership::init;
 
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
-    /// The new node's data directory; it must be empty or missing.
+    /// The new node's data directory. It must be empty or not exist.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: PathBuf,
-    /// Where this node is, e.g. a data centre. Votes are spread over the zones.
+    /// The node's zone, such as a data centre. Voters are spread across zones.
     #[arg(long, default_value = "")]
     pub(crate) zone: String,
-    /// How many nodes the printed join token admits.
+    /// Number of nodes that may join with the printed token.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) uses: u32,
-    /// How long the printed join token is valid, counted from the first start.
+    /// Lifetime of the printed join token in hours, counted from the node's first start.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) ttl_hours: u32,
 }
@@ -27,9 +27,10 @@ pub(crate) fn run(flags: &InitArgs) -> Result<()> {
         init::create_cluster(&flags.data, &flags.zone, flags.uses, flags.ttl_hours)?;
     // Only the token goes to standard output, so that a script can read it.
     eprintln!(
-        "cluster {cluster_id} is prepared in {}.\nStart its first node:  yin serve --data {}\n\
+        "created cluster {cluster_id} in {}.\n\
+         Start its first node:  yin serve --data {}\n\
          Add further nodes:     yin serve --data DIR --join HOST:PORT --token TOKEN\n\
-         The join token (nodes that it admits: {}; hours until it ends, from the first start: {}):",
+         Join token (uses: {}; valid for {} h from the first start):",
         flags.data.display(),
         flags.data.display(),
         flags.uses,

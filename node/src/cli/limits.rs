@@ -11,23 +11,24 @@ use crate::config::cluster_options::{self, OwnLimits};
 pub(crate) struct LimitsArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Makes limits of this node stricter until it ends, for example `requests=100/200`. That needs no majority,
-    /// and replaces earlier ones.
+    /// Tightens a rate limit on this node until it restarts, for example `requests=100/200`. Works without a
+    /// quorum, and replaces any earlier `--set`.
     #[arg(long, value_name = "NAME=RATE/BURST")]
     pub(crate) set: Vec<String>,
-    /// Ends what `--set` began.
+    /// Removes the limits that `--set` applied.
     #[arg(long, conflicts_with = "set")]
     pub(crate) reset: bool,
 }
 
 /// # Errors
-/// When the node does not answer, or a limit is not allowed.
+/// When the node does not respond, or a limit is invalid.
 pub(crate) async fn run(args: &LimitsArgs) -> Result<()> {
     let data = &args.admin.data;
     if args.reset || !args.set.is_empty() {
         let asked = args.set.iter().map(|limit| {
             let parts = limit.split_once('=');
-            let (name, limit) = parts.with_context(|| format!("{limit} is not NAME=RATE/BURST"))?;
+            let (name, limit) =
+                parts.with_context(|| format!("{limit} is not of the form NAME=RATE/BURST"))?;
             Ok((name.to_owned(), limit.to_owned()))
         });
         let asked = asked.collect::<Result<OwnLimits>>()?;
@@ -49,19 +50,23 @@ pub(crate) async fn run(args: &LimitsArgs) -> Result<()> {
 
 fn own_limits(limits: &OwnLimits) -> String {
     if limits.is_empty() {
-        return "this node has the limits of the cluster".to_owned();
+        return "this node uses the cluster's limits".to_owned();
     }
     let rows = limits
         .iter()
         .map(|(name, limit)| [name.clone(), limit.clone()]);
-    format!("until this node ends:\n{}", table(rows))
+    format!(
+        "until this node restarts:\n\
+             {}",
+        table(rows)
+    )
 }
 
 fn text(clients: &[RefusedClient]) -> String {
     if clients.is_empty() {
-        return "no limit of this node has refused a request lately".to_owned();
+        return "this node has not rate-limited any request recently".to_owned();
     }
-    let header = ["limit", "client", "refused in the last 10 to 20 minutes"].map(str::to_owned);
+    let header = ["limit", "client", "rejected in the last 10 to 20 minutes"].map(str::to_owned);
     let rows = clients.iter().map(|client| {
         [
             client.limit.clone(),

@@ -9,9 +9,10 @@ use crate::cli::output;
 pub(crate) struct LogLevelArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// As in YIN_LOG: `debug`, or `info,access=debug` for one part. Without it, shows the present filter.
+    /// The new filter, as in YIN_LOG: `debug`, or `info,access=debug` for one target. If omitted, shows the
+    /// current filter.
     pub(crate) filter: Option<String>,
-    /// Returns to the cluster's setting `log.filter` or, if there is none, to the filter of the start.
+    /// Reverts to the cluster setting `log.filter` or, if that is not set, to the filter at startup.
     #[arg(long, conflicts_with = "filter")]
     pub(crate) reset: bool,
 }

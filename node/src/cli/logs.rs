@@ -19,38 +19,36 @@ use crate::telemetry::logs::page::{self, LogQuery};
 use crate::telemetry::logs::summary::{LogSummary, ProblemCount};
 use crate::telemetry::logs::{disk, line};
 
-/// How often `--follow` asks for new lines.
+/// The polling interval of `--follow`.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 pub(crate) struct LogsArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Only lines of this level and more severe ones: error, warn, info, debug or trace.
+    /// Minimum severity: error, warn, info, debug or trace.
     #[arg(long)]
     pub(crate) level: Option<tracing::Level>,
-    /// Only lines since then: a duration before now (30m, 1h, 2d) or a time in UTC (2026-12-22T07:00:00Z).
-    /// Default: 1h, or 1d with --summary.
+    /// Start time: a duration before now (30m, 1h, 2d) or a time in UTC (2026-12-22T07:00:00Z). Default: 1h, or 1d
+    /// with --summary.
     #[arg(long)]
     pub(crate) since: Option<String>,
-    /// Only this many lines, the last ones.
+    /// Prints only the last LINES lines.
     #[arg(long, short = 'n', conflicts_with = "summary")]
     pub(crate) lines: Option<usize>,
-    /// Then waits for new lines, until it is interrupted.
+    /// Keeps printing new lines until interrupted.
     #[arg(long, short, conflicts_with = "summary")]
     pub(crate) follow: bool,
-    /// Instead counts errors, warnings and failed requests, by hour and kind.
+    /// Prints counts of errors, warnings and failed requests by hour and kind, instead of the lines.
     #[arg(long)]
     pub(crate) summary: bool,
 }
 
-/// `yin logs`.
-///
 /// # Errors
-/// When `--since` makes no sense, or there is neither a running node nor a log on this disk.
+/// When `--since` is invalid, or there is neither a running node nor a local log.
 pub(crate) async fn run(flags: &LogsArgs) -> Result<()> {
     match print_all(flags).await {
-        // The reader has seen enough, for example `head`.
+        // The reader closed the pipe, as `head` does.
         Err(error) if is_broken_pipe(&error) => Ok(()),
         printed => printed,
     }
@@ -68,7 +66,7 @@ async fn print_all(flags: &LogsArgs) -> Result<()> {
         told: BTreeSet::new(),
     };
     let mut summary = LogSummary::default();
-    // The lines that are printed if no later ones come; all are printed at once without `--lines`.
+    // With `--lines`, the last lines are buffered here. Otherwise lines are printed immediately.
     let mut last = VecDeque::new();
     let mut lines_max = flags.lines;
     loop {
@@ -104,20 +102,20 @@ async fn print_all(flags: &LogsArgs) -> Result<()> {
     Ok(())
 }
 
-/// The logs of all nodes, or of this one while it does not run.
+/// The logs of all nodes or, if the local node is not running, only its own.
 struct ClusterLogs<'a> {
     data: &'a Path,
     level: String,
     since: String,
     merger: LogMerger,
-    /// No node answers, so the files in `data` are read.
+    /// No node responds, so the files in `data` are read.
     is_offline: bool,
     /// Problems that were printed.
     told: BTreeSet<String>,
 }
 
 impl ClusterLogs<'_> {
-    /// Gets the next pages, and says on standard error which nodes gave none.
+    /// Fetches the next pages, and reports unavailable nodes on standard error.
     async fn fetch(&mut self) -> Result<()> {
         let pages = if self.is_offline {
             self.read_disk()?
@@ -125,12 +123,15 @@ impl ClusterLogs<'_> {
             let request = self.merger.request(&self.level, &self.since);
             match client::post(self.data, "/logs", &request).await {
                 Ok(pages) => pages,
-                // Only at the beginning: later, the lines would come twice.
+                // Only on the first request: later, lines would be printed twice.
                 Err(error) if self.merger.is_new() => {
                     if disk::files(&self.data.join(disk::FOLDER))?.is_empty() {
                         return Err(error);
                     }
-                    eprintln!("{error:#}\nthese are only the lines on this machine's disk:");
+                    eprintln!(
+                        "{error:#}\n\
+                               showing only the log on this machine's disk:"
+                    );
                     self.is_offline = true;
                     self.read_disk()?
                 }
@@ -164,7 +165,7 @@ impl ClusterLogs<'_> {
     }
 }
 
-/// Understands `1h`, `2 days ago`, `2026-12-22T07:00:00+01:00`, and `2026-12-22 07:00`, which is in UTC.
+/// Parses `1h`, `2 days ago`, `2026-12-22T07:00:00+01:00`, and `2026-12-22 07:00`, which is in UTC.
 fn since(text: &str, now: Timestamp) -> Result<Timestamp> {
     let now = now.to_zoned(TimeZone::UTC);
     let before = |span: Span| now.checked_sub(span.abs()).ok();
@@ -176,8 +177,7 @@ fn since(text: &str, now: Timestamp) -> Result<Timestamp> {
     let at = at.or_else(|| text.parse::<DateTime>().ok().and_then(in_utc));
     at.map(|at| at.timestamp()).with_context(|| {
         format!(
-            "--since has {text:?}, which is neither a duration (30m, 1h, 2d) nor a time in UTC \
-             (2026-12-22T07:00:00Z)"
+            "--since: {text:?} is neither a duration (30m, 1h, 2d) nor a time in UTC (2026-12-22T07:00:00Z)"
         )
     })
 }
@@ -191,7 +191,7 @@ fn print_line(output: Output, node: u64, line: &str) -> Result<()> {
     Ok(())
 }
 
-/// Formats a line for people. `node` is where it was read; usually the line says that, too.
+/// Formats a JSON log line as text. `node` is used if the line names no node.
 fn readable(node: u64, line: &str) -> String {
     let Ok(Value::Object(mut fields)) = serde_json::from_str(line) else {
         return plain(line);
@@ -217,7 +217,7 @@ fn readable(node: u64, line: &str) -> String {
     shown
 }
 
-/// Prints the counts for people.
+/// Formats the counts as a table.
 fn summary_table(rows: &[ProblemCount]) -> String {
     if rows.is_empty() {
         return "no errors, warnings or failed requests".to_owned();
@@ -236,7 +236,7 @@ fn summary_table(rows: &[ProblemCount]) -> String {
     table(std::iter::once(header).chain(rows))
 }
 
-/// Replaces characters that could change a terminal. Some texts in the log come from clients.
+/// Replaces control characters, because log lines can contain text from clients.
 fn plain(text: &str) -> String {
     text.replace(char::is_control, " ")
 }

@@ -50,73 +50,73 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CliCommand {
-    /// Makes a new cluster: its CA, the first node's identity, and a join token.
+    /// Creates a cluster: its CA, the first node's identity, and a join token.
     Init(init::InitArgs),
-    /// Runs a node: one made by `init`, one that joined before, or a new one with `--join`.
+    /// Runs a node: one created by `init`, an existing member, or a new one with `--join`.
     Serve(Box<ServeArgs>),
-    /// Makes a join token for more nodes (asks the running node).
+    /// Creates a join token for adding nodes.
     Token(token::TokenArgs),
-    /// Lists the join tokens that can still be used, and withdraws tokens.
+    /// Lists the valid join tokens, or withdraws tokens.
     Tokens(tokens::TokensArgs),
-    /// Shows the state of this node and of the cluster; exit 3 if there is a warning.
+    /// Shows the state of this node and the cluster. Exits with 3 if there is a warning.
     Status(status::StatusArgs),
     /// Lists the members as this node sees them.
     Members(AdminArgs),
-    /// Shows what all nodes logged, by time.
+    /// Prints the logs of all nodes, merged by time.
     Logs(logs::LogsArgs),
-    /// Shows or changes what this node logs, until it ends.
+    /// Shows this node's log filter, or changes it until the node restarts.
     LogLevel(log_level::LogLevelArgs),
-    /// Shows where the time of slow and failed requests went, on all nodes, in the last ten minutes.
+    /// Shows traces of the slow and failed requests on all nodes in the last ten minutes.
     Trace(AdminArgs),
-    /// Shows when and where clients get feeds, summed over all nodes.
+    /// Shows feed requests by hour and location, summed over all nodes.
     Traffic(traffic::TrafficArgs),
-    /// Recounts every counter and index on this node and prints the differences; exit 1 if any.
+    /// Recounts every counter and index on this node. Exits with 1 if any differs.
     Verify(verify::VerifyArgs),
-    /// Shows what is stored: a user, a video, a conversation, or records by their key.
+    /// Shows a stored user, video or conversation, or records by key.
     #[command(subcommand)]
     Show(show::ShowCommand),
-    /// Commands for the bucket that holds the videos.
+    /// Manages the bucket that stores the videos.
     #[command(subcommand)]
     Bucket(bucket::BucketCommand),
-    /// Hands leadership to another voter, after checking that it can take over.
+    /// Transfers leadership to another voter, after checking that it can take over.
     Transfer(transfer::TransferArgs),
-    /// Stops this node without failed requests: it reports "not ready", hands over leadership, then ends.
-    /// Fails if the other voters would have no majority.
+    /// Stops this node gracefully: it reports "not ready", transfers leadership and exits. Fails if the remaining
+    /// voters would have no quorum.
     Drain(drain::DrainArgs),
-    /// Removes a node from the cluster for good.
+    /// Permanently removes a node from the cluster.
     Retire(retire::RetireArgs),
-    /// Shuts out a node at once, because its key or disk may be stolen: every node rejects its certificate.
-    /// Withdraws all join tokens and prints what is left to do; exit 3 if the machine may still get in.
+    /// Immediately revokes the certificate of a compromised node, withdraws all join tokens, and lists the
+    /// remaining steps. Exits with 3 if the machine may still have access.
     Revoke(revoke::RevokeArgs),
-    /// Makes a backup of the running cluster, without stopping writes; `yin backup list` shows all.
+    /// Creates an online backup, or lists backups with `yin backup list`.
     Backup(backup::BackupArgs),
-    /// Founds a new cluster from a backup, or from the data directory of one stopped node.
+    /// Creates a new cluster from a backup, or from the data directory of a stopped node.
     Restore(Box<restore::RestoreArgs>),
-    /// Continues from one stopped node when most voters are lost for good: it becomes the only voter.
+    /// Recovers from the permanent loss of a quorum by making one stopped node the only voter.
     Recover(recover::RecoverArgs),
-    /// Shows how wrong the members' clocks are, and whether the cluster's own time follows them.
+    /// Shows the members' clock offsets, and whether cluster time is in sync with their clocks.
     Clock(clock::ClockArgs),
-    /// Shows which clients this node's limits have refused most, lately. Can also limit this node alone.
+    /// Shows the clients that this node has rate-limited most, or tightens its rate limits.
     Limits(limits::LimitsArgs),
-    /// Shows and changes the settings of the whole cluster. They are in force within 2 s, without a restart.
+    /// Shows and changes cluster settings. Changes take effect within 2 s, without a restart.
     #[command(subcommand)]
     Config(config::ConfigCommand),
-    /// Brings the data of another system into this cluster.
+    /// Imports data from another system.
     #[command(subcommand)]
     Import(import::ImportCommand),
-    /// Measures any cluster through its public API: rates and latencies. It writes data there.
+    /// Measures the throughput and latency of a cluster through its public API. Writes test data to the cluster.
     Bench(bench::BenchArgs),
-    /// Helpers for development.
+    /// Development tools.
     #[command(subcommand)]
     Dev(dev::DevCommand),
-    /// Used by yin itself.
+    /// Internal commands.
     #[command(subcommand, hide = true)]
     Internal(InternalCommand),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum InternalCommand {
-    /// Reads an uploaded video and draws its cover, in a confined process.
+    /// Validates an uploaded video and extracts its cover, in a sandboxed process.
     Cover {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
@@ -126,8 +126,7 @@ pub(crate) enum InternalCommand {
 /// What the process does when its command is done.
 pub(crate) enum Next {
     Exit(ExitCode),
-    /// Replaces this process by a new start. No thread of the old one survives, but a service
-    /// manager still sees the same process.
+    /// Re-executes the program. No thread survives, but the service manager still sees the same process id.
     Restart,
 }
 

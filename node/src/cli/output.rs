@@ -1,4 +1,4 @@
-//! Prints answers as tables: columns two spaces apart, without lines.
+//! Output formats and exit codes that the commands share.
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -49,7 +49,7 @@ pub(crate) fn table(rows: impl IntoIterator<Item = impl Into<Row>>) -> String {
 pub(crate) fn gib(bytes: u64) -> String {
     #[allow(
         clippy::cast_precision_loss,
-        reason = "a size for people, with one decimal"
+        reason = "the size is rounded to one decimal"
     )]
     let gib = bytes as f64 / (1u64 << 30) as f64;
     format!("{gib:.1} GiB")

@@ -10,20 +10,20 @@ use crate::membership::recover::{self, RecoverOptions};
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// The stopped node's data directory. If several nodes are left, compare what `--dry-run` says on each.
+    /// The stopped node's data directory. If several nodes survive, compare the output of `--dry-run` on each.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: PathBuf,
-    /// Only reports what this node, the running nodes and the backup have.
+    /// Only reports how far the logs of this node, the running nodes and the backup extend.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// The backup location. Default: `backup.to`, as far as this node knows it.
+    /// The backup location. Default: this node's copy of `backup.to`.
     #[arg(long, value_name = "LOCATION")]
     pub(crate) from: Option<String>,
     /// The cluster address of a running node that this one does not know. May be repeated.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) peer: Vec<HostPort>,
-    /// Continues although a running node or the backup has, or may have, writes that cannot be fetched. Those
-    /// writes are lost.
+    /// Continues even if a running node or the backup may have writes that cannot be fetched. Those writes are
+    /// lost.
     #[arg(long)]
     pub(crate) force: bool,
     #[command(flatten)]

@@ -23,11 +23,11 @@ use crate::data::directory::is_there;
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// The data directory of the new cluster's first node: empty or missing.
+    /// The data directory of the new cluster's first node. It must be empty or not exist.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: PathBuf,
-    /// The backup location (a directory, or s3://BUCKET/FOLDER), or the data directory of one stopped node. It is
-    /// only read. Default, for --dry-run and --drill beside a running node: its cluster's `backup.to`.
+    /// The backup location (a directory, or s3://BUCKET/FOLDER), or the data directory of a stopped node. It is
+    /// not modified. With --dry-run or --drill on a running node, the default is that cluster's `backup.to`.
     #[arg(long, value_name = "LOCATION")]
     pub(crate) from: Option<String>,
     /// The id of the cluster to restore, if the location has several.
@@ -42,20 +42,20 @@ pub(crate) struct RestoreArgs {
     /// Restores everything up to and including this log entry.
     #[arg(long, conflicts_with_all = ["time", "latest"])]
     pub(crate) index: Option<u64>,
-    /// Restores everything that was written until this time, with its zone: 2026-12-22T07:15:00Z, or …+08:00.
+    /// Restores everything written up to this time, which needs a UTC offset: 2026-12-22T07:15:00Z, or …+08:00.
     #[arg(long, conflicts_with = "latest")]
     pub(crate) time: Option<jiff::Timestamp>,
     /// Restores up to the end of the archived log. This is the default, except with --backup.
     #[arg(long)]
     pub(crate) latest: bool,
-    /// Restores into a temporary folder, reports the result, and deletes it again.
+    /// Restores into a temporary directory, reports the result, and deletes the directory.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// As --dry-run. Also verifies the copied videos, and starts and queries the restored cluster, on loopback and
-    /// without a bucket.
+    /// Like --dry-run, but also verifies the copied videos, and starts and queries the restored cluster on
+    /// loopback, without a bucket.
     #[arg(long)]
     pub(crate) drill: bool,
-    /// Copies the videos and covers that the bucket lacks from the backup.
+    /// Copies missing videos and covers from the backup to the bucket.
     #[arg(long)]
     pub(crate) with_blobs: bool,
     /// Restores as much as possible if parts of the backup are missing or corrupt, and exits with 0 despite
@@ -77,7 +77,11 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
     let order = order(flags).await?;
     let restored = if flags.dry_run || flags.drill {
         let restored = drill::rehearse(&flags.data, drill::ON_DEMAND, &order, flags.drill).await?;
-        println!("{}\nAll of it was deleted again.", describe(&restored));
+        println!(
+            "{}\n\
+                  The restored data was deleted again.",
+            describe(&restored)
+        );
         restored
     } else {
         let restored = restore(&flags.data, &order).await?;
@@ -102,7 +106,7 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
     ))
 }
 
-/// Reads the flags. Without a location there, asks the node that runs in the data directory.
+/// Converts the flags. Without `--from`, queries the node that runs in the data directory for its location.
 async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
     let target = match (flags.index, flags.time) {
         (Some(index), _) => Some(ReplayTarget::Index(index)),
@@ -128,7 +132,7 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
         Some(from) => RestoreSource::Backups(BackupLocation::from_argument(from)?),
         None => {
             let scheduled = scheduled_location(&flags.data).await;
-            let (own, to) = scheduled.context("name the backup location with --from")?;
+            let (own, to) = scheduled.context("specify the backup location with --from")?;
             cluster = cluster.or(Some(own));
             RestoreSource::Backups(BackupLocation::from_argument(&to)?)
         }
@@ -192,18 +196,18 @@ fn describe(restored: &Restored) -> String {
             .time
             .map(|time| format!(", written {}", calendar_time(time.0)));
         format!(
-            "\nThe first one that was left out: {}{}",
+            "\nFirst entry not restored: {}{}",
             entry.index,
             time.unwrap_or_default()
         )
     });
     let verdict = if report.difference_count == 0 {
-        "; every counter equals its set"
+        "; all counters are correct"
     } else {
         ""
     };
     format!(
-        "cluster {cluster_id}: all up to {moment}{}\n\
+        "cluster {cluster_id}: restored up to {moment}{}\n\
          Recounted: {} users, {} videos, {} comments, {} follows, {} favorites, {} messages{verdict}",
         left_out.unwrap_or_default(),
         report.users,

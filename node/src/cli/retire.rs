@@ -19,9 +19,9 @@ const GONE_WITHIN: Duration = Duration::from_secs(60);
 pub(crate) struct RetireArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// The node's number, as `yin members` shows it.
+    /// The node's id, as shown by `yin members`.
     pub(crate) node: u64,
-    /// Only shows which nodes would vote then, and how many failures the cluster could survive.
+    /// Only shows the resulting voters, and how many failures the cluster would tolerate.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
@@ -29,7 +29,7 @@ pub(crate) struct RetireArgs {
 /// Retires a node, or shows what that would change.
 ///
 /// # Errors
-/// When the cluster refuses, or the node does not leave in time.
+/// When the cluster rejects the request, or the node does not leave in time.
 pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
     let body = RetireRequest {
         node: flags.node,
@@ -43,20 +43,20 @@ pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
     until_gone(&flags.admin, flags.node, shape.asked_node == flags.node).await
 }
 
-/// Waits until the node is no longer a member. `is_asked_node`: the node that is asked is the one that leaves.
+/// Waits until the node is no longer a member. `is_queried_node` says whether it is the node being queried.
 ///
 /// # Errors
 /// When it is still a member after a minute.
-async fn until_gone(args: &AdminArgs, node: u64, mut is_asked_node: bool) -> Result<()> {
+async fn until_gone(args: &AdminArgs, node: u64, mut is_queried_node: bool) -> Result<()> {
     let is_member =
         |status: &StatusResponse| status.voters.contains(&node) || status.learners.contains(&node);
     let gone = async {
         loop {
             match client::get::<StatusResponse>(&args.data, "/status").await {
-                Ok(status) if is_member(&status) => is_asked_node |= status.node == node,
+                Ok(status) if is_member(&status) => is_queried_node |= status.node == node,
                 Ok(_) => break,
-                // A retired node ends on its own.
-                Err(_) if is_asked_node => {
+                // A retired node exits by itself.
+                Err(_) if is_queried_node => {
                     if socket::connect(&args.data).await.is_err() {
                         break;
                     }
@@ -68,21 +68,20 @@ async fn until_gone(args: &AdminArgs, node: u64, mut is_asked_node: bool) -> Res
         Ok(())
     };
     match tokio::time::timeout(GONE_WITHIN, gone).await {
-        Ok(gone) => gone.context("waiting until the node is gone"),
+        Ok(gone) => gone.context("waiting for the node to leave"),
         Err(_) => bail!(
-            "node {node} is retired, but it is still a member after {} s: `yin status` says what the \
-             cluster waits for",
+            "node {node} is retired, but still a member after {} s: `yin status` shows what the cluster is \
+             waiting for",
             GONE_WITHIN.as_secs()
         ),
     }
 }
 
-/// `yin retire`.
 fn text(shape: &RetireResponse) -> String {
     let line = |what: &str, quorum: &QuorumInfo| {
         let voters: Vec<String> = quorum.voters.iter().map(u64::to_string).collect();
         format!(
-            "{what}: voters {} ({} of {} alive), failures it can take: {}",
+            "{what}: voters {} ({} of {} alive), failures tolerated: {}",
             voters.join(", "),
             quorum.voters_alive,
             quorum.voters.len(),

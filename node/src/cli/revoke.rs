@@ -12,9 +12,9 @@ use crate::cli::output;
 pub(crate) struct RevokeArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// The node's number, as `yin members` shows it.
+    /// The node's id, as shown by `yin members`.
     pub(crate) node: u64,
-    /// Leaves the join tokens valid. A machine that has one can join again as a new node.
+    /// Keeps the join tokens valid. A machine that has one can rejoin as a new node.
     #[arg(long)]
     pub(crate) keep_tokens: bool,
 }
@@ -35,7 +35,7 @@ pub(crate) async fn run(flags: &RevokeArgs) -> Result<ExitCode> {
 
 fn describe(node: u64, done: &RevokeResponse) -> String {
     let mut lines = vec![format!(
-        "node {node} is shut out: the other nodes reject its certificate"
+        "node {node} is revoked: the other nodes reject its certificate"
     )];
     if !done.withdrawn_tokens.is_empty() {
         lines.push(format!(
@@ -44,7 +44,7 @@ fn describe(node: u64, done: &RevokeResponse) -> String {
             done.withdrawn_tokens.join(", ")
         ));
     }
-    lines.push("Left to do:".to_owned());
+    lines.push("Remaining steps:".to_owned());
     lines.extend(done.successor.map(|successor| {
         format!(
             "- Its key was used to join again as node {successor}, which is still admitted. Unless that is \

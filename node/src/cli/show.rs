@@ -28,24 +28,24 @@ pub(crate) enum ShowCommand {
         /// The video's id.
         video: u64,
     },
-    /// Shows how many messages two users have sent to each other, and when the last ones. Not their texts.
+    /// Shows the number of messages between two users and the times of the latest ones, without their text.
     Conversation {
         #[command(flatten)]
         args: ShowArgs,
         /// The id of one user.
         user: u64,
-        /// The id of the other one.
+        /// The id of the other user.
         other: u64,
     },
-    /// Shows records as they are stored, for example `Favorite 1025`: all likes of video 1025.
+    /// Shows raw records. For example, `Favorite 1025` shows all likes of video 1025.
     Key {
         #[command(flatten)]
         args: ShowArgs,
-        /// The kind of key. Any other word prints all kinds with their parts.
+        /// The key type. An unknown type prints all types with their parts.
         kind: String,
-        /// The first parts of the key: numbers, texts, and hashes in hexadecimal digits.
+        /// The leading parts of the key: numbers, strings, and hashes in hexadecimal.
         parts: Vec<String>,
-        /// The most records to show.
+        /// Maximum number of records to show.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1_000))]
         limit: u16,
     },
@@ -55,24 +55,24 @@ pub(crate) enum ShowCommand {
 pub(crate) struct ShowArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Shows what this node has now, even if it is behind or has no majority.
+    /// Reads this node's local state, which may be stale. Works without a quorum.
     #[arg(long)]
     pub(crate) local: bool,
 }
 
 /// # Errors
-/// When there is no such record, or the node does not answer.
+/// When there is no such record, or the node does not respond.
 pub(crate) async fn run(command: ShowCommand) -> Result<()> {
     let (args, request) = request(command);
     let shown: ShowResponse = client::post(&args.admin.data, "/show", &request).await?;
     output::print(&args.admin, &shown, text)
 }
 
-/// Returns the flags of a command that all of them have, and its request.
+/// Splits a subcommand into the common flags and the request.
 fn request(command: ShowCommand) -> (ShowArgs, ShowRequest) {
     let (args, subject) = match command {
         ShowCommand::User { args, user, name } => {
-            let by_id = || ShowSubject::User(user.expect("clap wants an id or a name"));
+            let by_id = || ShowSubject::User(user.expect("clap requires an id or a name"));
             (args, name.map_or_else(by_id, ShowSubject::UserNamed))
         }
         ShowCommand::Video { args, video } => (args, ShowSubject::Video(video)),
@@ -128,7 +128,10 @@ fn text(shown: &ShowResponse) -> String {
                 .map(|[key, value]| format!("{key}\n  {value}"));
             let mut lines: Vec<String> = lines.collect();
             if records.has_more {
-                lines.push("there are more: name more parts of the key, or set --limit".to_owned());
+                lines.push(
+                    "more records exist: specify more parts of the key, or raise --limit"
+                        .to_owned(),
+                );
             }
             lines.join("\n")
         }
@@ -150,7 +153,10 @@ fn messages(conversation: &ConversationInfo) -> String {
     });
     let count = conversation.message_count;
     let rows = table(std::iter::once(header).chain(rows));
-    format!("users {low} and {high}: {count} messages. The last ones:\n{rows}")
+    format!(
+        "users {low} and {high}: {count} messages. Most recent:\n\
+             {rows}"
+    )
 }
 
 fn blob(blob: &BlobInfo) -> String {

@@ -13,7 +13,7 @@ use crate::cli::output::{self, gib, table};
 pub(crate) struct StatusArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Only asks whether clients may be sent to this node, as health checks do; exit 3 if not.
+    /// Only checks whether this node is ready for clients, like a health check. Exits with 3 if not.
     #[arg(long)]
     pub(crate) ready: bool,
 }
@@ -30,7 +30,6 @@ pub(crate) async fn run(flags: &StatusArgs) -> Result<ExitCode> {
     Ok(output::exit_code(response.warnings.is_empty()))
 }
 
-/// `yin status`.
 fn status(status: &StatusResponse) -> String {
     let leader = status
         .leader
@@ -50,7 +49,7 @@ fn status(status: &StatusResponse) -> String {
         ("leader", format!("{leader}, term {}", status.term)),
         ("voters", voters),
         ("learners", ids(&status.learners)),
-        ("failures it can take", status.failures_left.to_string()),
+        ("failures tolerated", status.failures_left.to_string()),
         (
             "log",
             format!(
@@ -86,10 +85,12 @@ fn status(status: &StatusResponse) -> String {
     let roles = roles.map(|(node, why)| [format!("node {node}"), why.clone()]);
     let mut text = table(rows.into_iter().chain(roles));
     if status.failures_left == 0 && status.voters_alive == status.voters.len() {
-        text.push_str("\nnote: if a voter fails, all writes stop. Three nodes survive one failure");
+        text.push_str(
+            "\nnote: if a voter fails, all writes stop. Three nodes tolerate one failure",
+        );
     }
     if status.warnings.is_empty() {
-        text.push_str("\nall is well");
+        text.push_str("\nhealthy: no warnings");
     }
     for warning in &status.warnings {
         text.push_str("\nwarning: ");
@@ -111,20 +112,20 @@ fn level(status: &StatusResponse) -> String {
         return status.level.to_string();
     }
     format!(
-        "{}; the next one waits until this build runs on node {}",
+        "{}; the next level requires this build on node {}",
         status.level,
         ids(&status.level_waits_for)
     )
 }
 
-/// Says how to open the page, or how to make that possible.
+/// Describes how to open or enable the operators' page.
 fn page(status: &StatusResponse) -> String {
     match &status.page {
         Some(page) => format!(
             "{} (any user name; the password is in {})",
             page.url, page.token_file
         ),
-        None => "closed: set admin.listen, for example to 127.0.0.1:9180".to_owned(),
+        None => "disabled: set admin.listen, for example to 127.0.0.1:9180".to_owned(),
     }
 }
 

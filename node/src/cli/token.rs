@@ -12,18 +12,16 @@ use crate::cli::output;
 pub(crate) struct TokenArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// How many nodes may join with it.
+    /// Number of nodes that may join with the token.
     #[arg(long, default_value_t = 1)]
     pub(crate) uses: u32,
-    /// How long it is valid.
+    /// Lifetime of the token in hours.
     #[arg(long, default_value_t = 1)]
     pub(crate) ttl_hours: u32,
 }
 
-/// `yin token`.
-///
 /// # Errors
-/// When the cluster refuses.
+/// When the cluster rejects the request.
 pub(crate) async fn run(flags: &TokenArgs) -> Result<()> {
     let body = TokenRequest {
         uses: flags.uses,
@@ -39,7 +37,7 @@ pub(crate) async fn run(flags: &TokenArgs) -> Result<()> {
     let address = token.join.parse::<SocketAddr>();
     if address.is_ok_and(|address| address.ip().is_loopback()) {
         eprintln!(
-            "note: other machines cannot reach this loopback address. For them, restart this node with \
+            "note: other machines cannot reach this loopback address. To let them join, restart this node with \
              another `cluster.listen`"
         );
     }

@@ -10,15 +10,15 @@ use crate::cli::output::{self, table};
 pub(crate) struct TokensArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Withdraws the token with this id; may be given several times.
+    /// Withdraws the token with this id. May be repeated.
     #[arg(long, value_name = "ID")]
     pub(crate) withdraw: Vec<String>,
 }
 
-/// `yin tokens`: withdraws the named tokens, then lists the remaining ones.
+/// Withdraws the given tokens, then lists the remaining ones.
 ///
 /// # Errors
-/// When the cluster refuses, or there is no such token.
+/// When the cluster rejects the request, or a token does not exist.
 pub(crate) async fn run(flags: &TokensArgs) -> Result<()> {
     // One mistyped id must not leave the tokens after it valid.
     let mut failures = Vec::new();
@@ -34,9 +34,9 @@ pub(crate) async fn run(flags: &TokensArgs) -> Result<()> {
     let tokens: Vec<JoinTokenInfo> = client::get(&flags.admin.data, "/token").await?;
     output::print(&flags.admin, &tokens, |tokens| {
         if tokens.is_empty() {
-            return "no join token admits nodes".to_owned();
+            return "there are no valid join tokens".to_owned();
         }
-        let header = ["id", "nodes left", "minutes left"].map(str::to_owned);
+        let header = ["id", "uses left", "minutes left"].map(str::to_owned);
         let rows = tokens.iter().map(|token| {
             let minutes = token.expires_in_s.div_ceil(60);
             [

@@ -13,7 +13,7 @@ use crate::telemetry::traces::tree::{Span, Trace};
 const NAME_WIDTH: usize = 34;
 
 /// # Errors
-/// When the node does not answer.
+/// When the node does not respond.
 pub(crate) async fn run(args: &AdminArgs) -> Result<()> {
     let traces: RecentTraces = client::get(&args.data, "/trace").await?;
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;
@@ -30,18 +30,18 @@ fn text(traces: &RecentTraces, now_s: u64) -> String {
     for (title, traces) in groups {
         if !traces.is_empty() {
             text.push_str(title);
-            text.push_str(" of the last ten minutes\n\n");
+            text.push_str(" in the last ten minutes\n\n");
             traces.iter().for_each(|it| add_trace(&mut text, it, now_s));
         }
     }
     if text.is_empty() {
-        text.push_str("no request came in the last ten minutes\n");
+        text.push_str("no requests in the last ten minutes\n");
     }
     for node in &traces.silent {
-        let why = "it is away, or runs an older build";
+        let why = "it is unreachable, or runs an older build";
         add_line(
             &mut text,
-            &format!("node {node} did not tell its requests: {why}"),
+            &format!("node {node} did not report its traces: {why}"),
         );
     }
     text.trim_end().to_owned()
@@ -63,7 +63,7 @@ fn add_trace(text: &mut String, trace: &Trace, now_s: u64) {
     );
 }
 
-/// Adds a span as a line, and its parts below it: name, node, beginning and duration.
+/// Appends a span and its children, one line each: name, node, start and duration.
 fn add_span(text: &mut String, span: &Span, depth: usize) {
     let name = format!("{}{}", "  ".repeat(depth), span.name);
     let failed = if span.is_failed { "  failed" } else { "" };
@@ -80,7 +80,7 @@ fn add_span(text: &mut String, span: &Span, depth: usize) {
 }
 
 fn add_line(text: &mut String, line: &str) {
-    writeln!(text, "{line}").expect("a string takes any text");
+    writeln!(text, "{line}").expect("writing to a string cannot fail");
 }
 
 /// Prints microseconds as milliseconds with one decimal.

@@ -15,13 +15,13 @@ const BAR_WIDTH: u64 = 40;
 pub(crate) struct TrafficArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// How many days are summed, today included; at most 30.
+    /// Number of days to sum, including today; at most 30.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=30))]
     pub(crate) days: u64,
 }
 
 /// # Errors
-/// When the node does not answer.
+/// When the node does not respond.
 pub(crate) async fn run(flags: &TrafficArgs) -> Result<()> {
     let path = format!("/traffic?days={}", flags.days);
     let traffic: TrafficResponse = client::get(&flags.admin.data, &path).await?;
@@ -54,7 +54,7 @@ fn text(traffic: &TrafficResponse) -> String {
     let mut rows: Vec<[String; 2]> = cities.map(|it| [name(it), it.feeds.to_string()]).collect();
     let listed: u64 = traffic.cities.iter().map(|it| it.feeds).sum();
     let rest = traffic.total.saturating_sub(listed + traffic.unknown);
-    for (name, feeds) in [("other places", rest), ("unknown", traffic.unknown)] {
+    for (name, feeds) in [("other locations", rest), ("unknown", traffic.unknown)] {
         if feeds > 0 {
             rows.push([name.to_owned(), feeds.to_string()]);
         }
@@ -63,7 +63,7 @@ fn text(traffic: &TrafficResponse) -> String {
     text.push_str(&table(rows));
     if traffic.unknown == traffic.total {
         text.push_str(
-            "\nnote: no place is known. Give each node city data: see `admin.city_data` in yin.toml",
+            "\nnote: no locations are known. Install a GeoIP database on each node: see `admin.city_data` in yin.toml",
         );
     }
     text
@@ -76,7 +76,7 @@ fn name(place: &PlaceInfo) -> String {
     known.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns a bar that is as long as `feeds` compared with `most`. It is empty only for none.
+/// Returns a bar proportional to `feeds / most`. It is empty only for zero.
 fn bar(feeds: u64, most: u64) -> String {
     let scaled = feeds.saturating_mul(BAR_WIDTH).div_ceil(most.max(1));
     "█".repeat(usize::try_from(scaled).unwrap_or(0))

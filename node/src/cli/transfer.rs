@@ -10,7 +10,7 @@ use crate::cli::output;
 pub(crate) struct TransferArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// The voter that becomes leader.
+    /// The id of the voter that becomes leader.
     #[arg(long)]
     pub(crate) to: u64,
 }
@@ -22,7 +22,7 @@ pub(crate) async fn run(flags: &TransferArgs) -> Result<()> {
     // An older build may respond before it knows the leader.
     let leader: Option<u64> = client::post(&flags.admin.data, "/transfer", &body).await?;
     output::print(&flags.admin, &leader, |leader| match leader {
-        Some(leader) => format!("node {leader} leads"),
-        None => "leadership is on its way".to_owned(),
+        Some(leader) => format!("node {leader} is the leader"),
+        None => "leadership transfer is in progress".to_owned(),
     })
 }

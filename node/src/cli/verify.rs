@@ -13,7 +13,7 @@ use crate::cli::output::{self, table};
 pub(crate) struct VerifyArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Checks instead that every video and cover is in the bucket, and counts blobs without a video.
+    /// Checks instead that every video and cover is in the bucket, and counts orphaned blobs.
     #[arg(long)]
     pub(crate) blobs: bool,
 }
@@ -32,7 +32,6 @@ pub(crate) async fn run(flags: &VerifyArgs) -> Result<ExitCode> {
     Ok(ExitCode::from(u8::from(faults > 0)))
 }
 
-/// `yin verify`.
 fn verify(report: &VerifyResponse) -> String {
     let mut text = format!(
         "node {} recounted its state at log index {}: {} users, {} videos, {} comments, {} follows, \
@@ -47,7 +46,7 @@ fn verify(report: &VerifyResponse) -> String {
         report.messages
     );
     if report.difference_count == 0 {
-        text.push_str("no difference: every counter equals its set");
+        text.push_str("no differences: all counters are correct");
         return text;
     }
     let rows = report.differences.iter().map(|difference| {
@@ -64,10 +63,7 @@ fn verify(report: &VerifyResponse) -> String {
 
 /// `yin verify --blobs`.
 fn blobs(blobs: &BlobsResponse) -> String {
-    let orphaned = format!(
-        "{} blobs belong to no video and will be deleted",
-        blobs.orphaned
-    );
+    let orphaned = format!("{} orphaned blobs will be deleted", blobs.orphaned);
     if blobs.missing_count == 0 {
         return format!(
             "all {} videos and covers are in the bucket; {orphaned}",
@@ -75,7 +71,7 @@ fn blobs(blobs: &BlobsResponse) -> String {
         );
     }
     let mut text = format!(
-        "{} of {} videos and covers are not in the bucket (the first {} are shown); {orphaned}",
+        "{} of {} videos and covers are missing from the bucket (the first {} are shown); {orphaned}",
         blobs.missing_count,
         blobs.named,
         blobs.missing.len()

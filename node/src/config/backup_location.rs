@@ -46,8 +46,8 @@ impl BackupLocation {
             ));
         }
         if bucket.contains([':', '@']) || folder.contains('?') {
-            return Err("a location is s3://BUCKET/FOLDER, without a server or credentials: those belong in \
-                        the section [backup.s3] of each node's configuration file"
+            return Err("a location has the form s3://BUCKET/FOLDER, without a server or credentials: those belong in the \
+                 section [backup.s3] of each node's configuration file"
                 .to_owned());
         }
         Ok(Self::Bucket {
@@ -79,8 +79,8 @@ impl BackupLocation {
                 for path in [path.clone(), resolve(path)] {
                     ensure!(
                         !is_cleared(&path),
-                        "{self} is a data directory or one of its working folders, which a node clears: choose \
-                         a directory outside of it, preferably on another disk"
+                        "{self} is a data directory or one of its working directories, which a node clears: \
+                         choose a directory outside it, preferably on another disk"
                     );
                 }
             }
@@ -134,7 +134,7 @@ fn resolve(path: &Path) -> PathBuf {
 
 /// Returns whether `path` is the data directory of any node, or lies in a folder that the node clears.
 fn is_cleared(path: &Path) -> bool {
-    // A folder that this user cannot read is no data directory of a node of this user.
+    // A directory that this user cannot read is not a data directory of this user's nodes.
     let is_data = |folder: &Path| matches!(folder.join("identity.json").try_exists(), Ok(true));
     let is_working_folder = |folder: &Path| {
         let name = folder.file_name().unwrap_or_default().to_string_lossy();

@@ -1,4 +1,4 @@
-//! When backups are made and where they are kept: the settings `backup.…` of the cluster.
+//! The cluster settings `backup.…`: when backups are created and where they are stored.
 use serde::{Deserialize, Serialize};
 
 use crate::config::backup_location::BackupLocation;

@@ -1,4 +1,4 @@
-//! The rules of this node's circuit breakers. They are settings of the cluster only.
+//! The thresholds of this node's circuit breakers. They exist only as cluster settings.
 use serde::{Deserialize, Serialize};
 use storage::breaker::BreakerRules;
 
@@ -7,7 +7,7 @@ use storage::breaker::BreakerRules;
 pub(crate) struct BreakerOptions {
     /// Requests to the bucket.
     pub(crate) bucket: BreakerRules,
-    /// Requests of clients for which this node asks the leader.
+    /// Client requests for which this node contacts the leader.
     pub(crate) leader: BreakerRules,
 }
 

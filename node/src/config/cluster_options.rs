@@ -1,6 +1,4 @@
-//! What a node uses: its own configuration, and over it the settings of the whole cluster.
-//!
-//! Where both have the same setting, the cluster's value wins, under the same name.
+//! The effective options of a node: its own configuration, overridden by cluster settings of the same name.
 use std::collections::BTreeMap;
 
 use api::words::WordReview;
@@ -18,25 +16,25 @@ use crate::config::named_option;
 /// Limits of a single node, such as `20/2000`, by the name of their setting.
 pub(crate) type OwnLimits = BTreeMap<String, String>;
 
-/// The settings of clients' limits begin with this.
+/// The prefix of the rate limit settings.
 const LIMITS: &str = "api.limits.";
 const WORDS_FILE: &str = "api.words.file";
-/// What the nodes log without `YIN_LOG`.
+/// The log filter if `YIN_LOG` is not set.
 const USUAL_LOG_FILTER: &str = "info";
 
 /// The options in use.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterOptions {
-    /// The revision of the settings from which this follows; `None` until the node has read them.
+    /// The revision of the cluster settings; `None` until the node has read them.
     pub(crate) revision: Option<u64>,
     pub(crate) api: api::Options,
     pub(crate) backup: BackupOptions,
     pub(crate) breakers: BreakerOptions,
     /// `None`: the process's own filter.
     pub(crate) log_filter: Option<String>,
-    /// What an operator limited on this node only.
+    /// The limits from `yin limits --set` on this node.
     pub(crate) own_limits: OwnLimits,
-    /// Why this node does not use a stored value, by its name. It uses the latest one that it can.
+    /// Why this node cannot use a stored value, by name. It uses the latest usable value instead.
     pub(crate) problems: BTreeMap<String, String>,
     /// The stored file with sensitive words, if this node cannot read it.
     pub(crate) awaited_file: Option<String>,
@@ -47,7 +45,7 @@ pub(crate) struct ClusterOptions {
 }
 
 impl ClusterOptions {
-    /// Returns what holds without any setting of the cluster.
+    /// Returns the options without any cluster settings.
     pub(crate) fn new(own: api::Options) -> Self {
         Self {
             revision: None,
@@ -63,7 +61,7 @@ impl ClusterOptions {
         }
     }
 
-    /// Returns what holds without any configuration at all.
+    /// Returns the built-in defaults.
     pub(crate) fn of_program() -> Self {
         Self {
             log_filter: Some(USUAL_LOG_FILTER.to_owned()),
@@ -100,7 +98,7 @@ impl ClusterOptions {
         Ok(options)
     }
 
-    /// Makes limits stricter. Of two, the lower rate and the lower burst hold.
+    /// Tightens rate limits: the lower rate and the lower burst apply.
     pub(crate) fn tighten(&mut self, own_limits: &OwnLimits) {
         for row in &SETTINGS {
             let name = row.spec.name;
@@ -145,7 +143,7 @@ impl ClusterOptions {
         if row.spec.name == WORDS_FILE {
             self.awaited_file.get_or_insert_with(|| value.to_owned());
         }
-        // An empty value was the default: what was there before does not come back.
+        // An empty value was a reset to the default, so earlier values do not apply.
         let is_usable = |value: &str| value.is_empty() || self.clone().set(row, value).is_ok();
         let usable = setting::latest_that(view, name, is_usable)?;
         Ok(usable.is_some_and(|value| self.set(row, &value).is_ok()))
@@ -154,7 +152,7 @@ impl ClusterOptions {
     fn set(&mut self, row: &SettingRow, value: &str) -> Result<(), String> {
         let kind = row.spec.kind;
         let checked = kind.check(value);
-        let value = checked.ok_or_else(|| format!("it is {}", kind.range()))?;
+        let value = checked.ok_or_else(|| format!("it must be {}", kind.range()))?;
         if row.spec.name == WORDS_FILE {
             api::words::check_file(&value)?;
         }
@@ -181,7 +179,7 @@ impl ClusterOptions {
     }
 }
 
-/// Checks a new value before it is proposed. Returns its standard spelling.
+/// Validates a new value before it is proposed. Returns its canonical form.
 ///
 /// # Errors
 /// Says which values are allowed.
@@ -189,7 +187,7 @@ pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
     let known = specs().find(|spec| spec.name == name);
     let kind = known.ok_or_else(|| unknown(name))?.kind;
     let Some(normal) = kind.check(value) else {
-        return Err(format!("{name} is {}, and not {value:?}", kind.range()));
+        return Err(format!("{name} must be {}, not {value:?}", kind.range()));
     };
     if let Some(row) = SETTINGS.iter().find(|row| row.spec.name == name) {
         let tried = ClusterOptions::new(api::Options::default()).set(row, &normal);
@@ -237,7 +235,7 @@ fn own_log_filter() -> String {
     text.unwrap_or_else(|| USUAL_LOG_FILTER.to_owned())
 }
 
-/// Returns where an option stands within its struct: what follows the first word of its name.
+/// Returns an option's path within its struct: its name without the first component.
 fn path(row: &SettingRow) -> &'static str {
     let name = row.spec.name;
     name.split_once('.').map_or(name, |(_, path)| path)

@@ -1,4 +1,4 @@
-//! The table of the settings of the whole cluster that say how nodes behave.
+//! The table of the cluster settings that control node behaviour.
 //!
 //! To add one, add a row to [`SETTINGS`]. [`ClusterOptions`](super::cluster_options::ClusterOptions) has the
 //! values that a node uses.
@@ -80,163 +80,163 @@ pub(crate) static SETTINGS: [SettingRow; 51] = [
         "api.cdn_url",
         SettingKind::Text { bytes_max: 1_000 },
         "",
-        "Where clients fetch videos, covers and pictures: a CDN in front of the nodes.",
+        "Base URL of a CDN in front of the nodes, from which clients fetch videos, covers and images.",
     ),
     api_option(
         "api.chat_messages_max",
         number(1, 10_000),
         "messages",
-        "The most messages in one answer.",
+        "Maximum number of chat messages in one response.",
     ),
     api_option(
         "api.chat_poll_includes_own",
         SettingKind::Switch,
         "",
-        "A chat poll also returns the user's own messages.",
+        "Whether a chat poll also returns the user's own messages.",
     ),
     api_option(
         "api.chat_wait_ms_max",
         number(0, 60_000),
         "ms",
-        "The longest wait of a chat poll.",
+        "Maximum wait of a chat long poll.",
     ),
     api_option(
         "api.chat_waiting_max",
         number(0, 1_000_000),
         "polls",
-        "Chat polls that may wait on one node at the same time.",
+        "Maximum number of concurrent chat long polls per node.",
     ),
     api_option(
         "api.connections_max",
         number(16, 1_000_000),
         "connections",
-        "Client connections of one node; never more than its limit of open files allows.",
+        "Maximum number of client connections per node, capped by its open file limit.",
     ),
     api_option(
         "api.friends_max",
         number(1, 100_000),
         "users",
-        "The most friends in one list.",
+        "Maximum length of a friend list.",
     ),
     api_option(
         "api.limits.cluster_wide",
         SettingKind::Switch,
         "",
-        "These limits hold for all nodes together: each allows its share.",
+        "Rate limits that apply to the cluster as a whole. Each node allows its share.",
     ),
     api_option(
         "api.limits.login_per_address",
         RATE,
         "logins",
-        "Logins from one client address, on each node.",
+        "Rate limit for logins per client address and node.",
     ),
     api_option(
         "api.limits.per_route",
         SettingKind::Text { bytes_max: 1_000 },
         "",
-        "Limits for all clients together: `/douyin/comment/list=50/200`.",
+        "Rate limits per route, shared by all clients: `/douyin/comment/list=50/200`.",
     ),
     api_option(
         "api.limits.read_per_address",
         RATE,
         "reads",
-        "Reads from one client address, on each node.",
+        "Rate limit for reads per client address and node.",
     ),
     api_option(
         "api.limits.read_per_user",
         RATE,
         "reads",
-        "Reads of one user, on each node.",
+        "Rate limit for reads per user and node.",
     ),
     api_option(
         "api.limits.register_per_address",
         RATE,
         "users",
-        "New users from one client address, on each node.",
+        "Rate limit for registrations per client address and node.",
     ),
     api_option(
         "api.limits.requests",
         RATE,
         "requests",
-        "All requests to one node, without files.",
+        "Rate limit for all requests to one node, except for files.",
     ),
     api_option(
         "api.limits.upload_per_address",
         RATE,
         "uploads",
-        "Uploads from one client address, on each node.",
+        "Rate limit for uploads per client address and node.",
     ),
     api_option(
         "api.limits.upload_per_user",
         RATE,
         "uploads",
-        "Uploads of one user, on each node.",
+        "Rate limit for uploads per user and node.",
     ),
     api_option(
         "api.limits.write_per_address",
         RATE,
         "writes",
-        "Writes from one client address, on each node.",
+        "Rate limit for writes per client address and node.",
     ),
     api_option(
         "api.limits.write_per_user",
         RATE,
         "writes",
-        "Writes of one user, on each node.",
+        "Rate limit for writes per user and node.",
     ),
     api_option(
         "api.list_items_max",
         number(1, 10_000_000),
         "items",
-        "The most elements of one list when the client names no limit.",
+        "Maximum length of a list if the client specifies no limit.",
     ),
     api_option(
         "api.lists_max",
         number(1, 100_000),
         "lists",
-        "Lists with more than 100 elements that one node sends at the same time.",
+        "Maximum number of lists with more than 100 elements that one node sends concurrently.",
     ),
     api_option(
         "api.overload_wait_ms",
         number(0, 60_000),
         "ms",
-        "Writes are refused when requests wait this long for a thread. 0: none is.",
+        "Writes are rejected when requests wait this long for a thread. 0 disables this load shedding.",
     ),
     api_option(
         "api.read_timeout_ms",
         number(100, 60_000),
         "ms",
-        "How long a read may wait for the freshness that it needs.",
+        "How long a read may wait for the node to catch up.",
     ),
     api_option(
         "api.redirect_to_nearest",
         SettingKind::Switch,
         "",
-        "Browsers and players are sent on to a clearly nearer node.",
+        "Whether browsers and players are redirected to a significantly closer node.",
     ),
     api_option(
         "api.requests_max",
         number(16, 1_000_000),
         "requests",
-        "Requests that one node handles at the same time.",
+        "Maximum number of concurrent requests per node.",
     ),
     api_option(
         "api.upload.bytes_max",
         number(1 << 20, 1 << 40),
         "bytes",
-        "The largest video.",
+        "Maximum size of an uploaded video.",
     ),
     api_option(
         "api.words.comments",
         WORD_ACTION,
         "",
-        "What happens to comments with sensitive words.",
+        "Action for comments that contain sensitive words.",
     ),
     api_option(
         "api.words.file",
         SettingKind::Text { bytes_max: 1_000 },
         "",
-        "A file on each node with sensitive words, one a line. Give a changed file a new name.",
+        "Path of a file on each node with one sensitive word per line. Rename the file when you change it.",
     ),
     api_option(
         "api.words.list",
@@ -250,133 +250,133 @@ pub(crate) static SETTINGS: [SettingRow; 51] = [
         "api.words.messages",
         WORD_ACTION,
         "",
-        "What happens to messages with sensitive words.",
+        "Action for messages that contain sensitive words.",
     ),
     api_option(
         "api.words.names",
         SettingKind::Word(&["pass", "refuse"]),
         "",
-        "What happens to new users whose names have sensitive words.",
+        "Action for new user names that contain sensitive words.",
     ),
     api_option(
         "api.words.titles",
         WORD_ACTION,
         "",
-        "What happens to titles with sensitive words.",
+        "Action for titles that contain sensitive words.",
     ),
     api_option(
         "api.write_timeout_ms",
         number(100, 60_000),
         "ms",
-        "How long a write may wait for its commit.",
+        "How long a write may wait to be committed.",
     ),
     backup_option(
         "backup.drill_every_d",
         number(1, 365),
         "days",
-        "How often a node restores the latest backup beside itself, to prove that it can be restored.",
+        "Interval between automatic test restores of the latest backup.",
     ),
     backup_option(
         "backup.every_h",
         number(1, 8_760),
         "hours",
-        "How often a backup is made, once `backup.to` is set.",
+        "Interval between scheduled backups, once `backup.to` is set.",
     ),
     backup_option(
         "backup.keep",
         number(1, 10_000),
         "backups",
-        "How many scheduled backups are retained. Other backups stay as long as an older scheduled one does.",
+        "Number of scheduled backups to retain. Other backups are retained as long as an older scheduled one is.",
     ),
     backup_option(
         "backup.log_every_s",
         number(10, 86_400),
         "s",
-        "How often the log is archived. A disaster loses the writes since then.",
+        "Interval between log archiving runs. A disaster loses the writes since the last run.",
     ),
     backup_option(
         "backup.mib_per_s",
         number(1, 100_000),
         "MiB/s",
-        "How fast a backup reads, so that it does not slow down the node.",
+        "Maximum read rate of a backup, so that it does not slow down the node.",
     ),
     backup_option(
         "backup.node",
         number(1, 1_000_000),
         "",
-        "The node that makes the backups. Without a value, or while it is down: a living voter.",
+        "The node that creates backups. If unset, or while that node is down, a live voter does.",
     ),
     backup_option(
         "backup.to",
         SettingKind::Text { bytes_max: 1_000 },
         "",
-        "The backup location: a directory on the node that makes them, or s3://BUCKET/FOLDER.",
+        "The backup location: a directory on the node that creates backups, or s3://BUCKET/FOLDER.",
     ),
     backup_option(
         "backup.with_blobs",
         SettingKind::Switch,
         "",
-        "Backups have copies of the videos and covers, too.",
+        "Whether backups include copies of the videos and covers.",
     ),
     breaker_rule(
         "breaker.bucket.calls_min",
         number(0, 1_000_000),
         "requests",
-        "With fewer in the window, requests to the bucket always pass; 0: they always do.",
+        "Minimum number of requests in the window before the bucket's circuit breaker can open. 0 disables it.",
     ),
     breaker_rule(
         "breaker.bucket.recovery_ms",
         number(100, 600_000),
         "ms",
-        "How long requests to a slow bucket fail at once, before one tries.",
+        "How long the bucket's circuit breaker stays open before a trial request.",
     ),
     breaker_rule(
         "breaker.bucket.slow_ms",
         number(10, 600_000),
         "ms",
-        "The bucket is slow when its answer begins later than this.",
+        "A bucket request counts as slow if its response starts later than this.",
     ),
     breaker_rule(
         "breaker.bucket.slow_percent",
         number(1, 100),
         "%",
-        "So many slow requests make those to the bucket fail at once.",
+        "Share of slow requests at which the bucket's circuit breaker opens.",
     ),
     breaker_rule(
         "breaker.bucket.window_ms",
         number(100, 600_000),
         "ms",
-        "The time for which requests to the bucket are counted.",
+        "The window over which bucket requests are counted.",
     ),
     breaker_rule(
         "breaker.leader.calls_min",
         number(0, 1_000_000),
         "requests",
-        "With fewer in the window, requests that need the leader always pass; 0: they always do.",
+        "Minimum number of requests in the window before the leader's circuit breaker can open. 0 disables it.",
     ),
     breaker_rule(
         "breaker.leader.recovery_ms",
         number(100, 600_000),
         "ms",
-        "How long requests that need a slow leader fail at once, before one tries.",
+        "How long the leader's circuit breaker stays open before a trial request.",
     ),
     breaker_rule(
         "breaker.leader.slow_ms",
         number(10, 600_000),
         "ms",
-        "The leader is slow when its answer to another node takes longer than this.",
+        "A request to the leader counts as slow if it takes longer than this.",
     ),
     breaker_rule(
         "breaker.leader.slow_percent",
         number(1, 100),
         "%",
-        "So many slow requests make those that need the leader fail at once.",
+        "Share of slow requests at which the leader's circuit breaker opens.",
     ),
     breaker_rule(
         "breaker.leader.window_ms",
         number(100, 600_000),
         "ms",
-        "The time for which requests that need the leader are counted.",
+        "The window over which requests to the leader are counted.",
     ),
     SettingRow {
         spec: SettingSpec {
@@ -384,20 +384,20 @@ pub(crate) static SETTINGS: [SettingRow; 51] = [
             kind: SettingKind::Text { bytes_max: 1_000 },
             unit: "",
             default: None,
-            purpose: "What the nodes log, as in YIN_LOG: `info,access=debug`.",
+            purpose: "The log filter of all nodes, as in YIN_LOG: `info,access=debug`.",
         },
         effect: Effect::LogFilter,
     },
 ];
 
-/// Returns all settings of the cluster, also those that commands read.
+/// Returns all cluster settings, including those that log commands read.
 pub(crate) fn specs() -> impl Iterator<Item = &'static SettingSpec> {
     APPLIED.iter().chain(SETTINGS.iter().map(|row| &row.spec))
 }
 
-/// Says that there is no such setting.
+/// Returns the error message for an unknown setting.
 pub(crate) fn unknown(name: &str) -> String {
-    format!("{name} is no setting of the cluster: `yin config list` shows all")
+    format!("{name} is not a cluster setting: `yin config list` shows all settings")
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! Addresses in settings: numbers or names.
+//! Socket addresses in settings, given as an IP address or a host name.
 use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::str::FromStr;
 
 use serde::Deserialize;
 
-/// `HOST:PORT`, or `:PORT` for all interfaces, together with the address found for it. If a name has several
+/// `HOST:PORT`, or `:PORT` for all interfaces, together with its resolved address. If a name has several
 /// addresses, the first IPv4 one is used.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
@@ -15,7 +15,7 @@ pub(crate) struct HostPort {
 }
 
 impl HostPort {
-    /// Returns the text if it is a name. The address of a name may change.
+    /// Returns the text if it contains a host name, whose address may change.
     pub(crate) fn name(&self) -> Option<&str> {
         let is_number = self.text.starts_with(':') || self.text.parse::<SocketAddr>().is_ok();
         (!is_number).then_some(self.text.as_str())
@@ -44,10 +44,10 @@ impl FromStr for HostPort {
         };
         let found = full
             .to_socket_addrs()
-            .map_err(|error| format!("{text:?} leads to no address ({error}): give HOST:PORT"))?;
+            .map_err(|error| format!("cannot resolve {text:?} ({error}): specify HOST:PORT"))?;
         let found: Vec<SocketAddr> = found.collect();
         let first = found.iter().find(|it| it.is_ipv4()).or(found.first());
-        let address = first.ok_or_else(|| format!("{text:?} is a name without an address"))?;
+        let address = first.ok_or_else(|| format!("{text:?} resolves to no address"))?;
         Ok(Self {
             text: text.to_owned(),
             address: *address,

@@ -4,14 +4,14 @@ use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::Directive;
 
-/// What is logged unless `YIN_LOG` says something else.
+/// The default filter.
 pub(crate) const USUAL_FILTER: &str = "info";
 
-/// Comes before a filter with `info`, `debug` or `trace` for all targets. Otherwise most lines would be from
-/// these libraries.
+/// Prepended to a filter that enables `info` or more for all targets. Otherwise these libraries would dominate the
+/// log.
 const QUIET_LIBRARIES: &str = "openraft=error,chitchat=warn,object_store=warn,s3s=warn,s3s_fs=warn";
 
-/// Reads a filter of the log. An empty one is the usual one.
+/// Parses a log filter. An empty one means the default.
 ///
 /// # Errors
 /// When a part of it is neither a level nor `target=level`.
@@ -22,7 +22,7 @@ pub(crate) fn parse_filter(text: &str) -> Result<EnvFilter> {
         parts.push(USUAL_FILTER);
     }
     for part in &parts {
-        // A word alone would be a target, and everything else would be silent: most often, a misspelt level.
+        // A bare word would be parsed as a target and silence everything else. It is usually a misspelt level.
         let is_level = part.parse::<LevelFilter>().is_ok();
         let target = part.split(['=', '[']).next().unwrap_or_default();
         let is_rule = part.contains('=')
@@ -39,10 +39,10 @@ pub(crate) fn parse_filter(text: &str) -> Result<EnvFilter> {
     }
     let levels = parts.iter().map(|part| part.parse::<LevelFilter>());
     let is_verbose = levels.flatten().max() >= Some(LevelFilter::INFO);
-    // Later rules win, so each library can still be asked for.
+    // Later rules take precedence, so each library can still be enabled explicitly.
     let quiet = is_verbose.then_some(QUIET_LIBRARIES);
     let parts: Vec<&str> = quiet.into_iter().chain(parts).collect();
-    EnvFilter::try_new(parts.join(",")).context("understanding the filter")
+    EnvFilter::try_new(parts.join(",")).context("parsing the filter")
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What an operator sets: the command line, the settings file and the environment.
+//! Configuration: a node's own settings (file, environment and flags), and the replicated cluster settings.
 pub(crate) mod backup_location;
 pub(crate) mod backups;
 pub(crate) mod breakers;

@@ -1,4 +1,4 @@
-//! How operators watch a node: the tables `admin`, `trace` and `pprof` of the settings file.
+//! The sections `admin`, `trace` and `pprof` of the configuration file.
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -8,59 +8,55 @@ use serde::Deserialize;
 
 use crate::config::host_port::HostPort;
 
-/// Connections at the same time to each port. A browser opens six, Prometheus one or two.
+/// The connection limit of each port. A browser opens six connections, Prometheus one or two.
 pub(crate) const CONNECTIONS_MAX: usize = 16;
 
 /// The settings of a port for operators.
 pub(crate) struct PortSettings {
-    /// Their table in the configuration file, `admin` or `pprof`. It also names the port.
+    /// The section of the configuration file, `admin` or `pprof`. It also names the port.
     pub(crate) table: &'static str,
     pub(crate) listen: HostPort,
-    /// If there is none, the node makes `TABLE.token` in its data directory.
+    /// If `None`, the node creates `TABLE.token` in its data directory.
     pub(crate) token_file: Option<PathBuf>,
 }
 
-/// How operators reach this node, and what it tells them.
+/// The admin socket, the admin port and the GeoIP database.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AdminConfig {
     /// Path of the Unix socket; default: `admin.sock` in the data directory.
     pub(crate) socket: Option<PathBuf>,
-    /// Address at which operators and Prometheus read this node's state over HTTP; default: none.
+    /// Listen address of the admin port; default: disabled.
     pub(crate) listen: Option<HostPort>,
-    /// File with the token for that address; default: `admin.token` in the data directory, which the node
-    /// makes.
+    /// File with the admin token; default: `admin.token` in the data directory, created automatically.
     pub(crate) token_file: Option<PathBuf>,
-    /// File or folder with city data, by which `yin traffic` names places. Default: the first usual folder
-    /// that has some, such as `/var/lib/GeoIP`.
+    /// File or directory with the GeoIP city database for `yin traffic`. Default: the first standard directory
+    /// that has one, such as `/var/lib/GeoIP`.
     pub(crate) city_data: Option<PathBuf>,
 }
 
-/// Traces for a collector. `yin trace` needs none.
+/// Trace export. `yin trace` works without it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct TraceConfig {
     /// URL of the collector, for OTLP over HTTP; default: none.
     pub(crate) endpoint: Option<String>,
-    /// One in so many requests goes to the collector, besides those that failed or took a second. 0: only
-    /// these.
+    /// Exports one in this many requests, plus all that failed or took a second or more. 0: only the latter.
     pub(crate) sample_one_in: u32,
 }
 
-/// The port for profiles of this node.
+/// The pprof port.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct PprofConfig {
-    /// Address at which `go tool pprof` gets profiles. Default: none. With a `token_file`: port 6060, for
-    /// programs of this machine.
+    /// Listen address for `go tool pprof`. Default: disabled, or `127.0.0.1:6060` if `token_file` is set.
     pub(crate) listen: Option<HostPort>,
-    /// File with the token for that address; default: `pprof.token` in the data directory, which the node
-    /// makes.
+    /// File with the pprof token; default: `pprof.token` in the data directory, created automatically.
     pub(crate) token_file: Option<PathBuf>,
 }
 
 impl AdminConfig {
-    /// Returns the settings of the admin port, if it is to be open.
+    /// Returns the settings of the admin port, if it is enabled.
     pub(crate) fn port(&self) -> Option<PortSettings> {
         let port = |listen| PortSettings {
             table: "admin",
@@ -81,10 +77,10 @@ impl Default for TraceConfig {
 }
 
 impl TraceConfig {
-    /// Returns the URL for traces. An endpoint without a path gets the usual one.
+    /// Returns the collector's URL. The default path is `/v1/traces`.
     ///
     /// # Errors
-    /// When it is no URL for HTTP.
+    /// When the endpoint is not an HTTP URL.
     pub(crate) fn collector(&self) -> Result<Option<Url>> {
         let Some(endpoint) = self.endpoint.as_deref().filter(|it| !it.is_empty()) else {
             return Ok(None);
@@ -92,7 +88,7 @@ impl TraceConfig {
         let url = Url::parse(endpoint).ok();
         let url = url.filter(|url| matches!(url.scheme(), "http" | "https"));
         let mut url = url.with_context(|| {
-            format!("trace.endpoint: {endpoint:?} is no URL like http://127.0.0.1:4318")
+            format!("trace.endpoint: {endpoint:?} is not an HTTP URL like http://127.0.0.1:4318")
         })?;
         if url.path() == "/" {
             url.set_path("/v1/traces");
@@ -102,7 +98,7 @@ impl TraceConfig {
 }
 
 impl PprofConfig {
-    /// Returns the settings of the port for profiles, if it is to be open.
+    /// Returns the settings of the pprof port, if it is enabled.
     pub(crate) fn port(&self) -> Option<PortSettings> {
         let usual = || HostPort::from(SocketAddr::from(([127, 0, 0, 1], 6060)));
         let listen = match &self.listen {

@@ -1,10 +1,10 @@
-//! The profile of a cluster: one setting says how far apart the nodes are, and all times follow from that.
-//! `docs/guides/regions.md` has the resulting table.
+//! The network profile: one setting for the latency between nodes, from which all timeouts are derived.
+//! `docs/guides/regions.md` lists the resulting values.
 use clap::ValueEnum;
 use raft::options::{LAN_ROUND_TRIP_MS, WAN_ROUND_TRIP_MS};
 use serde::Deserialize;
 
-/// How far apart the nodes are.
+/// The expected latency between nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Profile {
@@ -29,9 +29,8 @@ impl Profile {
         (4 * self.round_trip_ms()).max(500)
     }
 
-    /// Returns how long `/readyz` waits for a quorum at least: a node that is far from the leader cannot answer
-    /// sooner. That takes two round trips to the leader and two from there to a majority, each with a lost
-    /// packet.
+    /// Returns the minimum time that `/readyz` waits for a quorum. A distant node needs two round trips to the
+    /// leader and two from there to a majority, each with a lost packet.
     pub(crate) fn ready_timeout_ms_min(self) -> u64 {
         match self {
             Self::Lan => 0,

@@ -1,4 +1,4 @@
-//! The settings of a node: from the file, then the environment, then flags. Later ones win.
+//! A node's configuration. Flags override environment variables, which override the file.
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ pub(crate) struct Config {
     /// Data directory: identity, log, state, snapshots, upload spool, admin socket.
     pub(crate) data: PathBuf,
     pub(crate) http: HttpConfig,
-    /// The certificate with which the address for clients speaks HTTPS, too.
+    /// The certificate that enables HTTPS on the client address.
     pub(crate) https: api::HttpsFiles,
     pub(crate) cluster: ClusterConfig,
     pub(crate) s3: S3Config,
@@ -44,8 +44,7 @@ pub(crate) struct HttpConfig {
     /// This node's URL in gossip and `yin members`. Default: `api.public_url`, or the address for clients with
     /// `http://` or, with a certificate, `https://`.
     pub(crate) advertise_url: Option<String>,
-    /// How long a node that was told to stop reports "not ready" and still serves clients. Load balancers need
-    /// this time to notice.
+    /// How long a stopping node reports "not ready" but still serves clients, so that load balancers can react.
     pub(crate) drain_s: u64,
 }
 
@@ -56,9 +55,9 @@ pub(crate) struct ClusterConfig {
     pub(crate) listen: HostPort,
     /// Address at which other nodes reach this one. Required if `listen` is a wildcard.
     pub(crate) advertise: Option<HostPort>,
-    /// Where this node is. Votes are spread over zones, and leadership moves between them.
+    /// The node's zone. Voters are spread across zones, and leadership moves between them.
     pub(crate) zone: String,
-    /// How far apart the nodes are. All other times have defaults that follow from it.
+    /// The network profile, from which the default timeouts are derived.
     pub(crate) profile: Profile,
     /// Nodes through which a new node joins, `host:port`.
     pub(crate) join: Vec<String>,
@@ -66,10 +65,9 @@ pub(crate) struct ClusterConfig {
     pub(crate) token_file: Option<PathBuf>,
     /// Default: from the profile.
     pub(crate) gossip_interval_ms: Option<u64>,
-    /// `false` for a node that is added and removed with the load. It serves clients, but its loss costs no
-    /// vote.
+    /// `false` for an autoscaled node. It serves clients, but its loss does not affect the quorum.
     pub(crate) may_vote: bool,
-    /// After this many seconds of silence, a learner replaces a voter.
+    /// A learner replaces a voter that has been unreachable for this many seconds.
     pub(crate) replace_after_s: u64,
 }
 
@@ -84,7 +82,7 @@ pub(crate) struct S3Config {
     pub(crate) secret_key_file: Option<PathBuf>,
     /// Only for temporary keys.
     pub(crate) session_token_file: Option<PathBuf>,
-    /// How long the server may take to begin an answer. Then the node asks again, up to four times.
+    /// The timeout for the start of a response. The request is then retried, up to four times.
     pub(crate) answer_timeout_ms: u64,
     /// Set for `[backup.s3]`, whose credentials are in other environment variables.
     #[serde(skip)]
@@ -119,9 +117,9 @@ pub(crate) struct RaftConfig {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct StorageConfig {
-    /// With less free space than this, the node hands over leadership and refuses writes.
+    /// With less free space than this, the node transfers leadership and rejects writes.
     pub(crate) disk_reserve_bytes: u64,
-    /// With less free space than this, uploads are refused, because they pass through this disk.
+    /// With less free space than this, uploads are rejected, because they are spooled on this disk.
     pub(crate) spool_reserve_bytes: u64,
     /// Size of one preallocated log segment.
     pub(crate) log_segment_bytes: u64,
@@ -129,11 +127,11 @@ pub(crate) struct StorageConfig {
     pub(crate) block_cache_bytes: u64,
     /// The cache of single values in front of RocksDB; 0 turns it off.
     pub(crate) value_cache_bytes: u64,
-    /// Size of the folder `logs`, which has what this node logged; 0: it keeps nothing there.
+    /// Maximum size of the log files in `logs`; 0 disables them.
     pub(crate) logs_bytes_max: u64,
 }
 
-/// What reads uploaded videos besides the built-in decoder.
+/// External tools for processing uploaded videos.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct MediaConfig {
@@ -283,7 +281,7 @@ impl Config {
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let text = std::fs::read_to_string(path)
             .with_context(|| format!("reading the configuration {}", path.display()))?;
-        toml::from_str(&text).with_context(|| format!("understanding {}", path.display()))
+        toml::from_str(&text).with_context(|| format!("parsing {}", path.display()))
     }
 
     fn overlay(&mut self, flags: &ServeArgs) {
@@ -350,23 +348,23 @@ impl Config {
 
     fn check(&self) -> Result<()> {
         if self.data.as_os_str().is_empty() {
-            bail!("no data directory: give --data DIR, or `data = \"…\"` in the configuration");
+            bail!("no data directory: specify --data DIR, or `data = \"…\"` in the configuration");
         }
         if self.http.drain_s > DRAIN_S_MAX {
-            bail!("http.drain_s is too long: {DRAIN_S_MAX} s is the most");
+            bail!("http.drain_s must be at most {DRAIN_S_MAX}");
         }
         if let Some(url) = &self.http.advertise_url {
             if let Err(why) = api::edge::nodes::check_url(url) {
                 bail!("http.advertise_url: {why}");
             }
-            // Pages with HTTPS may not ask such an address.
+            // Browsers block requests from an HTTPS page to such a URL.
             if self.https.is_set() && url.starts_with("http://") {
                 bail!(
-                    "http.advertise_url: begin it with https://, because https.certificate_file is set"
+                    "http.advertise_url must start with https://, because https.certificate_file is set"
                 );
             }
         }
-        // All that can be wrong is found here. A node that joined first would become a useless member.
+        // Validate everything before joining. A node that failed afterwards would remain as a dead member.
         self.api.check()?;
         self.trace.collector()?;
         let timing = self.timing();
@@ -375,17 +373,17 @@ impl Config {
             || timing.election_max_ms <= timing.election_min_ms
         {
             bail!(
-                "raft timing makes no sense: need heartbeat_ms > 0, election_min_ms >= 2 x \
-                 heartbeat_ms, election_max_ms > election_min_ms"
+                "invalid raft timing: required are heartbeat_ms > 0, election_min_ms >= 2 x heartbeat_ms, and \
+                 election_max_ms > election_min_ms"
             );
         }
         if self.raft.snapshot_entries == 0 {
-            bail!("raft.snapshot_entries makes no sense: need at least 1");
+            bail!("raft.snapshot_entries must be at least 1");
         }
         let advertised = self.cluster.advertised();
         if advertised.address.ip().is_unspecified() {
             bail!(
-                "other nodes can't dial {advertised}: give --cluster-advertise an address of this machine"
+                "other nodes cannot connect to {advertised}: set --cluster-advertise to an address of this machine"
             );
         }
         Ok(())
@@ -402,8 +400,8 @@ impl Config {
             Some(Err(token)) => {
                 if is_argument(token) {
                     tracing::warn!(
-                        "the join token stands on the command line, where every user of this machine can \
-                         read it: give it as `--token @FILE`, or in YIN_TOKEN"
+                        "the join token is on the command line, where all local users can read it: use `--token \
+                         @FILE` or YIN_TOKEN"
                     );
                 }
                 return Ok(Some(token.to_owned()));

@@ -1,6 +1,6 @@
-//! Where a dump comes from: a file, standard input, or the database's own tool, which reads a running server.
+//! Opens a database dump: a file, standard input, or the output of the database's own dump tool.
 //!
-//! The tools know every way to log in and every version of their server, so `yin` needs no client library.
+//! Those tools support every authentication method and server version, so `yin` needs no client library.
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::process::{Child, Command, Stdio};
@@ -29,7 +29,7 @@ impl Dump {
             format!("--port={}", server.port),
             format!("--user={}", server.user.as_deref().unwrap_or("root")),
             "--protocol=tcp".to_owned(),
-            // One moment of all tables, without locks.
+            // A consistent snapshot of all tables, without locks.
             "--single-transaction".to_owned(),
             "--skip-lock-tables".to_owned(),
             "--no-tablespaces".to_owned(),
@@ -100,8 +100,8 @@ impl Dump {
             });
         }
         bail!(
-            "{} is not installed here, and reads running servers: install it, or make a dump where it is and \
-             name the file",
+            "{} is required to read a running server, but is not installed: install it, or create the dump \
+             elsewhere and specify the file",
             tools[0]
         )
     }
@@ -141,19 +141,19 @@ impl DatabaseServer {
         }
         let url: Uri = place
             .parse()
-            .with_context(|| format!("`{place}` is no URL"))?;
+            .with_context(|| format!("`{place}` is not a valid URL"))?;
         let authority = url.authority().map_or("", |it| it.as_str());
         let user = authority.rsplit_once('@').map(|(user, _)| user.to_owned());
         ensure!(
             !user.as_ref().is_some_and(|user| user.contains(':')),
-            "every user of this machine can read command lines: give the password in MYSQL_PWD or \
-             REDISCLI_AUTH, and leave it out of the URL"
+            "command lines are visible to all local users: remove the password from the URL, and set MYSQL_PWD or \
+             REDISCLI_AUTH"
         );
         let host = url.host().unwrap_or_default();
         let database = url.path().trim_matches('/').to_owned();
         ensure!(
             !host.is_empty() && (scheme != "mysql" || !database.is_empty()),
-            "`{place}` lacks a part: mysql://USER@HOST:PORT/DATABASE, redis://HOST:PORT"
+            "`{place}` is incomplete: use mysql://USER@HOST:PORT/DATABASE or redis://HOST:PORT"
         );
         Ok(Some(Self {
             user,

@@ -1,10 +1,10 @@
-//! GoYin's data, put right. Its tables have no foreign keys, and some rows do not mean what they say:
+//! Cleans up GoYin's data. Its tables have no foreign keys, and several quirks:
 //!
-//! - `video.play_url` has the cover and `cover_url` the video. Some videos are only in Redis.
-//! - Each like adds a row, and taking it back marks all rows of user and video with 2.
-//! - Follows are wrong in MySQL: a follow back is missing, and an end deletes the other user's row. The sets in
-//!   Redis are right, but have no order. So the rows only order them.
-//! - Times are in seconds in some tables and in nanoseconds in others.
+//! - `video.play_url` contains the cover, and `cover_url` the video. Some videos exist only in Redis.
+//! - Each like adds a row, and an unlike marks all rows of that user and video with 2.
+//! - Follows are wrong in MySQL: a follow-back is missing, and an unfollow deletes the other user's row. The sets
+//!   in Redis are correct but unordered, so the rows only determine the order.
+//! - Timestamps are in seconds in some tables and in nanoseconds in others.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 
@@ -34,8 +34,8 @@ const IDS_TIME_SHIFT: u32 = 22;
 const QUEUE_DELAY_MS: u64 = 10 * 60 * 1000;
 const LIKED: u64 = 1;
 
-const NO_ID: &str = "an id is missing or not valid";
-const BLANK: &str = "the text shows nothing";
+const NO_ID: &str = "an id is missing or invalid";
+const BLANK: &str = "the text has no visible characters";
 
 pub(crate) struct GoyinUser {
     pub(crate) old: u64,
@@ -170,19 +170,19 @@ impl GoyinData {
         })
     }
 
-    /// Checks a known login, because a wrong salt would shut every user out.
+    /// Checks a known login, because a wrong salt would lock out every user.
     ///
     /// # Errors
-    /// When there is no such user, or none of `salts` is right.
+    /// When there is no such user, or none of `salts` matches.
     pub(crate) fn check_login(&self, name: &str, password: &str, salts: &[String]) -> Result<()> {
         let Some(user) = self.users.values().find(|user| user.name == name) else {
-            bail!("GoYin has no user {name}: give the exact name in --try-login");
+            bail!("GoYin has no user {name}: specify the exact name in --try-login");
         };
         let is_right = |salt: &String| goyin_digest(password, salt) == user.digest;
         ensure!(
             salts.iter().any(is_right),
-            "the password of {name} does not fit with this salt: look up `mysql.salt` of GoYin's user \
-             service in Nacos"
+            "the password of {name} does not match with this salt: look up `mysql.salt` of GoYin's user service \
+             in Nacos"
         );
         Ok(())
     }
@@ -228,9 +228,9 @@ impl GoyinData {
             let (extra, why) = match like.liked {
                 Some(time) => {
                     rows.push((time, user, video));
-                    (like.rows - 1, "the same like again")
+                    (like.rows - 1, "duplicate like")
                 }
-                None => (like.rows, "taken back by its user"),
+                None => (like.rows, "removed by its user"),
             };
             for _ in 0..extra {
                 self.refuse("likes", why);
@@ -247,12 +247,12 @@ impl GoyinData {
         let listed = std::mem::take(&mut self.listed_follows);
         let doubt = match &self.follows {
             None => Some(
-                "the follows come from MySQL, where GoYin stored some wrongly and others not at all. Its \
-                 Redis has the right ones: see --redis",
+                "the follows come from MySQL, where GoYin stored some incorrectly and omitted others. Its Redis \
+                 has the correct ones: see --redis",
             ),
             Some(sets) if sets.is_empty() && !listed.is_empty() => Some(
-                "Redis has no follows, but MySQL has some: is this the dump of GoYin's Redis? You can run \
-                 the import again with the right one",
+                "Redis has no follows, but MySQL has some: is this the dump of GoYin's Redis? You can repeat the \
+                 import with the correct dump",
             ),
             Some(_) => None,
         };
@@ -334,7 +334,7 @@ impl GoyinData {
         }
         let Some(file) = file_key(&[video.play_url, video.cover_url]) else {
             let name = video_name(Some(video.id), Some(video.author_id), &video.title);
-            self.refuse_video(Some(video.id), name, "neither URL leads to a video");
+            self.refuse_video(Some(video.id), name, "neither URL refers to a video");
             return;
         };
         let (by_id, stored) = (time_in_id(video.id), milliseconds(video.create_time));
@@ -414,7 +414,7 @@ impl GoyinData {
         Ok(())
     }
 
-    /// Adds a row of MySQL. It means that `user_id` follows `follower_id`, against the names.
+    /// Adds a MySQL row. Despite the column names, it means that `user_id` follows `follower_id`.
     fn add_listed_follow(&mut self, mut row: DumpedRow<'_>) -> Result<()> {
         let pair = (row.number("user_id")?, row.number("follower_id")?);
         if let ((Some(follower), Some(followee)), Some(id)) = (pair, row.number("id")?) {

@@ -1,8 +1,8 @@
-//! `yin import goyin`: brings the data of GoYin, the predecessor, into a running cluster.
+//! Reads the data of GoYin, yin's predecessor, for `yin import goyin`.
 //!
-//! The command reads dumps or running servers ([`dump`]), puts GoYin's tables right ([`goyin`]), and sends the
-//! records to the node in the order of their times (`cli::import`). It keeps no notes of its own: the cluster
-//! knows what it has, so the command can be stopped and run again.
+//! `dump` opens dumps or running servers, and [`goyin`] cleans up their tables. `cli::import` then sends the
+//! records to a node in chronological order. The import has no state of its own: the cluster knows which records
+//! it has, so the command can be interrupted and repeated.
 mod dump;
 pub(crate) mod goyin;
 mod mysql_dump;

@@ -113,7 +113,7 @@ pub(crate) fn read_rows(
     }
     ensure!(
         wanted.iter().any(|table| tables.contains_key(*table)),
-        "it has none of the tables {}: name the SQL text that `mysqldump` writes, not compressed",
+        "it contains none of the tables {}: specify the uncompressed SQL output of `mysqldump`",
         wanted.join(", ")
     );
     Ok(())
@@ -150,14 +150,14 @@ fn read_line(
                 let values = read_row(rest)?;
                 ensure!(
                     values.len() == columns.len(),
-                    "a row has {} values and its table {} columns: make the dump with --complete-insert",
+                    "a row has {} values, but its table has {} columns: create the dump with --complete-insert",
                     values.len(),
                     columns.len()
                 );
                 each(DumpedRow { columns, values })?;
             }
             b',' | b' ' | b'\r' | b'\n' => {}
-            other => bail!("`{}` where a row should begin", char::from(*other)),
+            other => bail!("unexpected `{}` at the start of a row", char::from(*other)),
         }
     }
     Ok(false)
@@ -175,17 +175,17 @@ fn read_row(rest: &mut &[u8]) -> Result<Vec<Option<String>>> {
             values.push(Some(read_text(rest)?));
         } else {
             let end = value.iter().position(|byte| b",)".contains(byte));
-            let (plain, after) = value.split_at(end.context("the row has no end")?);
+            let (plain, after) = value.split_at(end.context("unterminated row")?);
             *rest = after;
             let plain = String::from_utf8_lossy(plain).into_owned();
             values.push((plain != "NULL").then_some(plain));
         }
-        let (separator, after) = rest.split_first().context("the row has no end")?;
+        let (separator, after) = rest.split_first().context("unterminated row")?;
         *rest = after;
         match separator {
             b',' => {}
             b')' => return Ok(values),
-            other => bail!("`{}` behind a value", char::from(*other)),
+            other => bail!("unexpected `{}` after a value", char::from(*other)),
         }
     }
 }
@@ -194,7 +194,7 @@ fn read_row(rest: &mut &[u8]) -> Result<Vec<Option<String>>> {
 fn read_text(rest: &mut &[u8]) -> Result<String> {
     let mut text = Vec::new();
     loop {
-        let (byte, after) = rest.split_first().context("a text has no end")?;
+        let (byte, after) = rest.split_first().context("unterminated string")?;
         *rest = after;
         match byte {
             b'\'' => match rest.strip_prefix(b"'") {
@@ -205,7 +205,7 @@ fn read_text(rest: &mut &[u8]) -> Result<String> {
                 None => return Ok(String::from_utf8_lossy(&text).into_owned()),
             },
             b'\\' => {
-                let (escaped, after) = rest.split_first().context("a text has no end")?;
+                let (escaped, after) = rest.split_first().context("unterminated string")?;
                 *rest = after;
                 text.push(match escaped {
                     b'0' => 0,
@@ -242,7 +242,7 @@ fn listed_columns(text: &[u8]) -> Result<(Vec<String>, &[u8])> {
         }
         rest = list
             .strip_prefix(b")")
-            .context("the list of columns has no end")?;
+            .context("unterminated column list")?;
     }
     let rows = rest.trim_ascii_start().strip_prefix(b"VALUES");
     Ok((columns, rows.context("an INSERT without VALUES")?))

@@ -1,4 +1,4 @@
-//! Reads texts and sets in a dump of Redis (RDB, versions 1 to 12).
+//! Reads strings and sets from a Redis dump (RDB, versions 1 to 12).
 //!
 //! ```text
 //! REDIS0011            the version
@@ -38,7 +38,7 @@ pub(crate) fn read_keys(
     let magic = dump.array::<9>()?;
     ensure!(
         magic.starts_with(b"REDIS"),
-        "this is no dump of Redis: name its RDB file, usually dump.rdb"
+        "this is not a Redis dump: specify an RDB file, usually dump.rdb"
     );
     loop {
         match dump.byte()? {
@@ -96,11 +96,11 @@ impl<R: Read> RdbReader<R> {
     fn bytes(&mut self, count: u64) -> Result<Vec<u8>> {
         ensure!(
             count <= TEXT_BYTES_MAX,
-            "a text of {count} bytes: the dump is damaged"
+            "a string of {count} bytes is too long: the dump is corrupt"
         );
         let mut bytes = Vec::new();
         self.0.by_ref().take(count).read_to_end(&mut bytes)?;
-        ensure!(bytes.len() as u64 == count, "the dump breaks off");
+        ensure!(bytes.len() as u64 == count, "the dump is truncated");
         Ok(bytes)
     }
 
@@ -120,11 +120,11 @@ impl<R: Read> RdbReader<R> {
     fn length(&mut self) -> Result<u64> {
         match self.length_or_form()? {
             Ok(length) => Ok(length),
-            Err(form) => bail!("form {form} where a length should be: the dump is damaged"),
+            Err(form) => bail!("expected a length, found encoding {form}: the dump is corrupt"),
         }
     }
 
-    /// Reads a text. Redis writes short numbers as numbers, and packs long texts.
+    /// Reads a string, which may be encoded as an integer or compressed.
     fn text(&mut self) -> Result<Vec<u8>> {
         let number = match self.length_or_form()? {
             Ok(length) => return self.bytes(length),
@@ -136,7 +136,7 @@ impl<R: Read> RdbReader<R> {
                 let packed = self.bytes(packed)?;
                 return unpack(&packed, size);
             }
-            Err(form) => bail!("a text has the unknown form {form}"),
+            Err(form) => bail!("a string has the unknown encoding {form}"),
         };
         Ok(number.to_string().into_bytes())
     }
@@ -180,8 +180,8 @@ impl<R: Read> RdbReader<R> {
                 self.text()?;
             }
             _ => bail!(
-                "a key has type {kind}, which GoYin does not use: copy GoYin's keys to a server of their own, \
-                 and dump that one"
+                "a key has type {kind}, which GoYin does not use: copy GoYin's keys to a separate server, and \
+                 dump that server"
             ),
         }
         Ok(RedisValue::Other)
@@ -191,12 +191,12 @@ impl<R: Read> RdbReader<R> {
 /// Reads a set of numbers: their width in bytes, their count, and the numbers, all little-endian.
 fn numbers(packed: &[u8]) -> Result<Vec<Vec<u8>>> {
     let Some((head, numbers)) = packed.split_first_chunk::<8>() else {
-        bail!("a set of numbers breaks off");
+        bail!("an integer set is truncated");
     };
     let width = usize::from(head[0]);
     ensure!(
         [2, 4, 8].contains(&width),
-        "a set has numbers of {width} bytes"
+        "an integer set has the invalid width of {width} bytes"
     );
     Ok(numbers.chunks_exact(width).map(number).collect())
 }
@@ -216,7 +216,7 @@ fn number(bytes: &[u8]) -> Vec<u8> {
 /// element: its form, its contents, and the size of both in groups of 7 bits
 /// ```
 fn listpack(packed: &[u8]) -> Result<Vec<Vec<u8>>> {
-    let broken = "a packed set breaks off";
+    let broken = "a listpack is truncated";
     let mut rest = packed.get(6..).context(broken)?;
     let mut elements = Vec::new();
     while *rest.first().context(broken)? != 0xff {
@@ -271,7 +271,7 @@ fn listpack_element(rest: &[u8]) -> Option<(Vec<u8>, usize)> {
 fn unpack(packed: &[u8], size: u64) -> Result<Vec<u8>> {
     ensure!(
         size <= TEXT_BYTES_MAX,
-        "a text of {size} bytes: the dump is damaged"
+        "a string of {size} bytes is too long: the dump is corrupt"
     );
     let mut bytes: Vec<u8> = Vec::new();
     let mut rest = packed.iter().copied();
@@ -281,7 +281,7 @@ fn unpack(packed: &[u8], size: u64) -> Result<Vec<u8>> {
         if control < 32 {
             for _ in 0..=control {
                 let Some(byte) = next() else {
-                    bail!("a packed text breaks off");
+                    bail!("a compressed string is truncated");
                 };
                 bytes.push(byte);
             }
@@ -293,14 +293,17 @@ fn unpack(packed: &[u8], size: u64) -> Result<Vec<u8>> {
         }
         let back = (control & 0x1f) << 8 | usize::from(next().unwrap_or(0));
         let Some(start) = bytes.len().checked_sub(back + 1) else {
-            bail!("a packed text refers to bytes before its start");
+            bail!("a compressed string refers to bytes before its start");
         };
-        // The copied part may reach into itself.
+        // The source and destination may overlap.
         for place in start..start + length + 2 {
             bytes.push(bytes[place]);
         }
     }
-    ensure!(bytes.len() as u64 == size, "a packed text has another size");
+    ensure!(
+        bytes.len() as u64 == size,
+        "a compressed string has the wrong length"
+    );
     Ok(bytes)
 }
 

@@ -1,4 +1,4 @@
-//! What `yin import` prints at its end: for each table what was read, taken and refused, and why.
+//! The report of an import: for each table, how many records were read, imported and skipped, and why.
 use std::collections::BTreeMap;
 
 use model::import::ImportResult;
@@ -11,25 +11,25 @@ pub(crate) struct ImportReport {
     pub(crate) notes: Vec<String>,
 }
 
-/// The counts of one noun. `read` is the sum of the others.
+/// The counts for one kind of record. `read` is the sum of the others.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct ImportTally {
     pub(crate) noun: &'static str,
     pub(crate) read: u64,
     pub(crate) taken: u64,
-    /// Here before, from an earlier import.
+    /// Already present from an earlier import.
     pub(crate) known: u64,
-    /// Left out, by reason.
+    /// Skipped, by reason.
     pub(crate) refused: BTreeMap<String, u64>,
-    /// Each video that was left out, with the reason. Other nouns are only counted.
+    /// Each skipped video, with the reason. Other records are only counted.
     pub(crate) left_out: Vec<String>,
     /// Those of `taken` that have a later date here.
     pub(crate) late: u64,
 }
 
 impl ImportReport {
-    /// Also prints the note at once. The import may break off, and its next run does not know which users this one
-    /// has renamed.
+    /// Also prints the note immediately. The import may be interrupted, and the next run does not know which users
+    /// this one renamed.
     pub(crate) fn note(&mut self, note: String) {
         eprintln!("note: {note}");
         self.notes.push(note);
@@ -53,7 +53,7 @@ impl ImportTally {
         *self.refused.entry(why.to_owned()).or_default() += 1;
     }
 
-    /// Counts a record that is left out, and lists it under its `name`.
+    /// Counts a skipped record, and lists it under its `name`.
     pub(crate) fn refuse_named(&mut self, name: &str, why: &str) {
         self.refuse(why);
         self.left_out.push(format!("{name}: {why}"));

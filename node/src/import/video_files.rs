@@ -34,13 +34,13 @@ impl VideoFiles {
         if !place.starts_with("http://") && !place.starts_with("https://") {
             let folder = PathBuf::from(place);
             std::fs::read_dir(&folder)
-                .with_context(|| format!("opening the folder of GoYin's videos, {place}"))?;
+                .with_context(|| format!("opening the directory of GoYin's videos, {place}"))?;
             return Ok(Self::Folder(folder));
         }
         let parts = place.trim_end_matches('/').rsplit_once('/');
         let (endpoint, bucket) = parts
             .filter(|(endpoint, _)| !endpoint.ends_with('/'))
-            .with_context(|| format!("`{place}` names no bucket: http://HOST:PORT/BUCKET"))?;
+            .with_context(|| format!("`{place}` has no bucket: use http://HOST:PORT/BUCKET"))?;
         let key = |name: &str| {
             environment_secret(name, None)?
                 .with_context(|| format!("set {name} (or {name}_FILE) to the key of GoYin's MinIO"))
@@ -57,7 +57,7 @@ impl VideoFiles {
     /// Returns the bytes of the file `key`, for example `2023/08/20/1693.mp4`; `None` if it is missing.
     ///
     /// # Errors
-    /// When the disk or the bucket does not answer.
+    /// When the disk or the bucket fails.
     pub(crate) async fn read(
         &self,
         key: &str,

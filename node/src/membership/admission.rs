@@ -1,9 +1,7 @@
-//! Admits nodes to the cluster. A new node gets an id that was never used, and a certificate for
-//! it.
+//! Admits nodes to the cluster. A new node receives an unused id and a certificate for it.
 //!
-//! Any node can be asked. The id comes from the log. The certificate must be signed by a node that
-//! has the seal key, which decrypts the CA's key. Voters have it; other nodes forward the request
-//! to a voter.
+//! Any node accepts the request. The id comes from the log. Signing the certificate requires the seal key, which
+//! decrypts the CA's key. Only voters have it, so other nodes forward the request to a voter.
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -49,14 +47,14 @@ pub(crate) const SEAL: Service = Service {
     name: "seal",
 };
 
-/// The answer to a retired node that returns. The node ends when it gets exactly this text.
+/// The response to a retired node that returns. The node exits on exactly this text, so it must not change.
 pub(crate) const RETIRED: &str =
     "that node id was retired: empty its data directory and join as a new node";
 
-/// Part of the answer to a node with a wrong address.
+/// Part of the response to a node with a wrong address. Other builds match on it, so it must not change.
 const MISPLACED: &str = "is not taken in under its address";
 
-/// Returns whether a refusal means that the node's address is wrong.
+/// Returns whether a rejection means that the node's address is wrong.
 pub(crate) fn is_misplaced(why: &str) -> bool {
     why.contains(MISPLACED)
 }
@@ -94,7 +92,7 @@ pub(crate) struct HelloRequest {
     pub(crate) level: u32,
 }
 
-/// The node that asks to be admitted, and the right on which it bases that.
+/// The node that requests admission, and its credential.
 struct Applicant {
     token: Option<TokenHash>,
     replaces: Option<NodeId>,
@@ -104,7 +102,7 @@ struct Applicant {
     level: u32,
 }
 
-/// Admits nodes, on the node that was asked.
+/// Handles admission requests.
 #[derive(Clone)]
 pub(crate) struct ClusterAdmission {
     pub(crate) cluster_id: String,
@@ -117,21 +115,21 @@ pub(crate) fn refuse(error: impl std::fmt::Display) -> HandlerError {
     HandlerError(error.to_string())
 }
 
-/// Refuses a node with a build that cannot read this cluster's log.
+/// Rejects a node whose build cannot read this cluster's log.
 fn check_level(view: &impl View, known: u32) -> Result<(), HandlerError> {
     let level = model::level::of(view).map_err(refuse)?;
     if known >= level {
         return Ok(());
     }
     Err(HandlerError(format!(
-        "this cluster is at feature level {level} and the build of yin on that node knows {known} at \
-         most: start the build that the other nodes run (they run {})",
+        "this cluster is at feature level {level}, but that node's build supports at most level {known}: run the \
+         same build as the other nodes (version {})",
         env!("CARGO_PKG_VERSION")
     )))
 }
 
 impl ClusterAdmission {
-    /// Signs the certificate here if this node can. Otherwise asks a voter.
+    /// Signs the certificate if this node can, and otherwise forwards the request to a voter.
     async fn decide(
         &self,
         request: AdmissionRequest,
@@ -155,7 +153,7 @@ impl ClusterAdmission {
             .map_err(refuse)?;
         let identity = model::cluster::identity(&reading.view)
             .map_err(refuse)?
-            .ok_or_else(|| refuse("the cluster is not founded yet: try again in a moment"))?;
+            .ok_or_else(|| refuse("the cluster is not initialised yet: retry in a moment"))?;
         check_level(&reading.view, applicant.level)?;
         let authority = Authority::unseal(
             &self.cluster_id,
@@ -192,7 +190,7 @@ impl ClusterAdmission {
         let node = match written.reply {
             Reply::Admitted { node } => node,
             Reply::Rejected(rejection) => return Err(refuse(rejection)),
-            other => return Err(refuse(format!("unexpected answer {other:?}"))),
+            other => return Err(refuse(format!("unexpected reply {other:?}"))),
         };
         let peer = PeerId(node.0);
         let certificate = if model::level::of(&reading.view).map_err(refuse)? < RENEWALS {
@@ -233,7 +231,7 @@ impl ClusterAdmission {
     ) -> Result<JoinGrant, HandlerError> {
         let body = Bytes::from(postcard::to_stdvec(request).map_err(refuse)?);
         let status = self.replica.status();
-        let mut last = refuse("no voter is known yet: try again in a moment");
+        let mut last = refuse("no voter is known yet: retry in a moment");
         for voter in status
             .voters
             .iter()
@@ -267,18 +265,17 @@ impl ClusterAdmission {
                 level: replace.level,
             },
         };
-        // Do not forward again: this could go in circles, and the id of the node to replace would
-        // be lost.
+        // Do not forward again: that could loop, and would lose the id of the node to replace.
         let seal = self.directory.seal_key().map_err(refuse)?.ok_or_else(|| {
-            refuse("this node does not vote and cannot admit others: ask a voter")
+            refuse("this node is not a voter and cannot admit nodes: contact a voter")
         })?;
         let grant = self.admit_here(applicant, &seal).await?;
         postcard::to_stdvec(&grant).map(Bytes::from).map_err(refuse)
     }
 }
 
-/// Returns the time of issue for a join, rounded down to 20 minutes. The log recognises a repeated
-/// request by its id and this time, so the time must be the same on every node that is asked.
+/// Returns the time of issue for a join, rounded down to 20 minutes. The log recognises a repeated request by its
+/// id and this time, so the time must be the same on every node that receives it.
 fn issued(view: &impl View) -> Result<Timestamp, HandlerError> {
     const STEP_MS: u64 = 20 * 60 * 1_000;
     let now = model::time::request_time(view).map_err(refuse)?;
@@ -314,7 +311,7 @@ impl Handler for ClusterAdmission {
     }
 }
 
-/// Answers [`HELLO`].
+/// Handles [`HELLO`].
 pub(crate) struct HelloHandler {
     pub(crate) replica: Replica,
     pub(crate) endpoint: Arc<Endpoint>,
@@ -323,20 +320,20 @@ pub(crate) struct HelloHandler {
 }
 
 impl HelloHandler {
-    /// Checks that `from` answers at `address`, before the members use that address. From then on, this node
-    /// uses it: the address that it had may be older, and the membership can't change without a majority.
+    /// Checks that `from` responds at `address` before the membership records it. This node then uses the address
+    /// immediately, because its old one may be stale, and the membership cannot change without a quorum.
     async fn check_address(&self, from: PeerId, address: SocketAddr) -> Result<(), HandlerError> {
         let why = match self.endpoint.who_is_at(address).await {
             Ok(found) if found == from => {
                 self.endpoint.set_address(from, address);
                 return Ok(());
             }
-            Ok(found) => format!("node {found} lives at {address}"),
-            Err(why) => format!("the other nodes do not reach it at {address} ({why})"),
+            Ok(found) => format!("node {found} already uses {address}"),
+            Err(why) => format!("the other nodes cannot reach it at {address} ({why})"),
         };
         let words = format!(
-            "node {from} {MISPLACED}, since {why}: start it with an address of its \
-             own, which leads to it from the other machines over UDP, in --cluster-advertise"
+            "node {from} {MISPLACED}, because {why}: set --cluster-advertise to a unique address that the other \
+             machines can reach over UDP"
         );
         let mut logged = self
             .last_logged
@@ -388,7 +385,7 @@ impl Handler for HelloHandler {
     }
 }
 
-/// Answers [`SEAL`].
+/// Handles [`SEAL`].
 pub(crate) struct SealHandler {
     pub(crate) cluster_id: String,
     pub(crate) replica: Replica,
@@ -409,12 +406,12 @@ impl SealHandler {
         left: Duration,
     ) -> Result<Bytes, HandlerError> {
         if !self.replica.status().voters.contains(&NodeId(from.0)) {
-            return Err(refuse("only a voter may hand over the seal key"));
+            return Err(refuse("only a voter may send the seal key"));
         }
         let bytes: [u8; 32] = body
             .as_ref()
             .try_into()
-            .map_err(|_| refuse("a seal key has 32 bytes"))?;
+            .map_err(|_| refuse("a seal key must have 32 bytes"))?;
         let key = SealKey(bytes);
         let reading = self
             .replica
@@ -440,7 +437,7 @@ impl SealHandler {
 /// Gives the seal key to a node that is about to vote. When this returns, that node has stored it.
 ///
 /// # Errors
-/// When this node has no seal key, or the other node refuses it.
+/// When this node has no seal key, or the other node rejects it.
 pub(crate) async fn hand_seal_key(
     network: &dyn Network,
     directory: &DataDirectory,
@@ -457,6 +454,6 @@ pub(crate) async fn hand_seal_key(
             Duration::from_secs(5),
         )
         .await
-        .context("handing over the seal key")?;
+        .context("sending the seal key")?;
     Ok(())
 }

@@ -1,5 +1,4 @@
-//! The first start of a new cluster writes the cluster's identity and its first join token to the
-//! log.
+//! Bootstraps a new cluster: its first start writes the cluster's identity and first join token to the log.
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -17,10 +16,10 @@ use crate::data::directory::{DataDirectory, PendingBootstrap, StoredIdentity, ar
 
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// Founds the cluster if `yin init` prepared it and no start has done so yet.
+/// Bootstraps the cluster if `yin init` prepared it and no earlier start has done so.
 ///
 /// # Errors
-/// When the log does not accept it.
+/// When a write to the log fails.
 pub(crate) async fn bootstrap_cluster(
     directory: &DataDirectory,
     identity: &StoredIdentity,
@@ -53,7 +52,7 @@ pub(crate) async fn bootstrap_cluster(
         }),
     )
     .await?;
-    // The only member knows all rules of its own build, so they begin at once.
+    // The only member supports its own build's feature level, so that level applies immediately.
     propose(replica, another(1), level::raise(level::LATEST)).await?;
     let reading = replica.read(Consistency::Local, WITHIN).await?;
     let now = model::time::log_time(&reading.view)?;
@@ -69,7 +68,7 @@ pub(crate) async fn bootstrap_cluster(
     )
     .await?;
     directory.remove("founding.json")?;
-    tracing::info!(cluster = identity.cluster_id, "founded the cluster");
+    tracing::info!(cluster = identity.cluster_id, "bootstrapped the cluster");
     Ok(())
 }
 
@@ -97,11 +96,11 @@ async fn propose(replica: &Replica, request: [u8; 16], operation: Operation) -> 
             WITHIN,
         )
         .await
-        .context("founding the cluster")?;
+        .context("bootstrapping the cluster")?;
     match written.reply {
         // An earlier start did this: the cluster exists, or a token with this secret.
         Reply::Rejected(Rejection::AlreadyFounded | Rejection::InvalidToken) => Ok(()),
-        Reply::Rejected(rejection) => bail!("founding the cluster: {rejection}"),
+        Reply::Rejected(rejection) => bail!("bootstrapping the cluster: {rejection}"),
         _ => Ok(()),
     }
 }

@@ -1,7 +1,7 @@
-//! Certificates: which ones of other nodes are accepted, and when this node renews its own.
+//! Decides which peer certificates are accepted, and renews this node's own.
 //!
-//! No clock decides this. The log says which nodes were retired and how often each certificate was renewed.
-//! Log time ([`model::time::log_time`]) says when a renewal is due.
+//! Neither depends on a wall clock. The log records retired nodes and the renewals of each certificate, and log
+//! time ([`model::time::log_time`]) determines when a renewal is due.
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -61,7 +61,7 @@ pub(crate) fn date(time: Timestamp) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(time.0)
 }
 
-/// Answers [`RENEW`].
+/// Handles [`RENEW`].
 pub(crate) struct RenewalHandler(pub(crate) ClusterAdmission);
 
 /// Checks that the sender of `request` may get a certificate. `newest` is its node's last renewal in the log.
@@ -73,7 +73,7 @@ fn check(
 ) -> Result<(), HandlerError> {
     let count = newest.map_or(0, |newest| newest.count);
     let is_right = match newest {
-        // The last answer was lost. The same key gets its certificate again.
+        // The last response was lost. The same key receives its certificate again.
         Some(newest) if request.renewals == count => newest.key == *key,
         Some(newest) => request.proof.is_of(&newest.key, &request.csr),
         None => true,
@@ -85,8 +85,8 @@ fn check(
         return Ok(());
     }
     Err(refuse(format!(
-        "the certificate of node {node} was renewed {count} times, for another key than this node has. If this \
-         is not an older copy of its data directory, that key is in other hands: run `yin revoke {node}`"
+        "the certificate of node {node} was renewed {count} times, for a key that this node does not have. Unless \
+         this is an old copy of its data directory, the key is compromised: run `yin revoke {node}`"
     )))
 }
 
@@ -100,12 +100,13 @@ impl RenewalHandler {
             ..
         } = &self.0;
         let seal = directory.seal_key().map_err(refuse)?;
-        let seal =
-            seal.ok_or_else(|| refuse("this node does not vote and cannot sign: ask a voter"))?;
+        let seal = seal.ok_or_else(|| {
+            refuse("this node is not a voter and cannot sign certificates: contact a voter")
+        })?;
         let reading = replica.read(Consistency::Linearizable, WITHIN).await;
         let view = reading.map_err(refuse)?.view;
         let identity = model::cluster::identity(&view).map_err(refuse)?;
-        let identity = identity.ok_or_else(|| refuse("the cluster is not founded yet"))?;
+        let identity = identity.ok_or_else(|| refuse("the cluster is not initialised yet"))?;
         let authority = Authority::unseal(
             cluster_id,
             &identity.ca_certificate,
@@ -132,11 +133,13 @@ impl RenewalHandler {
         if let Reply::Rejected(rejection) = written.reply {
             return Err(refuse(rejection));
         }
-        // Two requests with different keys may have come at once. The log contains only one of them.
+        // Two requests with different keys may have been concurrent. The log contains only one of them.
         let reading = replica.read(Consistency::Local, WITHIN).await;
         let newest = model::cluster::renewals(&reading.map_err(refuse)?.view).map_err(refuse)?;
         if newest.get(&node) != Some(&renewal) {
-            return Err(refuse("another key of this node was faster"));
+            return Err(refuse(
+                "a concurrent renewal with another key of this node was committed first",
+            ));
         }
         Ok(certificate)
     }
@@ -165,7 +168,7 @@ pub(crate) fn access(
     let renewals = model::cluster::renewals(view)?.into_iter();
     Ok(Access {
         barred: barred.map(|(id, _)| PeerId(id.0)).collect(),
-        // These services tell a node that it was retired, and repeat a lost answer.
+        // These services tell a node that it was retired, and repeat a lost response.
         open: [HELLO.number, ADMIT.number].into(),
         renewals: renewals.map(|(id, it)| (PeerId(id.0), it.count)).collect(),
     })
@@ -291,7 +294,7 @@ impl BackgroundTasks {
         if let Some(begun) = begun.filter(|it| it.key != identity.key) {
             return Ok(begun);
         }
-        let node = CertificateRequest::generate().context("making the node's new key")?;
+        let node = CertificateRequest::generate().context("generating the node's new key")?;
         let pending = PendingRenewal {
             key: Base64(node.key),
             csr: Base64(node.csr),

@@ -1,4 +1,4 @@
-//! `yin init`: makes a new cluster's CA and its first node, before anything runs.
+//! Creates a new cluster's CA and the identity of its first node, for `yin init`.
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -26,16 +26,15 @@ pub(crate) fn create_cluster(
     let directory = DataDirectory::lock(data)?;
     if directory.identity()?.is_some() {
         bail!(
-            "{} belongs to a node already: start it with `yin serve --data {}`, or choose an empty \
-             directory",
+            "{} already belongs to a node: start it with `yin serve --data {}`, or choose an empty directory",
             data.display(),
             data.display()
         );
     }
     let cluster_id = new_cluster_id();
-    let authority = Authority::generate(&cluster_id).context("making the cluster's CA")?;
+    let authority = Authority::generate(&cluster_id).context("generating the cluster's CA")?;
     let seal_key = SealKey::generate();
-    let node = CertificateRequest::generate().context("making the node's key")?;
+    let node = CertificateRequest::generate().context("generating the node's key")?;
     let certificate = authority
         .renew(&node.csr, PeerId(FIRST_NODE), 0, SystemTime::now())
         .context("signing the first node's certificate")?;

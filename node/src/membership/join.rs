@@ -1,4 +1,4 @@
-//! Joins a cluster: a new node with a join token, or a damaged node under a new id.
+//! Joins a cluster: as a new node with a join token, or under a new id after data corruption.
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::telemetry::logs::line;
 
 /// How long a node tries to join before it gives up.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two tries.
+/// The delay between attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Returns the join token of a new node.
@@ -29,15 +29,15 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(crate) fn token(config: &Config, directory: &DataDirectory) -> Result<PlainJoinToken> {
     if config.cluster.join.is_empty() {
         bail!(
-            "{} is a new data directory: found a cluster with `yin init --data {}`, or join one \
-             with --join HOST:PORT --token TOKEN",
+            "{} is a new data directory: create a cluster with `yin init --data {}`, or join one with --join \
+             HOST:PORT --token TOKEN",
             directory.path().display(),
             directory.path().display()
         );
     }
     config
         .join_token()?
-        .context("joining needs a token: give --token or --token-file (made by `yin token`)")?
+        .context("joining requires a token: specify --token or --token-file (create one with `yin token`)")?
         .parse()
         .context("the join token")
 }
@@ -45,7 +45,7 @@ pub(crate) fn token(config: &Config, directory: &DataDirectory) -> Result<PlainJ
 /// Joins a cluster and stores the identity that the cluster returns.
 ///
 /// # Errors
-/// When no node answers, or the cluster refuses the token.
+/// When no node responds, or the cluster rejects the token.
 pub(crate) async fn join(
     config: &Config,
     directory: &DataDirectory,
@@ -62,7 +62,7 @@ pub(crate) async fn join(
     };
     let granted = transport::join::join(&config.cluster.join, token, request, PATIENCE).await;
     if let Err(JoinError::Refused(_)) = &granted {
-        // The cluster repeats its answer to a repeated request, even with another token. So the next try
+        // The cluster repeats its response to a repeated request, even with another token, so the next attempt
         // needs a new request.
         directory.remove("joining.json")?;
     }
@@ -75,10 +75,10 @@ pub(crate) async fn join(
     Ok(identity)
 }
 
-/// Gets a new id and certificate for a node with damaged data, and moves that data aside.
+/// Obtains a new id and certificate for a node with corrupt data, and moves that data aside.
 ///
 /// # Errors
-/// When no voter can be reached, or the cluster refuses.
+/// When no voter is reachable, or the cluster rejects the request.
 pub(crate) async fn replace(
     config: &Config,
     directory: &DataDirectory,
@@ -87,12 +87,12 @@ pub(crate) async fn replace(
 ) -> Result<StoredIdentity> {
     tracing::error!(
         why,
-        "this node's data is damaged: it will not vote again, and comes back as a new learner"
+        "this node's data is corrupt: it stops voting, and rejoins as a new learner"
     );
     if old.other_nodes().is_empty() {
         bail!(
-            "this node's data is damaged ({why}), and it knows no other node to copy from: restore a \
-             copy of {}. To go on with what can still be read, delete {}, if it is there",
+            "this node's data is corrupt ({why}), and it knows no other node to replicate from: restore a copy of \
+             {}. To continue with the data that is still readable, delete {}, if it exists",
             directory.path().display(),
             directory.state().join("damaged").display()
         );
@@ -121,8 +121,8 @@ pub(crate) async fn replace(
         was = old.node,
         now = identity.node,
         kept = %kept.display(),
-        "the cluster gave this node a new id. The damaged data is kept for an analysis: \
-         delete that directory (`rm -r`) to have the room back"
+        "the cluster assigned this node a new id. The corrupt data is kept for analysis: delete that directory \
+         (`rm -r`) to free its disk space"
     );
     Ok(identity)
 }
@@ -132,7 +132,7 @@ fn begin(directory: &DataDirectory) -> Result<PendingJoin> {
     if let Some(pending) = directory.pending_join()? {
         return Ok(pending);
     }
-    let node = CertificateRequest::generate().context("making the node's key")?;
+    let node = CertificateRequest::generate().context("generating the node's key")?;
     let pending = PendingJoin {
         request: Base64(random::bytes::<16>().to_vec()),
         incarnation: Base64(random::bytes::<16>().to_vec()),
@@ -193,9 +193,9 @@ async fn request_admission(
     match tokio::time::timeout(PATIENCE, tries).await {
         Ok(granted) => granted,
         Err(_) => bail!(
-            "no voter admitted this damaged node within {} s ({last}): start the others, then \
-             start this one again. Its data stays where it is. If no majority of the others is left, \
-             delete {}, if it is there, to go on with what this node has",
+            "no voter readmitted this node with corrupt data within {} s ({last}): start the other nodes, then \
+             restart this one. Its data is unchanged. If the others have permanently lost their quorum, delete \
+             {}, if it exists, to continue with this node's data",
             PATIENCE.as_secs(),
             directory.state().join("damaged").display()
         ),

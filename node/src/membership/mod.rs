@@ -1,5 +1,4 @@
-//! How nodes come into a cluster and leave it: the first node, joining nodes, damaged ones, and their
-//! certificates.
+//! Cluster membership: bootstrap, admission and rejoining of nodes, their certificates, and quorum recovery.
 pub(crate) mod admission;
 pub(crate) mod bootstrap;
 pub(crate) mod certificates;

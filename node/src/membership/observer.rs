@@ -1,4 +1,4 @@
-//! The state of the cluster as this node sees it. The membership plan and `yin retire` use it.
+//! Observes the members, and builds the input of the membership plan and of `yin retire`.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -17,8 +17,8 @@ use crate::config::settings::Config;
 use crate::data::directory::StoredIdentity;
 
 const READ_WITHIN: Duration = Duration::from_secs(1);
-/// A node must be alive for this long, without a break, before it takes a vote from another zone. In clusters
-/// that replace silent voters sooner, that shorter time counts.
+/// A node must be continuously alive for this long before it replaces a voter of another zone. A shorter
+/// `replace_after` takes precedence.
 const STEADY_AFTER: Duration = Duration::from_secs(180);
 
 /// The role of a node that is about to stop.
@@ -27,13 +27,13 @@ pub(crate) const DRAINING: &str = "draining";
 /// Since when each member is in a certain state.
 type Since = Arc<Mutex<BTreeMap<NodeId, Instant>>>;
 
-/// Watches which members are silent or alive, and for how long. Clones share their observations.
+/// Tracks how long each member has been unreachable or alive. Clones share their observations.
 #[derive(Clone)]
 pub(crate) struct Observer {
     pub(crate) me: NodeId,
     pub(crate) replica: Replica,
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
-    /// A voter that is silent for this long is replaced by a learner.
+    /// A voter that is unreachable for this long is replaced by a learner.
     pub(crate) replace_after: Duration,
     silent_since: Since,
     alive_since: Since,
@@ -64,7 +64,7 @@ impl Observer {
         alive.chain([self.me]).collect()
     }
 
-    /// Returns the members that are dead according to gossip and gave this node no answer lately.
+    /// Returns the members that are dead according to gossip and have not responded to this node recently.
     fn silent(&self) -> BTreeSet<NodeId> {
         let (gossiping, survey) = (self.gossiping(), self.replica.survey());
         let is_heard =
@@ -73,21 +73,21 @@ impl Observer {
         members.filter(|node| !is_heard(node)).collect()
     }
 
-    /// Returns the nodes that are certainly alive: gossip says so, and they answer this node.
+    /// Returns the nodes that are certainly alive: gossip says so, and they respond to this node.
     fn alive(&self) -> BTreeSet<NodeId> {
         let mut alive = self.gossiping();
         alive.retain(|node| !self.replica.survey().silent.contains(node));
         alive
     }
 
-    /// Notes which members are silent, and which are alive. Every node calls this regularly, because it may
+    /// Records which members are unreachable and which are alive. Every node calls this regularly, because it may
     /// be the next leader.
     pub(crate) fn observe(&self) {
         self.lost();
         self.steady();
     }
 
-    /// Returns the members that were silent for [`Observer::replace_after`].
+    /// Returns the members that were unreachable for [`Observer::replace_after`].
     fn lost(&self) -> BTreeSet<NodeId> {
         lasting(&self.silent_since, &self.silent(), self.replace_after)
     }
@@ -98,11 +98,11 @@ impl Observer {
         lasting(&self.alive_since, &self.alive(), time)
     }
 
-    /// Returns the nodes that should get no vote now, and why.
+    /// Returns the nodes that should not become voters now, and why.
     fn unfit(&self, members: &MemberList) -> BTreeMap<NodeId, &'static str> {
         let draining = members.values();
         let draining = draining.filter(|it| it.is_alive && it.report.role == DRAINING);
-        let draining = draining.map(|member| (NodeId(member.peer.0), "it drains"));
+        let draining = draining.map(|member| (NodeId(member.peer.0), "it is draining"));
         let survey = self.replica.survey();
         let full = survey.members.iter().filter(|(_, it)| it.is_disk_low);
         let full = full.map(|(node, _)| (*node, "its disk is nearly full"));
@@ -195,7 +195,7 @@ fn round_trips(members: &MemberList) -> RoundTrips {
     round_trips
 }
 
-/// Returns the word for a node's role.
+/// Returns the name of a node's role, as gossip and `yin status` report it.
 pub(crate) fn role_name(role: Role, is_draining: bool) -> &'static str {
     match role {
         _ if is_draining => DRAINING,

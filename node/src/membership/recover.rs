@@ -1,7 +1,7 @@
-//! `yin recover`: continues a cluster from one node when most voters are lost for good.
+//! Quorum recovery, for `yin recover`: continues a cluster from one node when most voters are permanently lost.
 //!
-//! The node first copies the log entries that it lacks from the backup and from running nodes. Then it becomes
-//! the only voter, and starts a new timeline.
+//! The node first copies the log entries that it lacks from the backup and from running nodes. It then becomes the
+//! only voter, and starts a new timeline.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
@@ -99,7 +99,7 @@ pub(crate) async fn run(options: &RecoverOptions) -> Result<()> {
 fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogAndState)> {
     let shown = options.data.display();
     let owner = std::fs::metadata(&options.data)
-        .with_context(|| format!("looking at the data directory {shown}"))?
+        .with_context(|| format!("accessing the data directory {shown}"))?
         .uid();
     if rustix::process::geteuid().as_raw() != owner {
         bail!(
@@ -110,14 +110,16 @@ fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogA
     let directory = DataDirectory::lock(&options.data)?;
     let mut identity = match directory.identity()? {
         Some(identity) if identity.is_established => identity,
-        _ => bail!("{shown} holds no node that ever ran: name the data directory of one that did"),
+        _ => bail!(
+            "{shown} contains no node that has ever run: specify the data directory of one that has"
+        ),
     };
     level::check(identity.level)?;
     if directory.seal_key()?.is_none() {
         bail!(
-            "node {} never voted, so it lacks the key that admits new nodes. Keep it running and recover on a \
-             former voter, which fetches its entries; or copy seal.json from the data directory of a voter into \
-             {shown}. If no voter is left, use `yin restore --from {shown}`",
+            "node {} was never a voter, so it lacks the key that admits new nodes. Keep it running and recover on \
+             a former voter, which fetches its entries; or copy seal.json from the data directory of a voter \
+             into {shown}. If no voter is left, use `yin restore --from {shown}`",
             identity.node
         );
     }
@@ -135,13 +137,13 @@ impl Survivor<'_> {
         let (me, own) = (self.me, self.extent()?);
         self.committed = own.committed_index;
         eprintln!(
-            "node {me} has all up to log entry {}, which is of term {}",
+            "the log of node {me} ends at entry {}, term {}",
             own.last_index, own.term
         );
         let voters = self.find_running_nodes(endpoint).await?.voters;
         ensure!(
             directory.former_voters()?.is_none() || voters != BTreeSet::from([me]),
-            "this node was recovered already, so it cannot fetch entries any more: start it. If another node has \
+            "this node was already recovered, so it cannot fetch entries any more: start it. If another node has \
              more recent data, do not start this one; stop that node and recover from its data instead"
         );
         if !self.options.dry_run {
@@ -156,7 +158,8 @@ impl Survivor<'_> {
         let is_silent =
             |node: &&NodeId| **node != me && !self.running.contains_key(&PeerId(node.0));
         let silent = list(members.addresses.keys().filter(is_silent));
-        // The last entry does not tell: the lost nodes may have agreed on others in place of the latest ones.
+        // The last index is no guarantee: the lost nodes may have committed other entries in place of the latest
+        // ones.
         let loss = format!(
             "Writes may be missing from entry {} on: those that only unreachable nodes had ({silent}).",
             self.committed + 1
@@ -190,9 +193,9 @@ impl Survivor<'_> {
             .context("making this node the only voter")?;
         let shown = self.options.data.display();
         println!(
-            "node {me} is the only voter now, with all up to entry {last_index}. {loss}\n\
+            "node {me} is now the only voter, with the log up to entry {last_index}. {loss}\n\
              Start it: yin serve --data {shown}\n\
-             It makes a backup when it starts, if backup.to is set. Otherwise run `yin backup`.\n\
+             It creates a backup when it starts, if backup.to is set. Otherwise run `yin backup`.\n\
              Never start a former voter ({}) with its old data: empty its data directory, and join as a new node.",
             list(former.iter())
         );
@@ -244,8 +247,8 @@ impl Survivor<'_> {
         // The only voter may be an old copy, for which the backup has more.
         ensure!(
             2 * alive <= voters || members.voters == BTreeSet::from([self.me]),
-            "{alive} of {voters} voters live, this one counted, so nothing is lost: start this node again with \
-             `yin serve`, and `yin retire` those that are gone"
+            "{alive} of {voters} voters are alive, including this one, so the quorum is intact: restart this node \
+             with `yin serve`, and `yin retire` the lost nodes"
         );
         Ok(members)
     }
@@ -286,7 +289,7 @@ impl Survivor<'_> {
             }
         } else {
             eprintln!(
-                "this node knows no backup location. If one was set later, name it with --from"
+                "this node knows no backup location. If one was set later, specify it with --from"
             );
         }
         // Running nodes may still archive what they have.
@@ -310,7 +313,7 @@ impl Survivor<'_> {
         let catalog = Catalog::load(&store).await?;
         let Some((latest, _)) = catalog.end() else {
             eprintln!(
-                "warning: {location} has no backup of this cluster. If another machine has it, name it with --from"
+                "warning: {location} has no backup of this cluster. If another machine has it, specify it with --from"
             );
             return Ok(());
         };
@@ -318,7 +321,7 @@ impl Survivor<'_> {
         catalog.check_key(&store).await?;
         let history = catalog.history(cluster_id, &catalog.timeline(&store, latest).await?);
         eprintln!(
-            "the backup in {location} has all up to log entry {}",
+            "the backup in {location} ends at log entry {}",
             history.last_index()
         );
         ensure!(
@@ -355,12 +358,12 @@ impl Survivor<'_> {
         for (node, extent) in &self.running {
             match extent {
                 Some(its) => eprintln!(
-                    "node {node} is running, and has all up to log entry {}, which is of term {}",
+                    "node {node} is running, and its log ends at entry {}, term {}",
                     its.last_index, its.term
                 ),
                 None => self.lose(
                     &format!("node {node}"),
-                    &anyhow::anyhow!("it does not tell how far its log goes"),
+                    &anyhow::anyhow!("it did not report the extent of its log"),
                     "Wait until it has started",
                 )?,
             }
@@ -378,7 +381,8 @@ impl Survivor<'_> {
         };
         match self.fetch_entries(endpoint, node, its.last_index).await {
             Ok(()) => self.committed = self.committed.max(its.committed_index),
-            Err(error) => self.lose(&format!("node {node}"), &error, "Stop that node and recover from its data instead; if it never voted, first copy seal.json from this data directory to that one")?,
+            Err(error) => self.lose(&format!("node {node}"), &error, "Stop that node and recover from its data instead; if it was never a voter, first copy seal.json \
+                 from this data directory to that one")?,
         }
         Ok(())
     }
@@ -419,8 +423,8 @@ fn list<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> String {
     }
 }
 
-/// Retires the former voters at the first start after `yin recover`. If one of them returns with its old
-/// data, it learns this and ends.
+/// Retires the former voters at the first start after `yin recover`. If one of them returns with its old data, it
+/// learns this and exits.
 ///
 /// # Errors
 /// When the log does not accept it.
@@ -436,12 +440,12 @@ pub(crate) async fn retire_former(
     // Right after a start the voters are still unknown.
     let known = status.wait_for(|status| !status.voters.is_empty());
     let known = tokio::time::timeout(WITHIN, known).await;
-    let voters = known.context("waiting to know who votes")??.voters.clone();
+    let voters = known
+        .context("waiting for the list of voters")??
+        .voters
+        .clone();
     if voters != [me] {
-        tracing::warn!(
-            ?voters,
-            "`yin recover` was not finished here: it is forgotten"
-        );
+        tracing::warn!(?voters, "ignoring an unfinished `yin recover`");
         return directory.remove("former.json");
     }
     for node in former {
@@ -453,7 +457,7 @@ pub(crate) async fn retire_former(
         };
         let written = replica.write(proposal, WITHIN).await;
         written.with_context(|| format!("retiring the former voter {node}"))?;
-        tracing::warn!(target: "audit", peer = node, "a node was retired: `yin recover` went on without it");
+        tracing::warn!(target: "audit", peer = node, "a node was retired: `yin recover` continued without it");
     }
     directory.remove("former.json")
 }

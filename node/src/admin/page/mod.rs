@@ -1,8 +1,8 @@
-//! The page for operators, at `/` of the admin port: the whole cluster at a glance. Its files lie in `web`, and
-//! nothing comes from other hosts.
+//! The operators' page: a dashboard of the whole cluster at `/` on the admin port. Its files are in `web`, and it
+//! loads nothing from other hosts.
 //!
-//! The page asks its node for one JSON answer ([`overview`]). For it, that node asks the others for what only they
-//! know ([`part`]).
+//! The page polls one JSON document ([`overview`]), which its node assembles from the reports of all nodes
+//! ([`part`]).
 pub(crate) mod overview;
 pub(crate) mod part;
 
@@ -42,7 +42,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
                       connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
                       require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// A hash of the files. An open page loads anew when its node has others.
+/// A hash of the files. An open page reloads when it changes.
 static VERSION: LazyLock<String> = LazyLock::new(|| {
     let mut hash = Context::new(&SHA256);
     hash.update(HTML.as_bytes());

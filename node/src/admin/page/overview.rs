@@ -1,8 +1,8 @@
-//! The JSON behind the page. Its parts are what `yin status`, `members`, `traffic`, `trace`, `config` and `backup`
-//! show, and what the nodes tell each other for the page.
+//! The JSON document behind the operators' page. It combines the data of `yin status`, `members`, `traffic`,
+//! `trace`, `config` and `backup` with the nodes' reports.
 //!
-//! Open pages ask every 5 s. They share one answer, and get "not modified" if it is the one they have. So the page
-//! costs a node little, however many people look at it.
+//! Open pages poll every 5 s. They share one cached response, and get 304 if it is unchanged, so the cost does not
+//! depend on the number of viewers.
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::sync::Arc;
@@ -38,15 +38,15 @@ use crate::telemetry::logs::summary::{self, ProblemCount};
 use crate::telemetry::logs::tally::LogTally;
 use crate::telemetry::traces::cluster::RecentTraces;
 
-/// Pages that ask within this time share an answer.
+/// Requests within this time share a response.
 const FRESH: Duration = Duration::from_secs(4);
-/// How often the slower parts are gathered again: see [`DetailInfo`].
+/// How often the expensive parts are refreshed: see [`DetailInfo`].
 const DETAILS_EVERY: Duration = Duration::from_secs(20);
 /// How many slow requests, failed ones and changed settings are shown.
 const SLOWEST_SHOWN: usize = 10;
 const FAILED_SHOWN: usize = 5;
 const REVISIONS_SHOWN: usize = 20;
-/// Free space is rounded down to a multiple of this, so that it does not change the answer each time.
+/// Free space is rounded down to a multiple of this, so that the response does not change every time.
 const DISK_STEP_BYTES: u64 = 128 << 20;
 
 /// What the pages of a node share.
@@ -63,28 +63,28 @@ struct LatestOverview {
     details: Timed<DetailInfo>,
 }
 
-/// A value, and when it was made.
+/// A cached value and its creation time.
 #[derive(Default)]
 struct Timed<T> {
     made: Option<Instant>,
     value: T,
 }
 
-/// The answer in the forms in which clients get it.
+/// The response, plain and compressed.
 #[derive(Default)]
 struct OverviewAnswer {
-    /// Differs if the answer does.
+    /// Changes when the response does.
     tag: String,
     json: Bytes,
     gzip: Bytes,
 }
 
-/// The whole cluster, as the asked node sees it.
+/// The whole cluster, as the queried node sees it.
 #[derive(Debug, Serialize)]
 struct OverviewResponse<'a> {
-    /// Differs if the files of the page do.
+    /// Changes when the files of the page do.
     files: &'a str,
-    /// The asked node.
+    /// The queried node.
     node: u64,
     cluster_id: String,
     /// Its data directory, which the commands need.
@@ -98,7 +98,7 @@ struct OverviewResponse<'a> {
     /// The problems in all logs in the last day, by kind.
     problems: Vec<ProblemCount>,
     backups: BackupInfo,
-    /// Living nodes that did not tell their requests, problems and warnings.
+    /// Live nodes that did not send their report.
     silent: Vec<u64>,
     details: &'a DetailInfo,
 }
@@ -106,7 +106,7 @@ struct OverviewResponse<'a> {
 /// Something that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct WarningInfo {
-    /// Has commands between backquotes.
+    /// Commands in it are enclosed in backquotes.
     text: String,
     /// The nodes that it is about; empty if it is about the cluster.
     nodes: Vec<u64>,
@@ -126,24 +126,24 @@ struct NodeOverview {
     /// Requests in flight.
     load: u32,
     disk_free_bytes: u64,
-    /// Its requests of the last hour; `None` if it did not tell them.
+    /// Its requests in the last hour; `None` if it did not report them.
     requests: Option<u64>,
     failed: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize)]
 struct BackupInfo {
-    /// Where the scheduled ones are; `None` if there are none.
+    /// The location of scheduled backups; `None` if there is none.
     place: Option<String>,
     every_h: u64,
     keep: usize,
     latest: Option<BackupRecord>,
     restorable: Option<Restorable>,
-    /// The latest one that an operator asked the node for.
+    /// The latest on-demand backup on this node.
     progress: BackupProgress,
 }
 
-/// The parts that cost more, or change seldom. `None` stands for one that could not be read.
+/// The parts that are expensive or rarely change. A part is `None` if it could not be read.
 #[derive(Debug, Default, Serialize)]
 struct DetailInfo {
     traffic: Option<TrafficResponse>,
@@ -197,7 +197,7 @@ fn if_answered<T>(answer: Result<Json<T>, Response>) -> Option<T> {
         Ok(Json(answer)) => Some(answer),
         Err(refusal) => {
             let status = refusal.status().as_u16();
-            tracing::debug!(status, "a part of the operators' page is missing");
+            tracing::debug!(status, "a section of the operators' page is unavailable");
             None
         }
     }
@@ -245,7 +245,7 @@ async fn gather<'a>(
     }
 }
 
-/// Joins the warnings of the asked node with those that each node has of itself.
+/// Merges the queried node's warnings with those that each node reports about itself.
 fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<WarningInfo> {
     let of_asked = of_asked.iter().map(|text| WarningInfo {
         text: text.clone(),

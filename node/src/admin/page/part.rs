@@ -1,5 +1,4 @@
-//! What only a node itself knows of what the page shows: its requests, the problems in its log, and its warnings.
-//! The nodes tell each other.
+//! Each node's report for the operators' page: its request counts, the problems in its log, and its warnings.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,18 +16,18 @@ use crate::admin::status;
 use crate::telemetry::logs::disk;
 use crate::telemetry::logs::summary::ProblemCount;
 
-/// Asks a node for its [`NodePart`]. An older build refuses it.
+/// Queries a node for its [`NodePart`]. An older build rejects the request.
 const PAGE: Service = Service {
     number: 96,
     class: TrafficClass::Bulk,
     name: "page",
 };
-/// How long another node may take to answer.
+/// The timeout for another node's report.
 const WITHIN: Duration = Duration::from_secs(2);
-/// How long the disk may take to give the log. Then the answer has no problems.
+/// The timeout for reading the log. After it, the report lists no problems.
 const LOG_WITHIN: Duration = Duration::from_secs(1);
 
-/// What a node adds to the page. It travels as JSON, so builds may add fields.
+/// One node's report. It is encoded as JSON, so builds may add fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct NodePart {
@@ -39,15 +38,15 @@ pub(crate) struct NodePart {
     pub(crate) warnings: Vec<String>,
 }
 
-/// Tells other nodes what this one adds to their page.
+/// Serves this node's report to other nodes.
 struct PartHandler(AdminState);
 
-/// Returns the service through which other nodes ask.
+/// Returns the service that other nodes query.
 pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
     (PAGE, Arc::new(PartHandler(state.clone())))
 }
 
-/// Returns what this node adds.
+/// Returns this node's report.
 pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> NodePart {
     let requests = state.recent_requests();
     let minutes = requests.map(|requests| requests.by_minute(SystemClock.now()));
@@ -58,7 +57,7 @@ pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> NodePart {
     }
 }
 
-/// Asks all other living nodes at once. `None` stands for those that gave no answer.
+/// Queries all other live nodes concurrently. A report is `None` if its node did not respond.
 pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<NodePart>)> {
     let members = admin.members.borrow().clone();
     let me = PeerId(admin.me.0);
@@ -67,7 +66,7 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<NodePart
     let asked = others.into_iter().map(|peer| async move {
         let part = ask(admin, peer).await;
         if let Err(error) = &part {
-            tracing::debug!(%error, "asking for a part of the operators' page");
+            tracing::debug!(%error, "requesting a node's report for the operators' page");
         }
         (peer.0, part.ok())
     });

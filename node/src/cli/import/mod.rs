@@ -17,13 +17,13 @@ use crate::import::video_files::VideoFiles;
 /// The password for `--try-login`.
 const LOGIN_PASSWORD: &str = "GOYIN_LOGIN_PASSWORD";
 
-/// How many notes stand below the table. The last line says how many more there are.
+/// The maximum number of notes below the table. The last line counts the rest.
 const NOTES_MAX: usize = 100;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImportCommand {
-    /// GoYin's users, videos, comments, likes, follows and messages. It can run again at any time, and then
-    /// takes only what is new.
+    /// Imports GoYin's users, videos, comments, likes, follows and messages. Can be repeated at any time; records
+    /// that were already imported are skipped.
     Goyin(GoyinArgs),
 }
 
@@ -31,37 +31,36 @@ pub(crate) enum ImportCommand {
 pub(crate) struct GoyinArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// GoYin's MySQL: a file of `mysqldump`, `-` for standard input, or `mysql://USER@HOST:PORT/DATABASE` with
-    /// the password in MYSQL_PWD. May be given several times.
+    /// GoYin's MySQL data: a `mysqldump` file, `-` for standard input, or `mysql://USER@HOST:PORT/DATABASE` with
+    /// the password in MYSQL_PWD. May be repeated.
     #[arg(long, required = true)]
     pub(crate) mysql: Vec<String>,
-    /// GoYin's Redis, which has the right follows: its `dump.rdb`, `-`, or `redis://HOST:PORT` with the
-    /// password in REDISCLI_AUTH. May be given several times.
+    /// GoYin's Redis data, which is authoritative for follows: its `dump.rdb`, `-`, or `redis://HOST:PORT` with
+    /// the password in REDISCLI_AUTH. May be repeated.
     #[arg(long)]
     pub(crate) redis: Vec<String>,
     /// GoYin's videos: a copy of its bucket in a directory, or `http://HOST:PORT/BUCKET` with the keys in
     /// GOYIN_S3_ACCESS_KEY and GOYIN_S3_SECRET_KEY.
     #[arg(long)]
     pub(crate) videos: String,
-    /// The salt of GoYin's passwords: `mysql.salt` of its user service, in Nacos. If it was changed once, give
-    /// the old one too, in a second `--salt`.
+    /// GoYin's password salt: `mysql.salt` of its user service, in Nacos. If the salt was ever changed, repeat the
+    /// flag with the old value.
     #[arg(long, required = true)]
     pub(crate) salt: Vec<String>,
-    /// A user of GoYin with a known password, to check the salt before anything is written. The password is in
-    /// GOYIN_LOGIN_PASSWORD.
+    /// Verifies the salt with this GoYin user's password, from GOYIN_LOGIN_PASSWORD, before writing anything.
     #[arg(long, value_name = "NAME")]
     pub(crate) try_login: Option<String>,
 }
 
-/// Imports everything and prints what was read, taken and refused.
+/// Imports all records and prints a report.
 ///
 /// # Errors
-/// When a source cannot be read, or the node does not answer. What was taken until then stays.
+/// When a source cannot be read, or the node does not respond. Records imported until then are kept.
 pub(crate) async fn run(flags: &GoyinArgs) -> Result<()> {
     let status: StatusResponse = client::get(&flags.admin.data, "/status").await?;
     ensure!(
         status.level >= level::IMPORTS,
-        "the cluster is at feature level {} and imports need {}: start this build on all nodes first",
+        "the cluster is at feature level {}, but imports require {}: upgrade all nodes to this build first",
         status.level,
         level::IMPORTS
     );
@@ -85,7 +84,14 @@ pub(crate) async fn run(flags: &GoyinArgs) -> Result<()> {
 }
 
 fn text(report: &ImportReport) -> String {
-    let header = ["", "read", "taken", "here before", "left out", "why"];
+    let header = [
+        "",
+        "read",
+        "imported",
+        "already present",
+        "skipped",
+        "reason",
+    ];
     let mut rows = vec![header.map(str::to_owned)];
     for tally in &report.tallies {
         let left_out: u64 = tally.refused.values().sum();
@@ -103,12 +109,12 @@ fn text(report: &ImportReport) -> String {
     }
     // Above the table, because there may be thousands.
     let left_out = report.tallies.iter().flat_map(|tally| &tally.left_out);
-    let mut lines: Vec<String> = left_out.map(|it| format!("left out: {it}")).collect();
+    let mut lines: Vec<String> = left_out.map(|it| format!("skipped: {it}")).collect();
     lines.push(table(rows));
     let mut text = lines.join("\n");
     for tally in report.tallies.iter().filter(|tally| tally.late > 0) {
         text.push_str(&format!(
-            "\nnote: {} {} have a later date than in GoYin, because newer ones were here already",
+            "\nnote: {} {} have a later date than in GoYin, because newer ones already existed",
             tally.late, tally.noun
         ));
     }

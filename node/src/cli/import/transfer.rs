@@ -1,6 +1,6 @@
-//! Sends GoYin's records to the node, in an order in which each finds those that it names.
+//! Sends GoYin's records to the node, each after the records that it refers to.
 //!
-//! Every step asks first what the cluster has already. So a second run sends only what is new.
+//! Every step first queries what the cluster already has, so a second run sends only new records.
 use std::io::{IsTerminal as _, stderr};
 use std::path::Path;
 use std::time::Duration;
@@ -22,22 +22,22 @@ use crate::import::goyin::{GoyinData, GoyinUser, GoyinVideo, Ordered};
 use crate::import::report::{ImportReport, ImportTally};
 use crate::import::video_files::VideoFiles;
 
-/// Records in one entry of the log.
+/// Records per log entry.
 const RECORDS: usize = 200;
-/// Users of one request. Each needs a hash, which takes some 50 ms.
+/// Users per request. Each needs a password hash, which takes about 50 ms.
 const USERS: usize = 50;
 const VIDEOS: usize = 16;
-/// Videos that are stored at the same time.
+/// Videos that are uploaded concurrently.
 const VIDEOS_PARALLEL: usize = 4;
 /// How many names are tried for a user whose name is taken.
 const NAMES_MAX: u32 = 100;
-/// The longest name, in characters. Logins refuse much longer ones.
+/// The maximum length of a name, in characters. Login rejects much longer names.
 const NAME_CHARACTERS_MAX: usize = 100;
-/// The first pause after a failure. It doubles each time up to the last one, so that a new leader is found.
+/// The initial retry delay. It doubles up to the maximum, which leaves time for an election.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(16);
 
-/// The way to the cluster.
+/// One run of the import.
 pub(crate) struct Transfer<'a> {
     /// The data directory of the running node.
     pub(crate) node: &'a Path,
@@ -46,10 +46,10 @@ pub(crate) struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    /// Sends everything and returns what became of it.
+    /// Sends all records and returns the report.
     ///
     /// # Errors
-    /// When the node or the source of the videos does not answer for half a minute.
+    /// When the node or the source of the videos is unavailable for half a minute.
     pub(crate) async fn run(&self, mut data: GoyinData) -> Result<ImportReport> {
         let mut report = ImportReport::default();
         let users = self.users(data.users(), &mut report).await?;
@@ -114,7 +114,7 @@ impl Transfer<'_> {
         }
     }
 
-    /// Sends users with their names in GoYin. If a name is taken, its user gets a number behind it: `ann-2`.
+    /// Sends users with their GoYin names. If a name is taken, a number is appended: `ann-2`.
     async fn name_users(
         &self,
         mut users: Vec<(String, OldUser)>,
@@ -193,7 +193,7 @@ impl Transfer<'_> {
         }
     }
 
-    /// Returns the videos whose author is here, so that no file is stored in vain.
+    /// Returns the videos whose author was imported, so that no file is uploaded needlessly.
     async fn with_author(
         &self,
         videos: Vec<GoyinVideo>,
@@ -212,7 +212,7 @@ impl Transfer<'_> {
         Ok(rest)
     }
 
-    /// Stores the video's file. The error inside says why the cluster does not take it.
+    /// Uploads the video's file. The inner error says why the cluster rejected it.
     async fn store(&self, video: GoyinVideo) -> Result<std::result::Result<OldVideo, String>> {
         let mut pause = PAUSE_MIN;
         loop {
@@ -256,13 +256,13 @@ impl Transfer<'_> {
         Ok(new)
     }
 
-    /// Asks which of these old ids the cluster knows.
+    /// Queries which of these old ids were already imported.
     async fn known(&self, noun: OldNoun, old: Vec<u64>) -> Result<Vec<bool>> {
         let request = KnownRequest { noun, old };
         self.ask("/import/known", &request).await
     }
 
-    /// Writes records to the log. A record that is sent twice is taken once.
+    /// Writes records to the log. Sending a record twice has no further effect.
     async fn send(&self, records: &[OldRecord]) -> Result<Vec<ImportResult>> {
         if records.is_empty() {
             return Ok(Vec::new());
@@ -281,19 +281,19 @@ impl Transfer<'_> {
     }
 }
 
-/// Waits after a failure, and returns the next pause. After the longest one, returns the error.
+/// Waits before a retry, and returns the next delay. Returns the error once the delay exceeds the maximum.
 async fn pause_after(error: anyhow::Error, pause: Duration) -> Result<Duration> {
     if pause > PAUSE_MAX {
         return Err(error.context(
-            "the import stopped here. What it took stays: run the same command again, and it goes on",
+            "the import was interrupted. Imported records are kept: run the same command again to resume",
         ));
     }
-    eprintln!("trying again in {} s: {error:#}", pause.as_secs());
+    eprintln!("retrying in {} s: {error:#}", pause.as_secs());
     sleep(pause).await;
     Ok(2 * pause)
 }
 
-/// Returns the name as a login finds it: without spaces at its ends, and not too long.
+/// Returns a name that can be used to log in: trimmed and truncated.
 fn usable_name(name: &str) -> String {
     let name: String = name.trim().chars().take(NAME_CHARACTERS_MAX).collect();
     if is_visible(&name) {
@@ -327,7 +327,7 @@ fn without_accents(name: &str) -> Option<String> {
     (plain != folded).then_some(plain)
 }
 
-/// Prints how far an import is: on a terminal in one line, otherwise now and then in a new one.
+/// Prints progress: on one line on a terminal, and otherwise as a new line every ten seconds.
 struct ImportProgress {
     noun: &'static str,
     total: usize,

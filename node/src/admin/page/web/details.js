@@ -5,7 +5,7 @@ export function Traces({ of: { failed, slowest } }) {
   const isEmpty = failed.length + slowest.length === 0;
   return html`
     <${Section} id="traces" title="Slowest requests" command="yin trace">
-      ${isEmpty && html`<p>No request came in the last ten minutes.</p>`}
+      ${isEmpty && html`<p>No requests in the last ten minutes.</p>`}
       ${failed.length > 0 && html`<h3>Failed</h3><${TraceList} traces=${failed} />`}
       ${slowest.length > 0 && html`
         ${failed.length > 0 && html`<h3>Slowest</h3>`}
@@ -35,7 +35,7 @@ function Trace({ trace }) {
   `;
 }
 
-/** The parts of a request in the order of `yin trace`, with their depths. */
+/** The spans of a request in the order of `yin trace`, with their depths. */
 function parts(spans, depth) {
   return spans.flatMap((span) => [{ span, depth }, ...parts(span.children, depth + 1)]);
 }
@@ -59,8 +59,8 @@ export function Problems({ of: problems }) {
         <table>
           <thead>
             <tr>
-              <th scope="col">What</th>
-              <th scope="col" class="number">Times</th>
+              <th scope="col">Problem</th>
+              <th scope="col" class="number">Count</th>
               <th scope="col" class="number">Latest</th>
             </tr>
           </thead>
@@ -79,18 +79,18 @@ export function Problems({ of: problems }) {
   `;
 }
 
-/** `2026-12-22T07:00Z` as the hour by the clock of the browser. */
+/** `2026-12-22T07:00Z` as an hour in the browser's time zone. */
 function lastHour(hour) {
   return new Date(hour).toLocaleTimeString("en-GB", { hour: "2-digit", minute: "2-digit" });
 }
 
 export function Settings({ settings, history }) {
-  if (!settings || !history) return html`<${Section} id="settings" title="Settings"><p>The node cannot read them now.</p><//>`;
+  if (!settings || !history) return html`<${Section} id="settings" title="Settings"><p>The node cannot read the settings at the moment.</p><//>`;
   const changed = settings.settings.filter((it) => it.cluster_value !== null || Object.keys(it.canaries).length > 0);
   return html`
-    <${Section} id="settings" title="Settings of the cluster" command="yin config list">
+    <${Section} id="settings" title="Cluster settings" command="yin config list">
       ${changed.length === 0
-        ? html`<p>All have their defaults.</p>`
+        ? html`<p>All settings have their default values.</p>`
         : html`<${SettingTable} settings=${changed} />`}
       <details>
         <summary>All ${count(settings.settings.length)} settings</summary>
@@ -99,7 +99,7 @@ export function Settings({ settings, history }) {
       ${history.length > 0 && html`
         <h3>Latest changes</h3>
         <ul class="history">${history.map((change) => html`<${Change} key=${change.revision} change=${change} />`)}</ul>
-        <p>Take the latest one back: <${Command} text="yin config rollback" /></p>
+        <p>Undo the latest change: <${Command} text="yin config rollback" /></p>
       `}
     <//>
   `;
@@ -148,13 +148,13 @@ export function Backups({ of: { place, every_h, keep, latest, restorable, progre
         <dd>
           ${place
             ? `every ${counted(every_h, "hour")} to ${place}; ${keep} are kept`
-            : html`none. One a day: <${Command} text="yin config set backup.to s3://BUCKET/FOLDER" />`}
+            : html`none. To enable daily backups: <${Command} text="yin config set backup.to s3://BUCKET/FOLDER" />`}
         </dd>
         <dt>Last test restore</dt>
         <dd>${latest?.drilled_ms ? agoAtNode(latest.drilled_ms) : "none"}</dd>
-        ${progress.is_running && html`<dt>Now</dt><dd>this node makes one: ${percent} % copied</dd>`}
+        ${progress.is_running && html`<dt>In progress</dt><dd>a backup on this node, ${percent} % copied</dd>`}
       </dl>
-      <p>One more, now: <${Command} text="yin backup" /></p>
+      <p>Create a backup now: <${Command} text="yin backup" /></p>
     <//>
   `;
 }

@@ -1,4 +1,4 @@
-// What needs attention, the nodes, and what clients ask of them.
+// Warnings, nodes, request counts and traffic.
 import { Bars, Command, Section, count, counted, gib, html, now, withCommands } from "./parts.js";
 
 const MINUTE_MS = 60_000;
@@ -11,13 +11,13 @@ const LOGS = "`yin logs --level warn`";
 export function Warnings({ of: { warnings, failures_left, silent } }) {
   const isWell = warnings.length === 0;
   const survives = failures_left > 0
-    ? `Writes go on if ${counted(failures_left, "more voter")} ${failures_left === 1 ? "fails" : "fail"}.`
+    ? `Writes continue if ${counted(failures_left, "more voter")} ${failures_left === 1 ? "fails" : "fail"}.`
     : "If one more voter fails, all writes stop.";
   return html`
     <section id="attention" class=${isWell ? "is-well" : "is-ill"} aria-labelledby="attention-title">
       <h2 id="attention-title" aria-live="polite">
         <span class="sign" aria-hidden="true">${isWell ? "✓" : "!"}</span>
-        ${isWell ? "All is well" : `${counted(warnings.length, "thing")} ${warnings.length === 1 ? "needs" : "need"} attention`}
+        ${isWell ? "Healthy" : `${counted(warnings.length, "problem")} ${warnings.length === 1 ? "needs" : "need"} attention`}
       </h2>
       ${isWell && html`<p>${survives}</p>`}
       ${!isWell && html`
@@ -31,7 +31,7 @@ export function Warnings({ of: { warnings, failures_left, silent } }) {
         </ul>
       `}
       ${silent.length > 0 && html`
-        <p>Node ${silent.join(", ")} did not tell its requests and problems. It is away, or runs an older build.</p>
+        <p>Node ${silent.join(", ")} did not report its requests and problems. It is unreachable, or runs an older build.</p>
       `}
     </section>
   `;
@@ -52,12 +52,12 @@ export function Nodes({ of: { nodes } }) {
             <th scope="col" class="number">Free disk</th>
             <th scope="col" class="number on-wide">Requests</th>
             <th scope="col" class="number on-wide">Errors</th>
-            <th scope="col" class="on-wide">Why</th>
+            <th scope="col" class="on-wide">Reason for role</th>
           </tr>
         </thead>
         ${names.map((zone) => html`
           <tbody key=${zone}>
-            <tr><th scope="rowgroup" colspan="8">${zone ? `Zone ${zone}` : "Without a zone"}</th></tr>
+            <tr><th scope="rowgroup" colspan="8">${zone ? `Zone ${zone}` : "No zone"}</th></tr>
             ${zones.get(zone).map((node) => html`<${Node} key=${node.node} node=${node} />`)}
           </tbody>
         `)}
@@ -103,7 +103,7 @@ export function Requests({ of: { minutes } }) {
   return html`
     <${Section} id="requests" title="Requests and errors" command=${failed > 0 && "yin logs --summary"}>
       <p class="figure">
-        <b>${count(requests)}</b> requests in the last hour${requests > 0 && `, at most ${count(most)} a minute`}
+        <b>${count(requests)}</b> requests in the last hour${requests > 0 && `, peak ${count(most)} per minute`}
       </p>
       ${requests > 0 && html`
         <${Bars} label="Requests by minute" bars=${bars("requests")} unit="request" isNamed=${isNamed} kind="small" />
@@ -112,18 +112,18 @@ export function Requests({ of: { minutes } }) {
       ${failed > 0 && html`
         <${Bars} label="Errors by minute" bars=${bars("failed")} unit="error" isNamed=${isNamed} kind="small errors" />
       `}
-      <p class="note">Errors that the clients caused are not counted.</p>
+      <p class="note">Client errors are not counted.</p>
     <//>
   `;
 }
 
-/** The time by the clock of the browser. */
+/** The time in the browser's time zone. */
 function clock(time) {
   return new Date(time).toLocaleTimeString("en-GB", { hour: "2-digit", minute: "2-digit" });
 }
 
 export function Traffic({ of: traffic }) {
-  if (!traffic) return html`<${Section} id="traffic" title="Feeds"><p>The node cannot read them now.</p><//>`;
+  if (!traffic) return html`<${Section} id="traffic" title="Feeds"><p>The node cannot read the traffic data at the moment.</p><//>`;
   // `15:00` in `2026-12-22T15:00+08:00`
   const bars = traffic.hours.map((hour) => ({ name: hour.start.slice(11, 16), value: hour.feeds }));
   const isWithoutCities = traffic.total > 0 && traffic.unknown === traffic.total;
@@ -136,7 +136,7 @@ export function Traffic({ of: traffic }) {
       `}
       ${traffic.cities.length > 0 && html`<${Cities} of=${traffic} />`}
       ${isWithoutCities && html`
-        <p>No city is known. Give each node city data: <${Command} text="sudo deploy/city-data.sh /var/lib/GeoIP" /></p>
+        <p>No locations are known. Install a GeoIP database on each node: <${Command} text="sudo deploy/city-data.sh /var/lib/GeoIP" /></p>
       `}
     <//>
   `;
@@ -147,7 +147,7 @@ const CITIES_SHOWN = 8;
 function Cities({ of: { cities, total } }) {
   return html`
     <table>
-      <thead><tr><th scope="col">City</th><th scope="col" class="number">Feeds</th><th scope="col" class="number">Part</th></tr></thead>
+      <thead><tr><th scope="col">City</th><th scope="col" class="number">Feeds</th><th scope="col" class="number">Share</th></tr></thead>
       <tbody>
         ${cities.slice(0, CITIES_SHOWN).map((place) => {
           const name = [place.city, place.region, place.country].filter(Boolean).join(", ");

@@ -1,4 +1,4 @@
-// Parts that several sections use, and how they write figures.
+// Shared components and number formatting.
 import htm from "./htm.mjs";
 import { h } from "./preact.mjs";
 
@@ -12,7 +12,7 @@ const SHOWN_MS = 1_500;
 /** How far the node's clock is ahead of the browser's. */
 let aheadMs = 0;
 
-/** Sets it by the header `Date` of an answer, which has whole seconds. */
+/** Sets it from a response's `Date` header, which has a resolution of one second. */
 export function setClock(date) {
   const ahead = Date.parse(date) - Date.now();
   if (Number.isFinite(ahead) && Math.abs(ahead - aheadMs) > 2_000) aheadMs = ahead;
@@ -73,7 +73,7 @@ function copy({ currentTarget: button }) {
   setTimeout(() => delete button.dataset.copied, SHOWN_MS);
 }
 
-/** A chart with a bar for each `{ name, value }`, oldest first. Some names stand below it. */
+/** A chart with a bar for each `{ name, value }`, oldest first. Some bars are labelled. */
 export function Bars({ label, bars, unit, isNamed, kind }) {
   const most = Math.max(...bars.map((bar) => bar.value), 1);
   return html`
