@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # A small image with the binary and no build tools. From the repository's root:
 #
-#   docker build -f deploy/Dockerfile -t yin .
+#   docker build -f deploy/Dockerfile --build-arg YIN_COMMIT="$(git rev-parse HEAD)" -t yin .
 #
 # The cache mounts keep RocksDB and the crates between builds.
 
@@ -12,6 +12,8 @@ RUN apt-get update \
 WORKDIR /src
 COPY . .
 ENV YIN_CACHE=/cache
+# For `yin --version`: the build context has no .git.
+ARG YIN_COMMIT
 SHELL ["/bin/bash", "-o", "pipefail", "-c"]
 RUN --mount=type=cache,target=/cache \
     --mount=type=cache,target=/usr/local/cargo/registry \
