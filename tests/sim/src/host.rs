@@ -8,9 +8,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use api::logins::Tally;
+use api::sweeper::Sweeper;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
+use jobs::sweeps::{BlobSweep, BucketStatus, ExpirySweep};
+use jobs::{Job, Runner};
 use media::worker::CoverWorker;
 use model::id::NodeId;
 use raft::options::Parts;
@@ -19,6 +22,8 @@ use storage::blob::memory::MemoryBlobs;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 use tokio::time::{Instant, advance, sleep_until};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use tower::ServiceExt;
 use transport::memory::address_of;
 use transport::network::{Network, PeerId};
@@ -28,6 +33,8 @@ use super::disk::Disk;
 use super::network::{Net, Plug};
 use super::seams::{InPlace, Seeded};
 use super::shape::Shape;
+
+pub(crate) const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
 
 /// An HTTP answer.
 #[derive(Clone, Debug)]
@@ -248,7 +255,7 @@ impl Host {
     }
 }
 
-/// Starts the replica and the HTTP router of a process.
+/// Starts the replica, the jobs and the HTTP router of a process.
 struct Boot {
     id: u64,
     life: u64,
@@ -282,7 +289,37 @@ impl Boot {
             .map_err(|error| error.to_string())?;
         self.plug.serve(handlers);
         let front = self.front(&replica)?;
+        self.spawn_jobs(&replica);
         Ok(Running { replica, front })
+    }
+
+    /// Starts the production sweeps, with short intervals. They end with the runtime.
+    fn spawn_jobs(&self, replica: &Replica) {
+        let purpose = format!("jobs {} {}", self.id, self.life);
+        let random = Arc::new(Seeded::new(self.ground.seed, &purpose));
+        let jobs: Vec<Box<dyn Job>> = vec![
+            Box::new(ExpirySweep {
+                replica: replica.clone(),
+                random: random.clone(),
+                interval: Duration::from_millis(200),
+                limit: 50,
+            }),
+            Box::new(BlobSweep {
+                sweeper: Sweeper {
+                    cluster: CLUSTER.to_owned(),
+                    replica: replica.clone(),
+                    blobs: Arc::new(self.ground.blobs.clone()),
+                    random,
+                    // No grace period, so that sweeps race with `Publish` commands.
+                    age_min: Duration::ZERO,
+                },
+                interval: Duration::from_secs(1),
+                bucket: watch::channel(BucketStatus::Usable).1,
+                is_shared: watch::Sender::default(),
+            }),
+        ];
+        let runner = Runner::new(replica.clone(), self.clock.clone());
+        runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
     }
 
     fn front(&self, replica: &Replica) -> Result<Front, String> {
@@ -292,7 +329,7 @@ impl Boot {
             ground.shape.api(),
             api::NodeParts {
                 node: NodeId(self.id),
-                cluster: "0123456789abcdef0123456789abcdef".to_owned(),
+                cluster: CLUSTER.to_owned(),
                 replica: replica.clone(),
                 blobs: Arc::new(ground.blobs.clone()),
                 clock: Arc::clone(&self.clock) as Arc<dyn raft::clock::Clock>,

@@ -2,7 +2,7 @@
 //! the root.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
-pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
+pub(crate) const ARROWS: [(&str, &str, &[&str]); 23] = [
     ("model", "storage/model", &[]),
     ("media", "api/media", &[]),
     ("s3", "node/dev-s3", &[]),
@@ -11,6 +11,7 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
     ("gossip", "gossip", &["transport"]),
     ("raft", "raft", &["model", "storage", "transport"]),
     ("api", "api", &["media", "model", "raft", "storage"]),
+    ("jobs", "node/jobs", &["api", "model", "raft", "storage"]),
     (
         "node",
         "node",
@@ -19,6 +20,7 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
             "gossip",
             // For its tests only.
             "harness",
+            "jobs",
             "load",
             "media",
             "model",
@@ -52,6 +54,7 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
             "api",
             "checkers",
             "harness",
+            "jobs",
             "media",
             "model",
             "raft",

@@ -152,10 +152,7 @@ impl Client {
                 18 => self.publish(node).await,
                 19 => self.read_published(node).await,
                 20 => self.claim_name(node).await,
-                21 => {
-                    self.sweep(node).await;
-                    self.change_settings(node).await;
-                }
+                21 => self.change_settings(node).await,
                 22 => self.listen(node).await,
                 _ => self.glance(node).await,
             }

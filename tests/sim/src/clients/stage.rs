@@ -141,7 +141,8 @@ impl Lobby {
     }
 
     async fn publish(&self, rng: &mut Rng, author: &User, number: u64) -> Step<u64> {
-        let operation = self.upload(&format!("video{number}")).await?;
+        // Outside the cluster's folder, so that no sweep can make the setup fail.
+        let operation = self.upload("", &format!("video{number}")).await?;
         let proposal = Proposal {
             actor: Some(token_hash(&author.token)?),
             ..proposal(rng, operation)
@@ -153,8 +154,8 @@ impl Lobby {
     }
 
     /// Stores the bytes of a video in the bucket. Returns the operation that publishes it.
-    pub(crate) async fn upload(&self, title: &str) -> Step<Operation> {
-        let [video, cover] = ["v", "c"].map(|kind| format!("{kind}/{title}"));
+    pub(crate) async fn upload(&self, folder: &str, title: &str) -> Step<Operation> {
+        let [video, cover] = ["v", "c"].map(|kind| format!("{folder}{kind}/{title}"));
         for key in [&video, &cover] {
             let body = Bytes::from(key.clone());
             let put = self.blobs.put(key, "video/mp4", body).await;

@@ -1,17 +1,17 @@
-//! Videos: first the bytes, then the record in the log; and sweeps.
+//! Videos: first the bytes, then the record in the log.
 use std::time::Duration;
 
 use checkers::history::Action;
 use http::Method;
-use model::command::{Operation, Reply as Replied};
+use model::command::Reply as Replied;
 use model::error::Rejection;
-use model::sweep::Sweep;
 use raft::interface::{Error, Proposal, Written};
 use serde_json::Value;
 
 use super::super::invariants::clocks;
 use super::stage::{proposal, token_hash};
 use super::{Client, Fresh, Reply, column};
+use crate::host::CLUSTER;
 
 fn key_of(author: u64) -> String {
     format!("videos/{author}")
@@ -21,9 +21,10 @@ impl Client {
     /// Like the router, but without a temporary file.
     pub(super) async fn publish(&mut self, node: u64) {
         let title = self.text();
-        let (Ok(operation), Ok(actor)) =
-            (self.lobby.upload(&title).await, token_hash(&self.me.token))
-        else {
+        let (Ok(operation), Ok(actor)) = (
+            self.lobby.upload(&format!("{CLUSTER}/"), &title).await,
+            token_hash(&self.me.token),
+        ) else {
             return;
         };
         let proposal = Proposal {
@@ -103,13 +104,5 @@ impl Client {
             // The video belongs to another author.
             None => self.lobby.record.fail(counting),
         }
-    }
-
-    /// Proposes a sweep, as the leader does now and then.
-    pub(super) async fn sweep(&mut self, node: u64) {
-        let sweep = Operation::Sweep(Sweep { limit: 50 });
-        let proposal = proposal(&mut self.rng, sweep);
-        // The next sweep comes soon.
-        drop(self.propose(node, proposal).await);
     }
 }
