@@ -5,27 +5,40 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use model::command::{Operation, Reply};
 use model::id::NodeId;
 use model::token::TokenHash;
 use storage::breaker::CircuitBreaker;
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use transport::network::Handlers;
 
 use crate::core::{Core, Running};
-use crate::entry_times::EntryStep;
-use crate::interface::{Applied, Consistency, Error, Proposal, Reading, Status, Written};
+use crate::gauges;
+use crate::interface::{Consistency, Error, Proposal, Reading, Status, Written};
+use crate::leader_breaker;
 use crate::leader_breaker::Asker;
-use crate::member_survey::Survey;
+use crate::members::health;
+use crate::members::heartbeat;
+use crate::members::member_survey::Survey;
+use crate::members::membership;
 use crate::message::Admin;
 use crate::options::{Options, Parts};
-use crate::position::{Invalid, Position};
-use crate::session_lease;
-use crate::starts::Starts;
-use crate::{
-    gauges, health, heartbeat, leader_breaker, membership, proposer, read, read_index, server,
-    snapshot_schedule, starts, status, supervisor, write, write_batcher,
-};
+use crate::read;
+use crate::read::position::{Invalid, Position};
+use crate::read::read_index;
+use crate::read::session_lease;
+use crate::recovery::stale_copy;
+use crate::recovery::stale_copy::Starts;
+use crate::recovery::supervisor;
+use crate::server;
+use crate::status;
+use crate::store::snapshot_schedule;
+use crate::subscriber::Subscriber;
+use crate::time::entry_times::EntryStep;
+use crate::write;
+use crate::write::batcher;
+use crate::write::proposer;
 
 /// The handle on this node's replica. Clones share it; when the last is dropped, it stops.
 #[derive(Clone)]
@@ -86,7 +99,7 @@ impl Replica {
             tokio::spawn(supervisor::recover(Arc::clone(&core), raft.clone())),
             tokio::spawn(supervisor::supervise(Arc::clone(&core), raft, shutdown)),
             tokio::spawn(proposer::run(Arc::clone(&core), proposed)),
-            tokio::spawn(write_batcher::run(Arc::clone(&core), forwarded)),
+            tokio::spawn(batcher::run(Arc::clone(&core), forwarded)),
             tokio::spawn(read_index::run(Arc::clone(&core), reading)),
             tokio::spawn(session_lease::leader::run(Arc::clone(&core))),
             tokio::spawn(session_lease::member::run(Arc::clone(&core), asked)),
@@ -94,7 +107,7 @@ impl Replica {
             tokio::spawn(health::run(Arc::clone(&core))),
             tokio::spawn(heartbeat::run(Arc::clone(&core))),
             tokio::spawn(snapshot_schedule::run(Arc::clone(&core))),
-            tokio::spawn(starts::tell_all(Arc::clone(&core))),
+            tokio::spawn(stale_copy::tell_all(Arc::clone(&core))),
         ];
         let tasks = Mutex::new(tasks);
         let shared = Arc::new(SharedReplica { core, tasks });
@@ -149,6 +162,21 @@ impl Replica {
         let core = &self.shared.core;
         let writing = write::write(core, proposal, within);
         leader_breaker::ask(core, self.asker, writing).await
+    }
+
+    /// Like [`Replica::write`], for an operation of the node itself: it has no actor, and gets a new request
+    /// id.
+    ///
+    /// # Errors
+    /// As [`Replica::write`].
+    pub async fn propose(&self, operation: Operation, within: Duration) -> Result<Reply, Error> {
+        let proposal = Proposal {
+            request: self.shared.core.next_request(),
+            issued: None,
+            actor: None,
+            operation,
+        };
+        Ok(self.write(proposal, within).await?.reply)
     }
 
     /// Returns a view that is as fresh as `consistency` asks for, or an error; never an older view.
@@ -231,9 +259,15 @@ impl Replica {
         self.shared.core.status.subscribe()
     }
 
-    /// Returns the events from now on, in log order. The queue is bounded: a listener that lags gets an
-    /// error, and must then drop what it derived from events.
-    pub fn events(&self) -> broadcast::Receiver<Arc<Applied>> {
+    /// Returns a stream of this node's changes, for maintaining derived data.
+    #[must_use]
+    pub fn subscribe(&self) -> Subscriber {
+        Subscriber::new(&self.shared.core)
+    }
+
+    /// Returns the raw commits, in which consecutive snapshots are not merged into one rebuild.
+    #[cfg(test)]
+    pub(crate) fn commits(&self) -> tokio::sync::broadcast::Receiver<crate::subscriber::Applied> {
         self.shared.core.applied.events.subscribe()
     }
 

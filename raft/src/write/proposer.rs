@@ -1,0 +1,433 @@
+//! Turns the writes that wait at the leader into log entries.
+//!
+//! When the log is ready for another entry, all waiting writes go into it. So under load an entry carries
+//! many commands, and a single write is proposed at once. A few entries are under way at the same time: the
+//! next batch need not wait for the last one's sync.
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::join;
+use futures_util::stream::FuturesUnordered;
+use model::apply::REPEAT_HORIZON_MS;
+use model::command::{Command, Operation, Reply, RequestId};
+use model::level;
+use model::time::{self, Timestamp};
+use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use crate::codec::SequenceBuilder;
+use crate::core::{Core, yield_to_others};
+use crate::interface::Error;
+use crate::message::{Write, WriteOutcome};
+use crate::queued::{Missing, OutcomeReceiver, QueuedWrite, Why, queued_write};
+use crate::read::session_lease::SessionKey;
+use crate::read::session_lease::leader::take_back;
+use crate::recovery::cancel_safety::uncancelled;
+use crate::status;
+use crate::time::entry_times::EntryMoment;
+use crate::types::{CommandBatch, Types};
+
+/// If log time is this far behind the leader's stamps, the cluster was asleep; in milliseconds.
+const SLEEP_MS_MIN: u64 = REPEAT_HORIZON_MS / 2;
+
+/// Proposes `write` of a client of this node, if this node leads. Waits at most `within` for its outcome.
+pub(crate) async fn propose(core: &Core, write: Write, within: Duration) -> WriteOutcome {
+    core.write_origins.note(core.me(), 1);
+    let outcomes = propose_all(core, core.me(), vec![write], within).await;
+    let mut outcomes = outcomes.into_iter();
+    outcomes.next().expect("each write has an outcome")
+}
+
+/// Like [`propose`], for writes that came together from clients of `node`. The outcomes are in the same
+/// order.
+pub(crate) async fn propose_all(
+    core: &Core,
+    node: u64,
+    writes: Vec<Write>,
+    within: Duration,
+) -> Vec<WriteOutcome> {
+    let deadline = Instant::now() + within;
+    let sessions = SessionKey::sorted(writes.iter().filter_map(|write| write.actor));
+    // All enter the queue before the first outcome is awaited, so that they share an entry.
+    let entered: Vec<_> = writes.into_iter().map(|it| enqueue(core, it)).collect();
+    if !entered.iter().any(ControlFlow::is_continue) {
+        return wait_for_each(core, entered, deadline).await;
+    }
+    // Other nodes begin to give up these sessions while the writes are committed.
+    let (mut outcomes, _) = join(
+        wait_for_each(core, entered, deadline),
+        take_back(core, node, &sessions, deadline),
+    )
+    .await;
+    let is_done = |outcome: &WriteOutcome| matches!(outcome, WriteOutcome::Done { .. });
+    // Again, because a node may have got one of them in between, without the writes.
+    if outcomes.iter().any(is_done) && !take_back(core, node, &sessions, deadline).await {
+        let why = "it is committed, but another node may still show the client an older state";
+        for outcome in outcomes.iter_mut().filter(|outcome| is_done(outcome)) {
+            *outcome = WriteOutcome::Unknown {
+                why: why.to_owned(),
+            };
+        }
+    }
+    outcomes
+}
+
+async fn wait_for_each(
+    core: &Core,
+    entered: Vec<ControlFlow<WriteOutcome, OutcomeReceiver>>,
+    deadline: Instant,
+) -> Vec<WriteOutcome> {
+    let mut outcomes = Vec::with_capacity(entered.len());
+    for entered in entered {
+        outcomes.push(match entered {
+            ControlFlow::Continue(receiver) => wait_for_outcome(core, receiver, deadline).await,
+            ControlFlow::Break(no) => no,
+        });
+    }
+    outcomes
+}
+
+fn enqueue(core: &Core, write: Write) -> ControlFlow<WriteOutcome, OutcomeReceiver> {
+    check(core)?;
+    check_level(core, write.operation.level())?;
+    let (queued, receiver) = queued_write(write);
+    match core.proposals.try_send(queued) {
+        Ok(()) => ControlFlow::Continue(receiver),
+        Err(mpsc::error::TrySendError::Full(_)) => {
+            metrics::counter!("yin_raft_writes_refused_total", "why" => "queue").increment(1);
+            ControlFlow::Break(core.refused("too many writes wait at the leader"))
+        }
+        Err(mpsc::error::TrySendError::Closed(_)) => {
+            ControlFlow::Break(core.refused("this replica is stopping"))
+        }
+    }
+}
+
+/// Waits for the outcome of a queued write. If there is none in time, the proposer may or may not have taken
+/// the write: [`Missing`] tells the two apart.
+async fn wait_for_outcome(
+    core: &Core,
+    receiver: OutcomeReceiver,
+    deadline: Instant,
+) -> WriteOutcome {
+    let missing = match receiver.outcome(deadline).await {
+        Ok(outcome) => return outcome,
+        Err(missing) => missing,
+    };
+    let unknown = |why: &str| WriteOutcome::Unknown {
+        why: why.to_owned(),
+    };
+    match missing {
+        Missing::Untaken(Why::Stopped) => core.refused("this replica is stopping"),
+        Missing::Untaken(Why::Late) => core.refused("the leader did not get to it in time"),
+        Missing::Taken(Why::Stopped) => unknown("the replica stopped while it waited for a quorum"),
+        Missing::Taken(Why::Late) => unknown("a quorum did not take it in time"),
+    }
+}
+
+/// Is there a reason not to propose anything?
+fn check(core: &Core) -> ControlFlow<WriteOutcome> {
+    let leader = core.leader().leader;
+    if leader != Some(core.me()) {
+        return ControlFlow::Break(WriteOutcome::NotLeader { leader });
+    }
+    if core.is_disk_low() {
+        return ControlFlow::Break(core.refused("the disk is nearly full on the leader"));
+    }
+    if core.is_quorum_low.load(Ordering::Relaxed) {
+        let why = "the disk is nearly full on a majority of the voters";
+        return ControlFlow::Break(core.refused(why));
+    }
+    ControlFlow::Continue(())
+}
+
+/// Keeps a command out of the log while some members may not know it.
+fn check_level(core: &Core, needed: u32) -> ControlFlow<WriteOutcome> {
+    if needed == 0 {
+        return ControlFlow::Continue(());
+    }
+    let why = match core.level() {
+        Ok(level) if level >= needed => return ControlFlow::Continue(()),
+        Ok(level) => format!(
+            "this needs feature level {needed} and the cluster is at {level}: `yin status` says \
+             which nodes have to be upgraded"
+        ),
+        Err(error) => error.to_string(),
+    };
+    ControlFlow::Break(core.refused(&why))
+}
+
+/// Runs until the replica stops.
+pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>) {
+    let mut stopping = core.stopping.subscribe();
+    let mut in_flight = FuturesUnordered::new();
+    // The first write of a new leader that has not compared clocks yet. Others wait in the queue.
+    let mut held = None;
+    // The stamp of the last entry.
+    let mut last = Timestamp(0);
+    loop {
+        let has_place = in_flight.len() < core.options.limits.entries_in_flight_max;
+        let first = tokio::select! {
+            biased;
+            _ = stopping.wait_for(|is_stopping| *is_stopping) => return,
+            Some(()) = in_flight.next(), if !in_flight.is_empty() => continue,
+            () = core.stamps.opened(core.heartbeat()), if held.is_some() => held.take(),
+            first = queue.recv(), if has_place && held.is_none() => first,
+        };
+        let Some(first) = first else { return };
+        yield_to_others().await;
+        let stamped = match stamp(&core) {
+            Ok(Some(stamp)) if stamp.0.saturating_sub(last.0) > SLEEP_MS_MIN => {
+                catch_up_log_time(&core, stamp).await.map(|()| Some(stamp))
+            }
+            stamped => stamped,
+        };
+        match stamped {
+            Ok(Some(stamp)) => {
+                last = stamp;
+                if let Some(entry) = gather(&core, stamp, first, &mut queue) {
+                    in_flight.push(entry.propose(&core));
+                }
+            }
+            Ok(None) => held = Some(first),
+            // A caller that gave up has already returned the same error.
+            Err(no) => {
+                if let Some((_, answer)) = first.take() {
+                    drop(answer.send(no));
+                }
+            }
+        }
+    }
+}
+
+/// Proposes a command of the leader itself, ahead of all waiting writes.
+pub(crate) async fn command(
+    core: &Core,
+    operation: Operation,
+    stamp: Timestamp,
+    issued: Timestamp,
+) -> WriteOutcome {
+    if let ControlFlow::Break(no) = check(core) {
+        return no;
+    }
+    let Ok(raft) = core.raft() else {
+        return WriteOutcome::NotLeader { leader: None };
+    };
+    let mut builder = SequenceBuilder::new();
+    builder.push(&Command {
+        request: own_request(core),
+        issued,
+        stamp,
+        actor: None,
+        operation,
+    });
+    let batch = CommandBatch(builder.finish());
+    let asked = raft.clone();
+    let writing = async move { asked.client_write(batch).await };
+    let unknown = |why: &str| WriteOutcome::Unknown {
+        why: why.to_owned(),
+    };
+    match tokio::time::timeout(core.election() * 4, uncancelled(&raft, writing)).await {
+        Ok(Ok(written)) => match written.data.0.into_iter().next() {
+            Some(reply) => WriteOutcome::Done {
+                reply,
+                index: written.log_id.index(),
+            },
+            None => unknown("it was committed without a reply"),
+        },
+        Ok(Err(error)) => not_written(error),
+        Err(_) => unknown("a quorum did not take it in time"),
+    }
+}
+
+/// Returns a new request id. A term has only one leader, which numbers its commands. The ids of clients are
+/// 16 random bytes, and do not start like a small number.
+fn own_request(core: &Core) -> RequestId {
+    let number = core.own_requests.fetch_add(1, Ordering::Relaxed);
+    let (term, number) = (core.leader().term.to_be_bytes(), number.to_be_bytes());
+    let mut request = [0; 16];
+    request[..8].copy_from_slice(&term);
+    request[8..].copy_from_slice(&number);
+    RequestId(request)
+}
+
+/// The commands of one entry, and where their outcomes go.
+struct NextEntry {
+    batch: CommandBatch,
+    answers: Vec<oneshot::Sender<WriteOutcome>>,
+    /// How long the oldest of them was in the queue.
+    waited: Duration,
+}
+
+/// Returns one stamp for a whole entry, since the log gives the order of its commands. Returns `None` until
+/// this leader has compared clocks, and has applied what was committed before it started.
+fn stamp(core: &Core) -> Result<Option<Timestamp>, WriteOutcome> {
+    let leadership = core.leader();
+    if leadership.leader != Some(core.me()) {
+        let leader = leadership.leader;
+        return Err(WriteOutcome::NotLeader { leader });
+    }
+    if !*core.is_recovered.borrow() {
+        return Ok(None);
+    }
+    let stamp = core
+        .stamps
+        .stamp(leadership.term, &*core.clock, || core.log_time());
+    stamp.map_err(|error| core.refused(&error.to_string()))
+}
+
+/// At level 0, moves log time to `stamp` if it is far behind, for example after all machines slept for hours.
+///
+/// Otherwise the next write is refused, because it carries the log time from before the sleep. A refused
+/// write does not move log time, so its retries would be refused too, until the leader's next sweep. From
+/// level 1 on, request time follows in small steps, and no write is refused for that.
+///
+/// # Errors
+/// When log time did not move. Then no write may follow: its entry node has to send it again.
+async fn catch_up_log_time(core: &Core, stamp: Timestamp) -> Result<(), WriteOutcome> {
+    let sleeping_level = || -> Result<Option<u32>, Error> {
+        let (log_time, level) = (core.log_time()?, core.level()?);
+        let slept = log_time.0 > 0 && stamp.0.saturating_sub(log_time.0) > SLEEP_MS_MIN;
+        Ok(Some(level).filter(|level| slept && *level < level::CLOCKS))
+    };
+    // The entry that follows fails on an unreadable state too, and reports it.
+    let Ok(Some(level)) = sleeping_level() else {
+        return Ok(());
+    };
+    let operation = time::advance(level, stamp, false);
+    match command(core, operation, stamp, stamp).await {
+        WriteOutcome::Done { .. } => Ok(()),
+        outcome => {
+            tracing::warn!(
+                ?outcome,
+                "log time did not move after a long sleep; trying again"
+            );
+            Err(WriteOutcome::NotLeader { leader: None })
+        }
+    }
+}
+
+/// Puts the waiting writes into one entry, up to its limits.
+fn gather(
+    core: &Core,
+    stamp: Timestamp,
+    first: QueuedWrite,
+    queue: &mut mpsc::Receiver<QueuedWrite>,
+) -> Option<NextEntry> {
+    let limits = &core.options.limits;
+    // It has waited longest of all.
+    let waited = first.waited();
+    let mut builder = SequenceBuilder::new();
+    let mut answers = Vec::new();
+    let mut next = Some(first);
+    while let Some(queued) = next {
+        // `None` if the caller has given up, here or at the node that forwarded the write.
+        if let Some((write, answer)) = queued.take() {
+            let Write {
+                request,
+                issued,
+                actor,
+                operation,
+            } = write;
+            builder.push(&Command {
+                request,
+                issued,
+                stamp,
+                actor,
+                operation,
+            });
+            answers.push(answer);
+        }
+        let has_room =
+            answers.len() < limits.entry_commands_max && builder.len() < limits.entry_bytes_max;
+        next = if has_room {
+            queue.try_recv().ok()
+        } else {
+            None
+        };
+    }
+    if answers.is_empty() {
+        return None;
+    }
+    metrics::histogram!("yin_raft_entry_commands").record(as_f64(answers.len()));
+    metrics::histogram!("yin_raft_write_wait_seconds").record(waited);
+    Some(NextEntry {
+        batch: CommandBatch(builder.finish()),
+        answers,
+        waited,
+    })
+}
+
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "a count of at most a few thousand, for a graph"
+)]
+fn as_f64(count: usize) -> f64 {
+    count as f64
+}
+
+impl NextEntry {
+    async fn propose(self, core: &Core) {
+        let raft = match core.raft() {
+            Ok(raft) => raft,
+            Err(Error::Stopped { why }) => return self.answer_all(&core.refused(&why)),
+            Err(_) => return self.answer_all(&WriteOutcome::NotLeader { leader: None }),
+        };
+        status::check_disk(core);
+        if let ControlFlow::Break(no) = check(core) {
+            return self.answer_all(&no);
+        }
+        let begun = Instant::now();
+        match raft.client_write(self.batch.clone()).await {
+            Ok(written) => {
+                metrics::histogram!("yin_raft_commit_seconds").record(begun.elapsed());
+                let id = written.log_id;
+                let queued = begun.checked_sub(self.waited).unwrap_or(begun);
+                let times = &core.applied.times;
+                times.note_at(id.index(), EntryMoment::Queued, queued);
+                times.note_at(id.index(), EntryMoment::Proposed, begun);
+                times.note_at(id.index(), EntryMoment::Committed, Instant::now());
+                // Before the writes are acknowledged, the leases of earlier leaders must be over.
+                core.sessions.lead(id.committed_leader_id().term);
+                self.answer_each(id.index(), written.data.0);
+            }
+            Err(error) => {
+                metrics::counter!("yin_raft_proposals_failed_total").increment(1);
+                self.answer_all(&not_written(error));
+            }
+        }
+    }
+
+    fn answer_each(self, index: u64, replies: Vec<Reply>) {
+        for (answer, reply) in self.answers.into_iter().zip(replies) {
+            // Fails if the caller has given up.
+            let _ = answer.send(WriteOutcome::Done { reply, index });
+        }
+    }
+
+    fn answer_all(self, outcome: &WriteOutcome) {
+        for answer in self.answers {
+            let _ = answer.send(outcome.clone());
+        }
+    }
+}
+
+fn not_written(error: RaftError<Types, ClientWriteError<Types>>) -> WriteOutcome {
+    match error {
+        // Refused before it reached the log.
+        RaftError::APIError(ClientWriteError::ForwardToLeader(ForwardToLeader {
+            leader_id,
+            ..
+        })) => WriteOutcome::NotLeader { leader: leader_id },
+        RaftError::APIError(error) => WriteOutcome::Unknown {
+            why: error.to_string(),
+        },
+        RaftError::Fatal(fatal) => WriteOutcome::Unknown {
+            why: fatal.to_string(),
+        },
+    }
+}
