@@ -10,6 +10,7 @@ mod membership;
 mod random;
 mod serve;
 mod telemetry;
+mod version;
 
 use std::io::IsTerminal as _;
 use std::os::unix::process::CommandExt as _;

@@ -102,10 +102,35 @@ impl Spec {
         self
     }
 
+    /// Returns a job whose unit of work is one call of `work`, for jobs that need no other method of [`Job`].
+    pub fn run<F>(self, work: impl FnMut() -> F + Send + 'static) -> Box<dyn Job>
+    where
+        F: Future<Output = Result<()>> + Send,
+    {
+        Box::new(FnJob(self, work))
+    }
+
     /// Returns the delay after `failures` (at least 1) consecutive failures.
     pub(crate) fn retry_delay(&self, failures: u32) -> Duration {
         let factor = 2_u32.saturating_pow(failures - 1);
         let delay = self.first_retry.saturating_mul(factor);
         delay.min(self.interval.unwrap_or(RETRY_MAX))
+    }
+}
+
+struct FnJob<W>(Spec, W);
+
+#[async_trait]
+impl<W, F> Job for FnJob<W>
+where
+    W: FnMut() -> F + Send + 'static,
+    F: Future<Output = Result<()>> + Send,
+{
+    fn spec(&self) -> Spec {
+        self.0
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        (self.1)().await.map(|()| Progress::Done)
     }
 }

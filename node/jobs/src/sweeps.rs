@@ -1,15 +1,12 @@
 //! The leader's cleanup jobs: expired records in the state, and orphaned blobs in the bucket.
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use api::seam::Random;
 use api::sweeper::{self, Sweeper};
 use async_trait::async_trait;
-use model::command::{Operation, Reply, RequestId};
+use model::command::{Operation, Reply};
 use model::level;
 use model::sweep::Sweep;
-use raft::interface::Proposal;
 use raft::replica::Replica;
 use tokio::sync::watch;
 
@@ -20,7 +17,6 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Deletes records that have expired by cluster time, such as tokens and deduplication records.
 pub struct ExpirySweep {
     pub replica: Replica,
-    pub random: Arc<dyn Random>,
     pub interval: Duration,
     /// The most records that one command deletes. Other writes wait while it is applied.
     pub limit: u32,
@@ -33,16 +29,9 @@ impl Job for ExpirySweep {
     }
 
     async fn work(&mut self) -> Result<Progress> {
-        let mut request = RequestId([0; 16]);
-        self.random.fill_id(&mut request.0);
-        let proposal = Proposal {
-            request,
-            issued: None,
-            actor: None,
-            operation: Operation::Sweep(Sweep { limit: self.limit }),
-        };
-        let written = self.replica.write(proposal, WRITE_TIMEOUT).await;
-        Ok(match written.context("proposing the sweep")?.reply {
+        let sweep = Operation::Sweep(Sweep { limit: self.limit });
+        let reply = self.replica.propose(sweep, WRITE_TIMEOUT).await;
+        Ok(match reply.context("proposing the sweep")? {
             Reply::Swept { removed } if removed >= u64::from(self.limit) => Progress::More,
             _ => Progress::Done,
         })

@@ -12,6 +12,7 @@ pub(crate) mod drain;
 pub(crate) mod gauges;
 pub(crate) mod health;
 pub(crate) mod imports;
+pub(crate) mod jobs;
 pub(crate) mod limits;
 pub(crate) mod logs;
 pub(crate) mod page;

@@ -66,6 +66,7 @@ pub(crate) struct AdminContext {
     pub(crate) observer: Observer,
     pub(crate) settings: ClusterSettings,
     pub(crate) backups: Backups,
+    pub(crate) jobs: jobs::Runner,
     /// Set when the node has to end: how long load balancers have to notice.
     pub(crate) leave: watch::Sender<Option<drain::Departure>>,
     /// Why the cluster does not accept this node at its address.
@@ -322,6 +323,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/clock", get(clocks::show).post(clocks::accept))
         .route("/logs", post(logs::show))
         .route("/log-level", get(logs::level).post(logs::set_level))
+        .route("/jobs", get(super::jobs::list))
         .route("/trace", get(traces::show))
         .merge(imports::routes())
         .layer(middleware::from_fn_with_state(stop.clone(), end_with_node))

@@ -186,6 +186,7 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     }));
     warnings.extend(warnings_of_damage(admin));
     warnings.extend(blobs::warnings(admin));
+    warnings.extend(super::jobs::warnings(&admin.jobs.statuses()));
     warnings.extend(admin.https.iter().flat_map(api::Https::warnings));
     warnings
 }

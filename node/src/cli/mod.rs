@@ -11,6 +11,7 @@ mod dev;
 mod drain;
 mod import;
 mod init;
+mod jobs;
 mod limits;
 mod log_level;
 mod logs;
@@ -42,7 +43,7 @@ use crate::serve::node::{self, ExitReason};
 
 /// A short-video social backend in one binary.
 #[derive(Debug, Parser)]
-#[command(name = "yin", version, propagate_version = true)]
+#[command(name = "yin", version = crate::version::VERSION.as_str(), propagate_version = true)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: CliCommand,
@@ -62,6 +63,8 @@ pub(crate) enum CliCommand {
     Status(status::StatusArgs),
     /// Lists the members as this node sees them.
     Members(AdminArgs),
+    /// Lists the background jobs of this node, with their last success and last error.
+    Jobs(AdminArgs),
     /// Shows what all nodes logged, by time.
     Logs(logs::LogsArgs),
     /// Shows or changes what this node logs, until it ends.
@@ -144,6 +147,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Tokens(flags) => tokens::run(&flags).await?,
         CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
         CliCommand::Members(flags) => members::run(&flags).await?,
+        CliCommand::Jobs(flags) => jobs::run(&flags).await?,
         CliCommand::Logs(flags) => logs::run(&flags).await?,
         CliCommand::LogLevel(flags) => log_level::run(&flags).await?,
         CliCommand::Trace(flags) => trace::run(&flags).await?,

@@ -9,12 +9,15 @@ mod advice;
 mod keys;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use api::seam::SystemRandom;
 use api::sweeper::Sweeper;
+use async_trait::async_trait;
+use futures_util::future::BoxFuture;
+use jobs::sweeps::{BlobSweep, BucketStatus};
+use jobs::{Job, Progress, Spec};
 use raft::replica::Replica;
 use storage::blob::Blobs;
 use storage::blob::bucket::S3Bucket;
@@ -24,14 +27,10 @@ use storage::blob::problem::Problem;
 use storage::blob::unusable::UnusableBucket;
 use storage::breaker::CircuitBreaker;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use crate::config::settings::S3Config;
 use crate::random;
 
-/// Pause after a failed check. It doubles up to the maximum.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Shortest time between a successful check and the next one.
 const REST: Duration = Duration::from_secs(5);
 /// Longest time for a request with all its attempts.
@@ -42,15 +41,6 @@ const LAST_CHECK: Duration = Duration::from_secs(2);
 /// How often the leader looks for orphaned blobs.
 pub(crate) const SWEEP_BLOBS_EVERY: Duration = Duration::from_secs(600);
 
-/// What is known about the bucket.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum BucketStatus {
-    NotChecked,
-    Usable,
-    /// The problem and the setting to change, in one line.
-    Unusable(String),
-}
-
 /// The bucket from the settings.
 #[derive(Clone)]
 pub(crate) struct MonitoredBucket {
@@ -60,7 +50,7 @@ pub(crate) struct MonitoredBucket {
     s3: S3Config,
     status: Arc<watch::Sender<BucketStatus>>,
     /// Whether the last sweep found another cluster's mark.
-    is_shared: Arc<AtomicBool>,
+    is_shared: watch::Sender<bool>,
 }
 
 impl MonitoredBucket {
@@ -74,7 +64,7 @@ impl MonitoredBucket {
             bucket,
             s3: s3.clone(),
             status: Arc::new(watch::Sender::new(status)),
-            is_shared: Arc::default(),
+            is_shared: watch::Sender::default(),
         };
         let bucket = match build(s3) {
             Ok(bucket) => bucket,
@@ -130,61 +120,31 @@ impl MonitoredBucket {
     /// Returns whether another cluster uses this bucket, one that was started from a copy of this cluster's
     /// data. Only the leader knows this.
     pub(crate) fn is_shared(&self) -> bool {
-        self.is_shared.load(Ordering::Relaxed)
+        *self.is_shared.borrow()
     }
 
     pub(crate) fn set_shared(&self, is_shared: bool) {
-        self.is_shared.store(is_shared, Ordering::Relaxed);
+        self.is_shared.send_replace(is_shared);
     }
 
-    /// Waits until the bucket works.
-    pub(crate) async fn usable(&self) {
-        let mut status = self.status.subscribe();
-        let usable = status.wait_for(|status| *status == BucketStatus::Usable);
-        usable.await.expect("the sender is in self");
+    /// Returns the job that deletes orphaned blobs.
+    pub(crate) fn sweep_job(&self, sweeper: Sweeper) -> Box<dyn Job> {
+        Box::new(BlobSweep {
+            sweeper,
+            interval: SWEEP_BLOBS_EVERY,
+            bucket: self.status.subscribe(),
+            is_shared: self.is_shared.clone(),
+        })
     }
 
-    /// Checks the bucket until it works. Later, checks it again whenever requests to it fail.
-    pub(crate) async fn keep_checking(self, stop: CancellationToken) {
-        let Some(bucket) = &self.bucket else {
-            return;
-        };
-        let mut pause = match &*self.status.borrow() {
-            BucketStatus::NotChecked => Duration::ZERO,
-            BucketStatus::Usable | BucketStatus::Unusable(_) => PAUSE_MIN,
-        };
-        loop {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                () = self.wait(bucket, pause) => {}
-            }
-            let checking = check(bucket);
-            tokio::pin!(checking);
-            let checked = tokio::select! {
-                () = stop.cancelled() => {
-                    // The result is useless now, but the check has to delete its test object.
-                    drop(tokio::time::timeout(LAST_CHECK, checking).await);
-                    return;
-                }
-                checked = &mut checking => checked,
-            };
-            pause = match checked {
-                Ok(()) => PAUSE_MIN,
-                Err(_) => (pause * 2).clamp(PAUSE_MIN, PAUSE_MAX),
-            };
-            self.store_result(checked);
-        }
-    }
-
-    /// Waits until the next check is due.
-    async fn wait(&self, bucket: &S3Bucket, pause: Duration) {
-        let is_usable = *self.status.borrow() == BucketStatus::Usable;
-        if is_usable {
-            tokio::time::sleep(REST).await;
-            bucket.failed().await;
-        } else {
-            tokio::time::sleep(pause).await;
-        }
+    /// Returns the job that checks the bucket; `None` if the settings are invalid.
+    pub(crate) fn check_job(&self) -> Option<Box<dyn Job>> {
+        Some(Box::new(CheckBucket {
+            monitored: self.clone(),
+            bucket: self.bucket.clone()?,
+            is_due: *self.status.borrow() != BucketStatus::Usable,
+            running: None,
+        }))
     }
 
     /// Sets the bucket's status from the result of a check, and logs the status if it changed.
@@ -206,6 +166,53 @@ impl MonitoredBucket {
             }
         }
         self.status.send_replace(status);
+    }
+}
+
+/// Checks the bucket until it works, and again whenever a request to it fails.
+struct CheckBucket {
+    monitored: MonitoredBucket,
+    bucket: S3Bucket,
+    is_due: bool,
+    /// Outlives a cancelled run, because a check must delete its test object.
+    running: Option<BoxFuture<'static, Result<(), Problem>>>,
+}
+
+#[async_trait]
+impl Job for CheckBucket {
+    fn spec(&self) -> Spec {
+        Spec::every_node("check-bucket")
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        if self.is_due {
+            let bucket = self.bucket.clone();
+            let running = Box::pin(async move { check(&bucket).await });
+            let checked = self.running.insert(running).await;
+            self.running = None;
+            self.is_due = checked.is_err();
+            self.monitored.store_result(checked);
+        }
+        // `store_result` logs the details, and `yin status` shows them.
+        ensure!(!self.is_due, "the bucket is unusable");
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        if self.is_due {
+            // The runner's retry delay applies.
+            return std::future::pending().await;
+        }
+        tokio::time::sleep(REST).await;
+        self.bucket.failed().await;
+        self.is_due = true;
+    }
+
+    async fn finish(&mut self) {
+        if let Some(running) = self.running.take() {
+            // The result no longer matters.
+            drop(tokio::time::timeout(LAST_CHECK, running).await);
+        }
     }
 }
 

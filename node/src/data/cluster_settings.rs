@@ -5,16 +5,17 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use api::words::WordReview;
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
+use jobs::{Job, Progress, Spec};
 use model::id::NodeId;
 use model::setting;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
-use tokio::time::{MissedTickBehavior, timeout};
-use tokio_util::sync::CancellationToken;
+use tokio::time::timeout;
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
@@ -119,27 +120,9 @@ impl ClusterSettings {
         Ok(())
     }
 
-    /// Follows the settings until `stop`.
-    pub(crate) async fn follow(self, tuner: api::Tuner, stop: CancellationToken) {
-        let mut ticks = tokio::time::interval(LOOK_EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                _ = ticks.tick() => {}
-                () = self.look.notified() => {}
-            }
-            let looked = tokio::select! {
-                () = stop.cancelled() => return,
-                looked = self.update(&tuner) => looked,
-            };
-            if let Err(error) = looked {
-                tracing::debug!(
-                    error = format!("{error:#}"),
-                    "looking for changed settings of the cluster"
-                );
-            }
-        }
+    /// Returns the job that applies changed settings to this node.
+    pub(crate) fn job(&self, tuner: api::Tuner) -> Box<dyn Job> {
+        Box::new(ApplySettings(self.clone(), tuner))
     }
 
     async fn update(&self, tuner: &api::Tuner) -> Result<()> {
@@ -258,6 +241,23 @@ impl ClusterSettings {
         let within = REACH_WITHIN + Duration::from_secs(1);
         let answer = self.network.request(peer, SETTINGS, body.into(), within);
         Ok(postcard::from_bytes(&answer.await?)?)
+    }
+}
+
+struct ApplySettings(ClusterSettings, api::Tuner);
+
+#[async_trait]
+impl Job for ApplySettings {
+    fn spec(&self) -> Spec {
+        Spec::every_node("apply-settings").every(LOOK_EVERY)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        self.0.update(&self.1).await.map(|()| Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        self.0.look.notified().await;
     }
 }
 

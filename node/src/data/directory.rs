@@ -7,12 +7,12 @@ use std::io::Write as _;
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use model::error::Fault;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use storage::directory_owner::DirectoryOwner;
@@ -250,8 +250,7 @@ impl DataDirectory {
         &self,
         change: impl FnOnce(&mut StoredIdentity),
     ) -> Result<StoredIdentity> {
-        // A panic leaves no half change behind, so a poisoned lock is fine.
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.lock();
         let mut identity = self
             .identity()?
             .context("this directory has no identity.json")?;

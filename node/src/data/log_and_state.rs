@@ -1,8 +1,10 @@
 //! Opens and closes the log and the state of this node. They are created once; later their absence is an
 //! error.
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
+use jobs::{Job, Spec};
 use storage::log::segment::SegmentLog;
 use storage::log::{LogOpenError, LogStore as _};
 use storage::state::rocks::RocksState;
@@ -23,6 +25,16 @@ impl LogAndState {
     /// Returns what was found damaged since the stores were opened.
     pub(crate) fn damage(&self) -> Option<String> {
         self.state.damage().or_else(|| self.log.damage())
+    }
+
+    /// Returns the job that updates the metrics of both stores.
+    pub(crate) fn metrics_job(self) -> Box<dyn Job> {
+        let spec = Spec::every_node("storage-metrics").every(Duration::from_secs(10));
+        spec.run(move || {
+            self.log.report();
+            self.state.report();
+            std::future::ready(Ok(()))
+        })
     }
 
     /// Writes both to the disk and closes them. Errors only go to the log, because the node ends anyway.

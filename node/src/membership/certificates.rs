@@ -4,12 +4,13 @@
 //! Log time ([`model::time::log_time`]) says when a renewal is due.
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
+use async_trait::async_trait;
 use bytes::Bytes;
+use jobs::{Job, Progress, Spec};
 use model::cluster::{RenewNode, Renewal};
 use model::command::{Operation, Reply};
 use model::error::Fault;
@@ -19,7 +20,8 @@ use model::level;
 use model::time::Timestamp;
 use model::view::View;
 use raft::interface::Consistency;
-use raft::subscriber::Update;
+use raft::replica::Replica;
+use raft::subscriber::{Subscriber, Update};
 use serde::{Deserialize, Serialize};
 use transport::access::Access;
 use transport::endpoint::Endpoint;
@@ -29,7 +31,6 @@ use transport::proof::{self, Proof};
 
 use crate::data::directory::{Base64, PendingRenewal, StoredIdentity};
 use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, refuse};
-use crate::serve::background::BackgroundTasks;
 
 /// Asks a voter for this node's next certificate.
 pub(crate) const RENEW: Service = Service {
@@ -170,66 +171,81 @@ fn concerns_nodes(event: &Event) -> bool {
     matches!(event, Event::NodeRetired | Event::NodeRenewed)
 }
 
-impl BackgroundTasks {
-    /// Refuses retired nodes and replaced certificates as soon as the log entry is applied.
-    pub(crate) async fn keep_access_current(self, endpoint: Arc<Endpoint>) {
-        let mut updates = self.replica.subscribe();
-        let mut status = self.replica.watch();
-        loop {
-            let members = status.borrow_and_update().addresses.clone();
-            let reading = self.replica.read(Consistency::Local, WITHIN).await;
-            let is_read = match reading.map_err(anyhow::Error::from).and_then(|reading| {
-                endpoint.set_access(access(&reading.view, &members)?);
-                Ok(())
-            }) {
-                Ok(()) => true,
-                Err(error) => {
-                    let error = format!("{error:#}");
-                    tracing::warn!(error, "reading which nodes were retired; trying again");
-                    false
-                }
-            };
-            let mut again = pin!(tokio::time::sleep(READ_AGAIN));
+/// Rejects retired nodes and replaced certificates as soon as the log entry is applied.
+pub(crate) struct UpdateAccess {
+    replica: Replica,
+    endpoint: Arc<Endpoint>,
+    updates: Subscriber,
+    /// The membership at the start of the latest run.
+    members: BTreeMap<NodeId, SocketAddr>,
+}
+
+impl UpdateAccess {
+    pub(crate) fn job(replica: Replica, endpoint: Arc<Endpoint>) -> Box<dyn Job> {
+        Box::new(Self {
+            updates: replica.subscribe(),
+            replica,
+            endpoint,
+            members: BTreeMap::new(),
+        })
+    }
+}
+
+#[async_trait]
+impl Job for UpdateAccess {
+    fn spec(&self) -> Spec {
+        Spec::every_node("update-peer-access")
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        self.members = self.replica.status().addresses;
+        let view = self.replica.read(Consistency::Local, WITHIN).await?.view;
+        self.endpoint.set_access(access(&view, &self.members)?);
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        let nodes_changed = async {
             loop {
-                tokio::select! {
-                    () = self.stop.cancelled() => return,
-                    update = updates.next(), if is_read => {
-                        if matches!(update, Ok(Update::Events(it)) if !it.iter().any(concerns_nodes)) {
-                            continue;
-                        }
-                    }
-                    changed = status.changed() => {
-                        if changed.is_err() {
-                            return;
-                        }
-                        if !is_read || status.borrow_and_update().addresses == members {
-                            continue;
-                        }
-                    }
-                    () = &mut again, if !is_read => {}
+                match self.updates.next().await {
+                    Ok(Update::Events(events)) if !events.iter().any(concerns_nodes) => {}
+                    Ok(_) => return,
+                    // The next run reports why the state is unreadable.
+                    Err(_) => break,
                 }
-                break;
             }
+            tokio::time::sleep(READ_AGAIN).await;
+        };
+        let mut status = self.replica.watch();
+        tokio::select! {
+            () = nodes_changed => {}
+            Ok(_) = status.wait_for(|it| it.addresses != self.members) => {}
         }
     }
+}
 
-    /// Renews this node's certificate long before it ends.
-    pub(crate) async fn keep_certificate_current(
-        self,
-        endpoint: Arc<Endpoint>,
-        admission: ClusterAdmission,
-    ) {
-        let renewals = Arc::new(RenewalHandler(admission));
-        let what = "renewing this node's certificate";
-        self.every(CHECK_EVERY, what, move |node| {
-            let (endpoint, renewals) = (endpoint.clone(), renewals.clone());
-            async move { node.renew_if_due(&endpoint, &renewals).await }
-        })
-        .await;
+/// Renews this node's certificate long before it expires.
+pub(crate) struct RenewCertificate {
+    pub(crate) node: ClusterAdmission,
+    pub(crate) endpoint: Arc<Endpoint>,
+}
+
+#[async_trait]
+impl Job for RenewCertificate {
+    fn spec(&self) -> Spec {
+        // No feature level: the expiry metric is needed at all levels.
+        Spec::every_node("renew-certificate").every(CHECK_EVERY)
     }
 
-    async fn renew_if_due(&self, endpoint: &Endpoint, renewals: &RenewalHandler) -> Result<()> {
+    async fn work(&mut self) -> Result<Progress> {
+        self.renew_if_due().await.map(|()| Progress::Done)
+    }
+}
+
+impl RenewCertificate {
+    async fn renew_if_due(&self) -> Result<()> {
         let identity = self
+            .node
             .directory
             .identity()?
             .context("this node has no identity")?;
@@ -238,7 +254,7 @@ impl BackgroundTasks {
         metrics::gauge!("yin_certificate_expires_seconds").set(ends.unwrap_or_default());
         // The local log time of a node that was away may be old. So the second round reads the present time.
         for consistency in [Consistency::Local, Consistency::Linearizable] {
-            let view = self.replica.read(consistency, WITHIN).await?.view;
+            let view = self.node.replica.read(consistency, WITHIN).await?.view;
             let now = date(model::time::log_time(&view)?);
             let is_due = identity::is_renewal_due(&identity.certificate.0, now)?;
             if !is_due || level::of(&view)? < level::RENEWALS {
@@ -251,8 +267,12 @@ impl BackgroundTasks {
             renewals: identity::renewals_of(&identity.certificate.0)? + 1,
             proof: Proof::new(&identity.key.0, &pending.csr.0)?,
         };
-        let certificate = match self.directory.seal_key()? {
-            Some(_) => renewals.renew(self.me, &request).await?,
+        let certificate = match self.node.directory.seal_key()? {
+            Some(_) => {
+                RenewalHandler(self.node.clone())
+                    .renew(NodeId(identity.node), &request)
+                    .await?
+            }
             None => self.request_certificate(&request).await?,
         };
         if !identity::is_for_request(&certificate, &request.csr) {
@@ -266,9 +286,9 @@ impl BackgroundTasks {
         let mut next = identity;
         renew(&mut next);
         transport::tls::rustls_configs(&next.for_transport()).map_err(anyhow::Error::msg)?;
-        let identity = self.directory.change_identity(renew)?;
-        self.directory.remove("renewing.json")?;
-        endpoint
+        let identity = self.node.directory.change_identity(renew)?;
+        self.node.directory.remove("renewing.json")?;
+        self.endpoint
             .renew(&identity.for_transport())
             .map_err(anyhow::Error::msg)?;
         tracing::info!(
@@ -280,7 +300,7 @@ impl BackgroundTasks {
 
     /// Returns the unfinished renewal, or starts a new one.
     fn pending_renewal(&self, identity: &StoredIdentity) -> Result<PendingRenewal> {
-        let begun = self.directory.pending_renewal()?;
+        let begun = self.node.directory.pending_renewal()?;
         if let Some(begun) = begun.filter(|it| it.key != identity.key) {
             return Ok(begun);
         }
@@ -289,15 +309,16 @@ impl BackgroundTasks {
             key: Base64(node.key),
             csr: Base64(node.csr),
         };
-        self.directory.save_pending_renewal(&pending)?;
+        self.node.directory.save_pending_renewal(&pending)?;
         Ok(pending)
     }
 
     async fn request_certificate(&self, request: &RenewalRequest) -> Result<Vec<u8>> {
         let body = Bytes::from(postcard::to_stdvec(request)?);
         let mut last = anyhow::anyhow!("no voter is known yet");
-        for voter in self.replica.status().voters {
+        for voter in self.node.replica.status().voters {
             let asked = self
+                .node
                 .network
                 .request(PeerId(voter.0), RENEW, body.clone(), WITHIN);
             match asked.await {

@@ -3,17 +3,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Result;
 use api::edge::Edge;
 use api::edge::measurements::Measurement;
 use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource};
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use gossip::members::{MemberList, MemberView};
+use jobs::{Job, Progress, Spec};
 use model::id::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::MissedTickBehavior;
-use tokio_util::sync::CancellationToken;
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
@@ -51,28 +52,16 @@ impl ClusterEdge {
         }
     }
 
-    /// Follows the members until the node stops.
-    pub(crate) async fn run(
-        self,
-        mut members: watch::Receiver<Arc<MemberList>>,
-        stop: CancellationToken,
-    ) {
-        let me = NodeId(self.network.me().0);
-        let mut ticks = tokio::time::interval(SHARE_EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut greeted = BTreeSet::new();
-        loop {
-            let known = members.borrow_and_update().clone();
-            self.edge.set_nodes(me, node_map(&known));
-            tokio::select! {
-                () = stop.cancelled() => return,
-                changed = members.changed() => if changed.is_err() { return },
-                _ = ticks.tick() => tokio::select! {
-                    () = stop.cancelled() => return,
-                    () = self.share(&known, &mut greeted) => {}
-                },
-            }
-        }
+    /// Returns the jobs that update the list of nodes and share measurements.
+    pub(crate) fn jobs(&self, members: watch::Receiver<Arc<MemberList>>) -> [Box<dyn Job>; 2] {
+        [
+            Box::new(UpdateNodes(self.clone(), members.clone())),
+            Box::new(ShareLatencies {
+                edge: self.clone(),
+                members,
+                greeted: BTreeSet::new(),
+            }),
+        ]
     }
 
     /// Sends the other living nodes what is new here. A node that is not in `greeted` has just come: it also
@@ -103,6 +92,46 @@ impl ClusterEdge {
         if let Err(error) = sent.await {
             tracing::debug!(%error, "sharing how far clients are");
         }
+    }
+}
+
+struct UpdateNodes(ClusterEdge, watch::Receiver<Arc<MemberList>>);
+
+#[async_trait]
+impl Job for UpdateNodes {
+    fn spec(&self) -> Spec {
+        Spec::every_node("update-edge-nodes")
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let nodes = node_map(&self.1.borrow_and_update());
+        self.0.edge.set_nodes(NodeId(self.0.network.me().0), nodes);
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        if self.1.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+struct ShareLatencies {
+    edge: ClusterEdge,
+    members: watch::Receiver<Arc<MemberList>>,
+    greeted: BTreeSet<PeerId>,
+}
+
+#[async_trait]
+impl Job for ShareLatencies {
+    fn spec(&self) -> Spec {
+        Spec::every_node("share-client-latencies").every(SHARE_EVERY)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let members = self.members.borrow().clone();
+        self.edge.share(&members, &mut self.greeted).await;
+        Ok(Progress::Done)
     }
 }
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use api::edge::nodes::UrlSource;
 use gossip::members::NodeReport;
+use jobs::{Job, Spec};
 use raft::clock::Clock;
 use raft::replica::Replica;
 use storage::free_space::Reserve;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 use transport::network::PeerId;
 
 use crate::data::disk_space;
@@ -33,19 +33,15 @@ pub(crate) struct GossipReporter {
     pub(crate) zone: String,
     pub(crate) is_voteless: bool,
     pub(crate) draining: watch::Receiver<bool>,
-    pub(crate) stop: CancellationToken,
 }
 
 impl GossipReporter {
-    /// Reports the state of this node until it stops.
-    pub(crate) async fn run(self) {
-        let mut ticks = tokio::time::interval(REPORT_EVERY);
-        loop {
-            tokio::select! {
-                () = self.stop.cancelled() => return,
-                _ = ticks.tick() => self.gossip.report(self.node_report()),
-            }
-        }
+    pub(crate) fn job(self) -> Box<dyn Job> {
+        let spec = Spec::every_node("report-to-gossip").every(REPORT_EVERY);
+        spec.run(move || {
+            self.gossip.report(self.node_report());
+            std::future::ready(Ok(()))
+        })
     }
 
     fn node_report(&self) -> NodeReport {

@@ -2,6 +2,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use api::edge::Edge;
@@ -9,8 +10,10 @@ use api::edge::nodes::UrlSource;
 use api::seam::{LowPriorityThreads, SystemRandom, ThreadPool};
 use api::traces::Traces;
 use api::{Health, Load, Tuner};
+use async_trait::async_trait;
 use axum::Router;
 use gossip::members::MemberList;
+use jobs::{Job, Progress, Spec};
 use media::worker::CoverWorker;
 use model::id::NodeId;
 use model::traffic::hour_of;
@@ -51,6 +54,31 @@ pub(crate) struct HttpApi {
     pub(crate) feeds: Arc<FeedCounter>,
     /// Replaces the options that requests read.
     pub(crate) tuner: Tuner,
+}
+
+/// Updates the metric `yin_ready`.
+pub(crate) struct UpdateReadiness {
+    pub(crate) health: Health,
+    pub(crate) draining: watch::Receiver<bool>,
+}
+
+#[async_trait]
+impl Job for UpdateReadiness {
+    fn spec(&self) -> Spec {
+        Spec::every_node("readiness-metric").every(Duration::from_secs(5))
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let is_ready = self.health.check().await.ready;
+        metrics::gauge!("yin_ready").set(u8::from(is_ready));
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        if self.draining.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
 }
 
 /// Connects the API with this node's parts.

@@ -1,14 +1,15 @@
 //! Moves leadership to the zone where most writes enter, and away from a node that stops.
 //! [`raft::leader_placement`] decides on the zone.
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use async_trait::async_trait;
+use jobs::{Job, Progress, Spec};
 use raft::interface::Role;
 use raft::leader_placement::{LeaderMove, LeaderPlacement};
 use raft::replica::Replica;
 
-use crate::serve::background::BackgroundTasks;
+use crate::membership::observer::Observer;
 
 /// [`LeaderPlacement`] counts in seconds.
 const OBSERVE_EVERY: Duration = Duration::from_secs(1);
@@ -29,29 +30,33 @@ pub(crate) async fn hand_over(replica: &Replica) {
     }
 }
 
-impl BackgroundTasks {
-    /// Hands leadership to another zone when that has made writes clearly faster for some time.
-    pub(crate) async fn follow_writes(self) {
-        let placement = Arc::<Mutex<LeaderPlacement>>::default();
-        let what = "moving leadership to where most writes enter";
-        self.every(OBSERVE_EVERY, what, move |node| {
-            node.observe_writes(Arc::clone(&placement))
-        })
-        .await;
+/// Transfers leadership to another zone when that would have made writes clearly faster for some time.
+pub(crate) struct PlaceLeader {
+    pub(crate) replica: Replica,
+    pub(crate) observer: Observer,
+    pub(crate) placement: LeaderPlacement,
+}
+
+#[async_trait]
+impl Job for PlaceLeader {
+    fn spec(&self) -> Spec {
+        // Followers track leader changes too, because they may be the next leader.
+        Spec::every_node("place-leader").every(OBSERVE_EVERY)
     }
 
-    async fn observe_writes(self, placement: Arc<Mutex<LeaderPlacement>>) -> Result<()> {
+    async fn work(&mut self) -> Result<Progress> {
         let status = self.replica.status();
         let writes = self.replica.take_write_origins();
-        let lock = || placement.lock().unwrap_or_else(PoisonError::into_inner);
-        lock().tick(status.leader);
+        self.placement.tick(status.leader);
         if status.role != Role::Leader {
-            return Ok(());
+            return Ok(Progress::Done);
         }
         let standing = self.observer.standing().await?;
-        let advice = lock().advise(&standing, &self.replica.survey(), &writes);
+        let advice = self
+            .placement
+            .advise(&standing, &self.replica.survey(), &writes);
         let Some(LeaderMove { to, now, then }) = advice else {
-            return Ok(());
+            return Ok(Progress::Done);
         };
         tracing::info!(
             to = to.0,
@@ -61,8 +66,8 @@ impl BackgroundTasks {
             "writes are faster with a leader in another zone: handing leadership over"
         );
         let moved = self.replica.transfer_leader(Some(to)).await;
-        moved.with_context(|| format!("to node {to}"))?;
+        moved.with_context(|| format!("transferring leadership to node {to}"))?;
         metrics::counter!("yin_leader_moves_total").increment(1);
-        Ok(())
+        Ok(Progress::Done)
     }
 }

@@ -1,10 +1,10 @@
 //! `yin serve`: starts the parts of a node, runs them, and stops them. Begin with [`node`].
-pub(crate) mod background;
 pub(crate) mod edge;
 pub(crate) mod gossip_reporter;
 pub(crate) mod http_api;
 pub(crate) mod leadership;
 pub(crate) mod logins;
+pub(crate) mod membership_jobs;
 pub(crate) mod node;
 pub(crate) mod operator_ports;
 pub(crate) mod peers;

@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use api::Https;
 use api::sweeper::Sweeper;
 use gossip::Gossip;
+use jobs::Runner;
 use model::id::NodeId;
 use raft::clock::{Clock, SystemClock};
 use raft::options::Parts as ReplicaParts;
@@ -159,6 +160,7 @@ struct RunningNode {
     directory: Arc<DataDirectory>,
     bucket: MonitoredBucket,
     sweeper: Sweeper,
+    runner: Runner,
     stores: LogAndState,
     reserve: Arc<Reserve>,
     endpoint: Arc<Endpoint>,
@@ -238,6 +240,7 @@ impl RunningNode {
             directory,
             bucket,
             sweeper,
+            runner: Runner::new(replica.clone(), clock.clone()),
             stores,
             reserve,
             endpoint,
@@ -258,7 +261,7 @@ impl RunningNode {
     async fn serve(&self, config: &Config, http: HttpServer) -> Result<ExitReason> {
         let http_address = http.listener.local_addr().context("the HTTP listener")?;
         let http_api = http_api::build(self.api_dependencies(config))?;
-        self.spawn_background(config, http_address, &http_api);
+        self.spawn_jobs(config, http_address, &http_api);
         let http_stop = CancellationToken::new();
         let mut serving = self.tasks.tracker.spawn(api::serve(
             http.listener,

@@ -1,6 +1,6 @@
 //! What this node answers other nodes, besides the services of its replica. Each has a number, which never
 //! changes its meaning: see DESIGN.md.
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::Result;
 use transport::endpoint::Endpoint;
@@ -48,7 +48,7 @@ impl ClusterServices {
         let hello = HelloHandler {
             replica: replica.clone(),
             endpoint: Arc::clone(endpoint),
-            last_logged: Mutex::default(),
+            last_logged: Default::default(),
         };
         let seal = SealHandler {
             cluster_id: admission.cluster_id.clone(),

@@ -300,7 +300,6 @@ impl Boot {
         let jobs: Vec<Box<dyn Job>> = vec![
             Box::new(ExpirySweep {
                 replica: replica.clone(),
-                random: random.clone(),
                 interval: Duration::from_millis(200),
                 limit: 50,
             }),

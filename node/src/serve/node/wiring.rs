@@ -1,17 +1,24 @@
 //! Hands the parts of a running node to the HTTP API, the admin socket and the background tasks.
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use api::Https;
+use jobs::Job;
+use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
+use raft::leader_placement::LeaderPlacement;
 
 use super::RunningNode;
 use crate::admin::server::AdminContext;
 use crate::backup::job::BackupJob;
 use crate::backup::source::BackupSource;
 use crate::config::settings::Config;
-use crate::serve::background::BackgroundTasks;
+use crate::membership::certificates::{RenewCertificate, UpdateAccess};
 use crate::serve::gossip_reporter::GossipReporter;
-use crate::serve::http_api::{self, ApiDependencies, HttpApi};
+use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
+use crate::serve::leadership::PlaceLeader;
+use crate::serve::membership_jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
+use crate::telemetry::traffic::report::{self, ReportTraffic};
 
 impl RunningNode {
     pub(super) fn api_dependencies(&self, config: &Config) -> ApiDependencies {
@@ -70,68 +77,79 @@ impl RunningNode {
             misplaced: self.tasks.misplaced.subscribe(),
             traces: self.services.traces.clone(),
             https,
+            jobs: self.runner.clone(),
         }
     }
 
-    pub(super) fn spawn_background(&self, config: &Config, http: SocketAddr, http_api: &HttpApi) {
-        let background = BackgroundTasks {
+    pub(super) fn spawn_jobs(&self, config: &Config, http: SocketAddr, http_api: &HttpApi) {
+        let (tasks, stop) = (&self.tasks.tracker, &self.tasks.stop);
+        self.runner
+            .spawn(self.jobs(config, http, http_api), tasks, stop);
+        // Backups have their own scheduler, and their health is replicated.
+        let backups = self.tasks.backups.clone();
+        tasks.spawn(backups.run(self.backup_job(), stop.clone()));
+    }
+
+    /// Returns all background jobs of this node.
+    fn jobs(&self, config: &Config, http: SocketAddr, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
+        let me = NodeId(self.identity.node);
+        let replica = || self.replica.clone();
+        let endpoint = || self.endpoint.clone();
+        let membership = || self.membership();
+        let feeds = || http_api.feeds.clone();
+        let mut jobs = vec![
+            ConfirmAddress::job(membership()),
+            StoreAddresses::job(membership()),
+            membership().store_level(),
+            membership().watch_members(),
+            membership().follow_plan(),
+            membership().find_cluster(self.gossip.clone(), config.cluster.join.clone()),
+            Box::new(PlaceLeader {
+                replica: replica(),
+                observer: self.observer.clone(),
+                placement: LeaderPlacement::default(),
+            }),
+            UpdateAccess::job(replica(), endpoint()),
+            Box::new(RenewCertificate {
+                node: self.services.admission.clone(),
+                endpoint: endpoint(),
+            }),
+            self.gossip_reporter(config, http, http_api).job(),
+            self.services.settings.job(http_api.tuner.clone()),
+            Box::new(ExpirySweep {
+                replica: replica(),
+                interval: Duration::from_secs(30),
+                limit: 1_000,
+            }),
+            self.bucket.sweep_job(self.sweeper.clone()),
+            ReportTraffic::job(me, replica(), feeds()),
+            report::track_hour(me, replica(), self.clock.clone(), feeds()),
+            self.services.traces.job(self.gossip.members()),
+            self.stores.clone().metrics_job(),
+            Box::new(UpdateReadiness {
+                health: http_api.health.clone(),
+                draining: self.draining.subscribe(),
+            }),
+        ];
+        jobs.extend(self.services.edge.jobs(self.gossip.members()));
+        jobs.extend(self.bucket.check_job());
+        let moved = self.tasks.moved.clone();
+        jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
+        jobs
+    }
+
+    fn membership(&self) -> Membership {
+        Membership {
             me: NodeId(self.identity.node),
             address: self.address,
             replica: self.replica.clone(),
             network: self.network.clone(),
             directory: self.directory.clone(),
             members: self.gossip.members(),
-            stop: self.tasks.stop.clone(),
             observer: self.observer.clone(),
             retired: self.tasks.retired.clone(),
             misplaced: self.tasks.misplaced.clone(),
-        };
-        let tasks = &self.tasks.tracker;
-        let settings = self.services.settings.clone();
-        let backups = self.tasks.backups.clone();
-        tasks.spawn(backups.run(self.backup_job(), self.tasks.stop.clone()));
-        let tuner = http_api.tuner.clone();
-        tasks.spawn(settings.follow(tuner, self.tasks.stop.clone()));
-        tasks.spawn(background.clone().keep_address_known());
-        tasks.spawn(background.clone().store_level());
-        tasks.spawn(background.clone().follow_plan());
-        tasks.spawn(background.clone().follow_writes());
-        tasks.spawn(background.clone().store_addresses());
-        tasks.spawn(background.clone().sweep_expired());
-        tasks.spawn(background.clone().report_traffic(http_api.feeds.clone()));
-        tasks.spawn(
-            background
-                .clone()
-                .keep_access_current(self.endpoint.clone()),
-        );
-        let (endpoint, admission) = (self.endpoint.clone(), self.services.admission.clone());
-        tasks.spawn(
-            background
-                .clone()
-                .keep_certificate_current(endpoint, admission),
-        );
-        let (gossip, join) = (self.gossip.clone(), config.cluster.join.clone());
-        tasks.spawn(background.clone().find_cluster(gossip, join));
-        let own_name = background.clone();
-        tasks.spawn(own_name.follow_own_name(
-            self.endpoint.clone(),
-            config.cluster.clone(),
-            self.tasks.moved.clone(),
-        ));
-        tasks.spawn(
-            background
-                .clone()
-                .update_storage_metrics(self.stores.clone()),
-        );
-        let (health, draining) = (http_api.health.clone(), self.draining.subscribe());
-        tasks.spawn(background.clone().update_readiness(health, draining));
-        tasks.spawn(background.sweep_blobs(self.sweeper.clone(), self.bucket.clone()));
-        tasks.spawn(self.bucket.clone().keep_checking(self.tasks.stop.clone()));
-        let traces = self.services.traces.clone();
-        tasks.spawn(traces.run(self.gossip.members(), self.tasks.stop.clone()));
-        let (edge, members) = (self.services.edge.clone(), self.gossip.members());
-        tasks.spawn(edge.run(members, self.tasks.stop.clone()));
-        tasks.spawn(self.gossip_reporter(config, http, http_api).run());
+        }
     }
 
     fn gossip_reporter(
@@ -153,7 +171,6 @@ impl RunningNode {
             zone: config.cluster.zone_or(&self.identity.zone),
             is_voteless: !config.cluster.may_vote,
             draining: self.draining.subscribe(),
-            stop: self.tasks.stop.clone(),
         }
     }
 }

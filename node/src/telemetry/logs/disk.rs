@@ -9,12 +9,14 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use storage::free_space;
+
+use parking_lot::Mutex;
 
 use crate::config::settings::StorageConfig;
 use crate::telemetry::log_writer::count_lost;
@@ -89,7 +91,7 @@ impl DiskLog {
     /// # Errors
     /// When the system gives no thread.
     pub(crate) fn start(&self, options: Option<DiskOptions>) -> io::Result<()> {
-        let unread = self.lock_unread().take();
+        let unread = self.unread.lock().take();
         let (Some(commands), Some(options)) = (unread, options) else {
             return Ok(());
         };
@@ -114,7 +116,7 @@ impl DiskLog {
 
     /// Waits until all lines so far are written, or the time ends.
     pub(crate) fn flush(&self, within: Duration) {
-        if self.lock_unread().is_some() {
+        if self.unread.lock().is_some() {
             return;
         }
         let (done, is_done) = sync_channel(1);
@@ -123,10 +125,6 @@ impl DiskLog {
             // The caller continues, even if the answer is late.
             let _ = is_done.recv_timeout(within);
         }
-    }
-
-    fn lock_unread(&self) -> std::sync::MutexGuard<'_, Option<Receiver<DiskCommand>>> {
-        self.unread.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,19 +4,22 @@
 //! for the request's log entry. So requests between nodes carry nothing more, and nodes with an older build
 //! only refuse that question.
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use api::traces::{FinishedRequest, Traces};
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use gossip::members::MemberList;
+use jobs::{Job, Progress, Spec};
+use parking_lot::Mutex;
 use raft::replica::Replica;
 use reqwest::Url;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
+use tokio::task::JoinHandle;
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Handlers, Network, PeerId, Service, TrafficClass,
 };
@@ -108,26 +111,16 @@ impl ClusterTraces {
         Ok(traces)
     }
 
-    /// Builds traces until the node stops.
-    pub(crate) async fn run(
-        self,
-        members: watch::Receiver<Arc<MemberList>>,
-        stop: CancellationToken,
-    ) {
-        let finished = self.finished.lock();
-        let finished = finished.unwrap_or_else(PoisonError::into_inner).take();
-        let finished = finished.expect("this is called once");
-        let (exporter, sending) = self.collector.clone().map(Exporter::new).unzip();
-        let sending = sending.map(tokio::spawn);
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = self.build_all(finished, &members, exporter.as_ref()) => {}
-        }
-        drop(exporter);
-        if let Some(sending) = sending {
-            // What a collector does not take now is lost.
-            let _ = tokio::time::timeout(LAST_TRACES, sending).await;
-        }
+    /// Returns the job that builds traces from finished requests. Call it once.
+    pub(crate) fn job(&self, members: watch::Receiver<Arc<MemberList>>) -> Box<dyn Job> {
+        let exporter = self.collector.clone().map(Exporter::new);
+        Box::new(BuildTraces {
+            traces: self.clone(),
+            members,
+            finished: self.finished.lock().take().expect("this is called once"),
+            batch: Vec::new(),
+            exporter: exporter.map(|(exporter, sending)| (exporter, tokio::spawn(sending))),
+        })
     }
 
     /// Returns the traces of all nodes.
@@ -150,31 +143,6 @@ impl ClusterTraces {
         RecentTraces {
             silent: all.silent,
             ..choose(all.failed.iter().chain(&all.slowest))
-        }
-    }
-
-    async fn build_all(
-        &self,
-        mut finished: mpsc::Receiver<FinishedRequest>,
-        members: &watch::Receiver<Arc<MemberList>>,
-        exporter: Option<&Exporter>,
-    ) {
-        let mut batch = Vec::new();
-        while finished.recv_many(&mut batch, BATCH_MAX).await > 0 {
-            tokio::time::sleep(SETTLE).await;
-            let known = members.borrow().clone();
-            let steps = self.steps(&batch, &known).await;
-            for request in batch.drain(..) {
-                let (is_exported, is_shown) = (request.is_exported, request.is_shown);
-                let trace = Trace::new(self.network.me().0, request, &steps, now_us());
-                if let Some(exporter) = exporter.filter(|_| is_exported) {
-                    exporter.send(trace.clone());
-                }
-                // Samples would soon take the place of the slow and failed requests.
-                if is_shown {
-                    self.keep(trace);
-                }
-            }
         }
     }
 
@@ -247,19 +215,62 @@ impl ClusterTraces {
     }
 
     fn own_recent(&self) -> RecentTraces {
-        let mut kept = self.kept();
+        let mut kept = self.kept.lock();
         forget_old(&mut kept, now_us());
         choose(kept.iter())
     }
 
     fn keep(&self, trace: Trace) {
-        let mut kept = self.kept();
+        let mut kept = self.kept.lock();
         kept.push_back(trace);
         forget_old(&mut kept, now_us());
     }
+}
 
-    fn kept(&self) -> MutexGuard<'_, VecDeque<Trace>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+struct BuildTraces {
+    traces: ClusterTraces,
+    members: watch::Receiver<Arc<MemberList>>,
+    finished: mpsc::Receiver<FinishedRequest>,
+    batch: Vec<FinishedRequest>,
+    exporter: Option<(Exporter, JoinHandle<()>)>,
+}
+
+#[async_trait]
+impl Job for BuildTraces {
+    fn spec(&self) -> Spec {
+        Spec::every_node("build-traces")
+    }
+
+    async fn work(&mut self) -> anyhow::Result<Progress> {
+        let batch = std::mem::take(&mut self.batch);
+        tokio::time::sleep(SETTLE).await;
+        let members = self.members.borrow().clone();
+        let steps = self.traces.steps(&batch, &members).await;
+        for request in batch {
+            let (is_exported, is_shown) = (request.is_exported, request.is_shown);
+            let trace = Trace::new(self.traces.network.me().0, request, &steps, now_us());
+            if let Some((exporter, _)) = self.exporter.as_ref().filter(|_| is_exported) {
+                exporter.send(trace.clone());
+            }
+            // Sampled requests would soon displace the slow and failed ones.
+            if is_shown {
+                self.traces.keep(trace);
+            }
+        }
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        // The channel never closes, because `traces` holds a sender.
+        self.finished.recv_many(&mut self.batch, BATCH_MAX).await;
+    }
+
+    async fn finish(&mut self) {
+        if let Some((exporter, sending)) = self.exporter.take() {
+            drop(exporter);
+            // Traces that the collector does not accept in time are lost.
+            let _ = tokio::time::timeout(LAST_TRACES, sending).await;
+        }
     }
 }
 

@@ -2,11 +2,11 @@
 //! once.
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use metrics::Counter;
 use model::id::NodeId;
 use model::traffic::{PLACES_MAX, Place, ReportTraffic, Traffic};
+use parking_lot::Mutex;
 
 use crate::random;
 use crate::telemetry::traffic::cities::CityData;
@@ -67,7 +67,7 @@ impl FeedCounter {
     /// Counts one feed for the client at this address.
     pub(crate) fn count(&self, client: IpAddr) {
         let place = self.cities.place(client);
-        let mut counts = self.lock();
+        let mut counts = self.counts.lock();
         let hour = counts.present_hour;
         let count = counts.hours.entry(hour).or_insert_with(HourCount::new);
         count.traffic.count(place.as_ref(), PLACES_COUNTED_MAX);
@@ -76,7 +76,7 @@ impl FeedCounter {
 
     /// Counts for this hour from now on.
     pub(crate) fn turn_to(&self, hour: u64) {
-        let mut counts = self.lock();
+        let mut counts = self.counts.lock();
         if counts.present_hour == hour {
             return;
         }
@@ -95,7 +95,7 @@ impl FeedCounter {
 
     /// Returns what the cluster does not know yet, one report for each hour.
     pub(crate) fn news(&self, node: NodeId) -> Vec<ReportTraffic> {
-        let counts = self.lock();
+        let counts = self.counts.lock();
         let news = counts.hours.iter().filter(|(_, count)| count.is_news());
         let reports = news.map(|(hour, count)| ReportTraffic {
             hour: *hour,
@@ -108,16 +108,12 @@ impl FeedCounter {
 
     /// Notes that the cluster has stored this report.
     pub(crate) fn set_reported(&self, report: &ReportTraffic) {
-        let mut counts = self.lock();
+        let mut counts = self.counts.lock();
         let count = counts.hours.get_mut(&report.hour);
         if let Some(count) = count.filter(|count| count.part == report.part) {
             count.reported = report.traffic.total;
         }
         counts.forget_reported();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -233,7 +229,7 @@ mod tests {
     #[test]
     fn only_some_places_have_a_metric() {
         let counter = counter();
-        let mut counts = counter.lock();
+        let mut counts = counter.counts.lock();
         for number in 0..2 * SERIES_MAX {
             let place = Place {
                 city: number.to_string(),

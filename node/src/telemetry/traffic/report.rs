@@ -1,85 +1,109 @@
-//! Tells the cluster how many feeds clients got from this node.
+//! Writes this node's feed request counts to the replicated log.
+use std::future::ready;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use model::command::{Operation, Reply, RequestId};
+use async_trait::async_trait;
+use jobs::{Job, Progress, Spec};
+use model::command::{Operation, Reply};
+use model::id::NodeId;
 use model::time::Timestamp;
 use model::{level, traffic};
-use raft::clock::{Clock as _, SystemClock};
-use raft::interface::Proposal;
+use raft::clock::Clock;
+use raft::replica::Replica;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::random;
-use crate::serve::background::BackgroundTasks;
 use crate::telemetry::traffic::counter::FeedCounter;
 
-/// How often a node looks whether an hour has ended and whether there is something to report.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The shortest time between two reports. Each is an entry in the log of all nodes.
+/// How often a node checks for a new hour and for unreported counts.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+/// The minimum interval between reports. Each report is a log entry.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
-const WITHIN: Duration = Duration::from_secs(10);
-/// The same when the node stops. What this report lacks is lost.
-const LAST_WITHIN: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of the report on shutdown. Counts that it misses are lost.
+const FINAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl BackgroundTasks {
-    /// Reports the sums of `feeds` until the node stops, and then once more.
-    pub(crate) async fn report_traffic(self, feeds: Arc<FeedCounter>) {
-        let (last, counter) = (self.clone(), Arc::clone(&feeds));
-        let mut reported_at: Option<Instant> = None;
-        let what = "telling the cluster how many feeds clients got";
-        self.every(LOOK_EVERY, what, move |node| {
-            let feeds = Arc::clone(&counter);
-            feeds.turn_to(node.hour());
-            let is_early = reported_at.is_some_and(|at| at.elapsed() < REPORT_EVERY);
-            let is_due = !is_early && !feeds.news(node.me).is_empty();
-            if is_due {
-                reported_at = Some(Instant::now());
-            }
-            async move {
-                if is_due {
-                    node.report_feeds(&feeds, WITHIN).await
-                } else {
-                    Ok(())
-                }
-            }
+/// Reports new counts periodically, and once more on shutdown.
+pub(crate) struct ReportTraffic {
+    me: NodeId,
+    replica: Replica,
+    feeds: Arc<FeedCounter>,
+    not_before: Instant,
+}
+
+impl ReportTraffic {
+    pub(crate) fn job(me: NodeId, replica: Replica, feeds: Arc<FeedCounter>) -> Box<dyn Job> {
+        Box::new(Self {
+            me,
+            replica,
+            feeds,
+            not_before: Instant::now(),
         })
-        .await;
-        if let Err(error) = last.report_feeds(&feeds, LAST_WITHIN).await {
-            tracing::info!(
-                error = format!("{error:#}"),
-                "the last feeds before this stop are not counted"
-            );
-        }
     }
 
-    /// Returns the present hour by the clocks of the majority, since the Unix epoch.
-    fn hour(&self) -> u64 {
-        let survey = self.replica.survey();
-        let ahead_ms = survey.members.get(&self.me).map_or(0, |own| own.off_ms);
-        let now = SystemClock.now().0.saturating_add_signed(-ahead_ms);
-        traffic::hour_of(Timestamp(now))
-    }
-
-    async fn report_feeds(&self, feeds: &FeedCounter, within: Duration) -> Result<()> {
-        if self.replica.level()? < level::TRAFFIC {
-            // The sums wait until every node can store them.
-            return Ok(());
-        }
-        for report in feeds.news(self.me) {
-            let proposal = Proposal {
-                request: RequestId(random::bytes()),
-                issued: None,
-                actor: None,
-                operation: Operation::ReportTraffic(report.clone()),
-            };
-            let written = self.replica.write(proposal, within).await;
-            let reply = written.context("proposing the sums of an hour")?.reply;
-            // Also a refused report is not sent again.
-            feeds.set_reported(&report);
+    async fn report(&mut self, timeout: Duration) -> Result<()> {
+        for report in self.feeds.news(self.me) {
+            self.not_before = Instant::now() + REPORT_EVERY;
+            let operation = Operation::ReportTraffic(report.clone());
+            let reply = self.replica.propose(operation, timeout).await;
+            let reply = reply.context("proposing a traffic report")?;
+            // A rejected report is not resent either.
+            self.feeds.set_reported(&report);
             if let Reply::Rejected(why) = reply {
-                bail!("the cluster does not store the sums of this hour: {why}");
+                bail!("the cluster rejected a traffic report: {why}");
             }
         }
         Ok(())
     }
+}
+
+#[async_trait]
+impl Job for ReportTraffic {
+    fn spec(&self) -> Spec {
+        Spec::every_node("report-traffic")
+            .from_level(level::TRAFFIC)
+            .first_retry(REPORT_EVERY)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        self.report(TIMEOUT).await.map(|()| Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        sleep_until(self.not_before).await;
+        while self.feeds.news(self.me).is_empty() {
+            sleep(POLL_EVERY).await;
+        }
+    }
+
+    async fn finish(&mut self) {
+        if let Err(error) = self.report(FINAL_TIMEOUT).await {
+            let error = format!("{error:#}");
+            tracing::info!(
+                error,
+                "the last feed requests before shutdown were not counted"
+            );
+        }
+    }
+}
+
+/// Returns the job that advances `feeds` to the current hour, according to the clocks of the majority.
+pub(crate) fn track_hour(
+    me: NodeId,
+    replica: Replica,
+    clock: Arc<dyn Clock>,
+    feeds: Arc<FeedCounter>,
+) -> Box<dyn Job> {
+    let spec = Spec::every_node("traffic-hour").every(POLL_EVERY);
+    spec.run(move || {
+        let ahead_ms = replica
+            .survey()
+            .members
+            .get(&me)
+            .map_or(0, |own| own.off_ms);
+        let now = clock.now().0.saturating_add_signed(-ahead_ms);
+        feeds.turn_to(traffic::hour_of(Timestamp(now)));
+        ready(Ok(()))
+    })
 }
