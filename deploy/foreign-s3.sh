@@ -127,7 +127,7 @@ YIN_S3_PATH_STYLE=false goes_on "path_style forgotten, later start" "s3.path_sty
 YIN_LOG=info "$yin" serve >"$work/node.log" 2>&1 &
 node=$!
 within_30_s "the bucket to be usable with the rights in docs/guides/buckets.md" \
-    grep -F "the bucket can be used" "$work/node.log"
+    grep -F "the bucket is usable" "$work/node.log"
 left=$(find "$work/buckets/yin" -name 'yin-check*')
 if [ -n "$left" ]; then
     printf 'foreign-s3: FAILED: left in the bucket:\n%s\n' "$left" >&2

@@ -1,5 +1,4 @@
-//! `yin`: the only binary. It starts and stops the parts of a node in order, and runs the other
-//! commands.
+//! The `yin` binary: sets up logging and the async runtime, runs a command, and exits or restarts.
 mod admin;
 mod backup;
 mod cli;
@@ -28,8 +27,8 @@ use crate::telemetry::pprof::sampler;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// How long the process waits at its end until its last log lines were read.
-const LAST_LINES: Duration = Duration::from_secs(1);
+/// How long an exiting process waits for its log lines to be written.
+const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     permissions::restrict_new_files();
@@ -37,18 +36,18 @@ fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return explain_usage(&error),
     };
-    // The confined child must not start threads before it is confined.
+    // The child must not start threads before it is sandboxed.
     if let CliCommand::Internal(InternalCommand::Cover { arguments }) = cli.command {
         return media::worker::child_main(arguments.into_iter());
     }
     // The benchmark needs neither this runtime nor logs.
     if let CliCommand::Bench(flags) = &cli.command {
-        return ended(cli::bench::run(flags).map(|()| ExitCode::SUCCESS), false);
+        return exit_code(cli::bench::run(flags).map(|()| ExitCode::SUCCESS), false);
     }
     let is_server = matches!(cli.command, CliCommand::Serve(_) | CliCommand::Dev(_));
     rustls::crypto::ring::default_provider()
         .install_default()
-        .expect("nothing else installs a TLS provider");
+        .expect("no other TLS provider is installed");
     let (logs, runtime) = match (telemetry::logs(), tokio::runtime::Runtime::new()) {
         (Ok(logs), Ok(runtime)) => (logs, runtime),
         (Err(error), _) | (_, Err(error)) => {
@@ -60,17 +59,16 @@ fn main() -> ExitCode {
     let result = result.and_then(|next| match next {
         Next::Exit(code) => Ok(code),
         Next::Restart => {
-            logs.flush(LAST_LINES);
-            Err(restart()).context("starting anew")
+            logs.flush(LOG_FLUSH_TIMEOUT);
+            Err(restart()).context("restarting the process")
         }
     });
-    let code = ended(result, is_server);
-    logs.flush(LAST_LINES);
+    let code = exit_code(result, is_server);
+    logs.flush(LOG_FLUSH_TIMEOUT);
     code
 }
 
-/// Prints help, or what is wrong with the command line and the environment. For a server that no terminal
-/// shows, this is a line of its log.
+/// Prints help or a usage error. A server without a terminal logs the error instead.
 fn explain_usage(error: &clap::Error) -> ExitCode {
     let command = std::env::args_os().nth(1).unwrap_or_default();
     let is_server = command == "serve" || command == "dev";
@@ -80,19 +78,19 @@ fn explain_usage(error: &clap::Error) -> ExitCode {
     if let Ok(logs) = telemetry::logs() {
         let text = error.to_string();
         tracing::error!(target: "fatal", "{}", text.trim_start_matches("error: ").trim_end());
-        logs.flush(LAST_LINES);
+        logs.flush(LOG_FLUSH_TIMEOUT);
     }
     ExitCode::from(2)
 }
 
-/// Replaces this program by itself. Returns only if that fails.
+/// Re-executes this program. Returns only on failure.
 fn restart() -> std::io::Error {
     // If the file was replaced meanwhile, `/proc/self/exe` still leads to the running program.
     let program = std::env::current_exe().and_then(|path| path.canonicalize());
     let program = program.unwrap_or_else(|_| "/proc/self/exe".into());
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_else(|| "yin".into());
-    // The timer of a running profile would go on, and end the new program.
+    // A profiling timer survives `exec`, and its signal would kill the new program.
     sampler::halt();
     std::process::Command::new(program)
         .arg0(name)
@@ -100,8 +98,8 @@ fn restart() -> std::io::Error {
         .exec()
 }
 
-/// Says why a command failed. For a server, this is a line of its log, which collectors and the journal read.
-fn ended(result: Result<ExitCode>, is_server: bool) -> ExitCode {
+/// Returns the exit code, and prints the error, if any. A server without a terminal logs it instead.
+fn exit_code(result: Result<ExitCode>, is_server: bool) -> ExitCode {
     result.unwrap_or_else(|error| {
         if is_server && !std::io::stderr().is_terminal() {
             tracing::error!(target: "fatal", "{error:#}");

@@ -1,4 +1,4 @@
-//! Random bytes from the operating system.
+//! Cryptographically secure random bytes from the operating system.
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 /// Returns `N` random bytes, good enough for secrets.

@@ -1,4 +1,6 @@
 //! The leader's cleanup jobs: expired records in the state, and orphaned blobs in the bucket.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -54,8 +56,8 @@ pub struct BlobSweep {
     pub interval: Duration,
     /// A sweep waits until the bucket is usable.
     pub bucket: watch::Receiver<BucketStatus>,
-    /// Whether the latest sweep found another cluster's mark. Resetting it starts a new sweep.
-    pub is_shared: watch::Sender<bool>,
+    /// Whether the latest sweep found another cluster's mark.
+    pub is_shared: Arc<AtomicBool>,
 }
 
 #[async_trait]
@@ -74,17 +76,16 @@ impl Job for BlobSweep {
         usable.await.map(drop).context("waiting for the bucket")?;
         let swept = self.sweeper.sweep().await;
         let is_shared = matches!(swept, Err(sweeper::Error::Shared));
-        self.is_shared.send_replace(is_shared);
-        let deleted = swept?.deleted;
-        if deleted > 0 {
-            tracing::info!(deleted, "deleted orphaned blobs");
+        self.is_shared.store(is_shared, Ordering::Relaxed);
+        match swept {
+            // Not a failure of the job: `yin status` has its own warning, which `yin bucket claim` clears.
+            Err(error @ sweeper::Error::Shared) => tracing::warn!("{error}"),
+            Err(error) => return Err(error.into()),
+            Ok(swept) if swept.deleted > 0 => {
+                tracing::info!(deleted = swept.deleted, "deleted orphaned blobs")
+            }
+            Ok(_) => {}
         }
         Ok(Progress::Done)
-    }
-
-    async fn wait(&mut self) {
-        let mut is_shared = self.is_shared.subscribe();
-        let changed = is_shared.changed().await;
-        changed.expect("this job holds a sender");
     }
 }

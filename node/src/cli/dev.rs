@@ -29,7 +29,7 @@ pub(crate) struct DevS3Args {
 
 /// Runs an S3 server until the process receives a termination signal.
 pub(crate) async fn run_s3(flags: &DevS3Args) -> Result<()> {
-    signals::outlive_hangups()?;
+    signals::ignore_reload_signals()?;
     let secret = |name: &str| -> Result<String> {
         settings::environment_secret(name, None)?
             .with_context(|| format!("set {name} (or {name}_FILE) to the key clients will use"))

@@ -1,14 +1,14 @@
-//! This node's bucket. The node checks at its start that it has all necessary rights there, and checks again
-//! after a failure.
+//! Opens and monitors the bucket. Permissions are checked at startup, and again after a request fails.
 //!
-//! A problem becomes one line that names the setting to change ([`advice`]). On a first start the node prints
-//! this line and ends, before it founds or joins a cluster. Later starts continue, because a node without a
-//! bucket serves everything except media. Then the line appears in the log and in `yin status` until the
-//! bucket works. A bucket that is only down never ends a start.
+//! A problem is reported as one line that names the setting to change ([`advice`]). On a first start, the
+//! node prints it and exits before it creates or joins a cluster. Later starts continue, because everything
+//! except media works without a bucket; the problem is logged, and shown in `yin status` until it is fixed.
+//! A temporary outage never prevents a start.
 mod advice;
 mod keys;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
@@ -32,11 +32,11 @@ use crate::config::settings::S3Config;
 use crate::random;
 
 /// Shortest time between a successful check and the next one.
-const REST: Duration = Duration::from_secs(5);
+const RECHECK_AFTER: Duration = Duration::from_secs(5);
 /// Longest time for a request with all its attempts.
 const ALL_ATTEMPTS_MAX: Duration = Duration::from_secs(600);
 /// How long a stopping node waits for a running check to delete its test object.
-const LAST_CHECK: Duration = Duration::from_secs(2);
+const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often the leader looks for orphaned blobs.
 pub(crate) const SWEEP_BLOBS_EVERY: Duration = Duration::from_secs(600);
@@ -50,7 +50,7 @@ pub(crate) struct MonitoredBucket {
     s3: S3Config,
     status: Arc<watch::Sender<BucketStatus>>,
     /// Whether the last sweep found another cluster's mark.
-    is_shared: watch::Sender<bool>,
+    is_shared: Arc<AtomicBool>,
 }
 
 impl MonitoredBucket {
@@ -64,7 +64,7 @@ impl MonitoredBucket {
             bucket,
             s3: s3.clone(),
             status: Arc::new(watch::Sender::new(status)),
-            is_shared: watch::Sender::default(),
+            is_shared: Arc::default(),
         };
         let bucket = match build(s3) {
             Ok(bucket) => bucket,
@@ -120,11 +120,11 @@ impl MonitoredBucket {
     /// Returns whether another cluster uses this bucket, one that was started from a copy of this cluster's
     /// data. Only the leader knows this.
     pub(crate) fn is_shared(&self) -> bool {
-        *self.is_shared.borrow()
+        self.is_shared.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_shared(&self, is_shared: bool) {
-        self.is_shared.send_replace(is_shared);
+        self.is_shared.store(is_shared, Ordering::Relaxed);
     }
 
     /// Returns the job that deletes orphaned blobs.
@@ -158,11 +158,11 @@ impl MonitoredBucket {
         }
         match (&checked, &status) {
             (Err(problem), BucketStatus::Unusable(why)) if problem.is_passing() => {
-                tracing::warn!("{why}; asking again");
+                tracing::warn!("{why}; retrying");
             }
             (_, BucketStatus::Unusable(why)) => tracing::error!("{why}"),
             (_, BucketStatus::Usable | BucketStatus::NotChecked) => {
-                tracing::info!(bucket = self.s3.bucket, "the bucket can be used");
+                tracing::info!(bucket = self.s3.bucket, "the bucket is usable");
             }
         }
         self.status.send_replace(status);
@@ -203,7 +203,7 @@ impl Job for CheckBucket {
             // The runner's retry delay applies.
             return std::future::pending().await;
         }
-        tokio::time::sleep(REST).await;
+        tokio::time::sleep(RECHECK_AFTER).await;
         self.bucket.failed().await;
         self.is_due = true;
     }
@@ -211,7 +211,7 @@ impl Job for CheckBucket {
     async fn finish(&mut self) {
         if let Some(running) = self.running.take() {
             // The result no longer matters.
-            drop(tokio::time::timeout(LAST_CHECK, running).await);
+            drop(tokio::time::timeout(FINAL_CHECK_TIMEOUT, running).await);
         }
     }
 }
@@ -232,7 +232,7 @@ pub(crate) fn build(s3: &S3Config) -> Result<S3Bucket> {
     if is_plain && !is_loopback(&endpoint) && !s3.is_for_backups {
         tracing::warn!(
             endpoint,
-            "videos travel unencrypted to this blob store: use https"
+            "videos are sent to this S3 endpoint unencrypted: use https"
         );
     }
     let (prefix, section) = s3.names();

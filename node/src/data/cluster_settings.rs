@@ -1,4 +1,4 @@
-//! Brings the settings of the cluster into force on this node, and tells other nodes how far it is.
+//! Applies the cluster settings to this node, and reports the applied revision to other nodes.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,19 +33,19 @@ const SETTINGS: Service = Service {
 
 /// How often a node looks for changed settings. This costs two reads of its state. Each write would cost more
 /// if the node looked at the events of all commands instead.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_EVERY: Duration = Duration::from_millis(500);
 /// The same while another node waits for a change to be in force here.
-const LOOK_SOON: Duration = Duration::from_millis(20);
+const FAST_POLL_EVERY: Duration = Duration::from_millis(20);
 /// How long a node may take to read its own state. After a start it first has to catch up.
 const READ_WITHIN: Duration = Duration::from_secs(10);
 /// How long a change may take to be in force on all nodes, before those that are late are named.
 const REACH_WITHIN: Duration = Duration::from_secs(3);
 /// A file that did not change for so long is taken to be completely copied.
-const FILE_RESTS: Duration = Duration::from_secs(2);
+const FILE_SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// The question to a node. A new field must be the last one, because older builds ignore the rest.
 #[derive(Debug, Serialize, Deserialize)]
-struct SettingsQuestion {
+struct SettingsRequest {
     /// The answer may wait until the node uses settings of this revision.
     revision: u64,
 }
@@ -144,18 +144,18 @@ impl ClusterSettings {
             now.api.words.file.clone_from(&before.api.words.file);
         }
         review_words(&before, &mut now).await?;
-        self.bring_into_force(tuner, &before, &mut now).await;
+        self.apply(tuner, &before, &mut now).await;
         for (setting, why) in &now.problems {
             if before.problems.get(setting) != Some(why) {
                 tracing::warn!(
                     setting,
                     why,
-                    "this node cannot use a setting of the cluster, and keeps the value before it"
+                    "cannot apply a cluster setting; keeping the previous value"
                 );
             }
         }
         if revision > 0 {
-            tracing::info!(revision, "this node uses changed settings of the cluster");
+            tracing::info!(revision, "applied changed cluster settings");
         }
         self.used.send_replace(Arc::new(now));
         tuner.health().set_settings_revision(Some(revision));
@@ -164,12 +164,7 @@ impl ClusterSettings {
 
     /// Lets each part of this node use the options in `now`. If one part fails, that is a problem of its settings
     /// only: it must not keep the others back, or the node from being ready.
-    async fn bring_into_force(
-        &self,
-        tuner: &api::Tuner,
-        before: &ClusterOptions,
-        now: &mut ClusterOptions,
-    ) {
+    async fn apply(&self, tuner: &api::Tuner, before: &ClusterOptions, now: &mut ClusterOptions) {
         if now.api != before.api {
             let (tuner, options) = (tuner.clone(), now.api.clone());
             // Building the search for many sensitive words takes a while.
@@ -199,7 +194,7 @@ impl ClusterSettings {
             loop {
                 self.look.notify_one();
                 let has_it = used.wait_for(|used| used.revision >= Some(revision));
-                if timeout(LOOK_SOON, has_it).await.is_ok() {
+                if timeout(FAST_POLL_EVERY, has_it).await.is_ok() {
                     return;
                 }
             }
@@ -236,7 +231,7 @@ impl ClusterSettings {
         if peer == self.network.me() {
             return Ok(self.reached(revision, REACH_WITHIN).await);
         }
-        let body = postcard::to_stdvec(&SettingsQuestion { revision })?;
+        let body = postcard::to_stdvec(&SettingsRequest { revision })?;
         // The other node answers before this time is over.
         let within = REACH_WITHIN + Duration::from_secs(1);
         let answer = self.network.request(peer, SETTINGS, body.into(), within);
@@ -249,7 +244,7 @@ struct ApplySettings(ClusterSettings, api::Tuner);
 #[async_trait]
 impl Job for ApplySettings {
     fn spec(&self) -> Spec {
-        Spec::every_node("apply-settings").every(LOOK_EVERY)
+        Spec::every_node("apply-settings").every(POLL_EVERY)
     }
 
     async fn work(&mut self) -> Result<Progress> {
@@ -289,7 +284,8 @@ async fn has_arrived(awaited: Option<String>) -> Result<bool> {
     };
     let look = move || {
         let changed = std::fs::metadata(&path).and_then(|file| file.modified());
-        let is_growing = changed.is_ok_and(|time| time.elapsed().is_ok_and(|it| it < FILE_RESTS));
+        let is_growing =
+            changed.is_ok_and(|time| time.elapsed().is_ok_and(|it| it < FILE_SETTLE_TIME));
         // `problems` has the reason already.
         !is_growing && api::words::check_file(&path).is_ok()
     };
@@ -300,7 +296,7 @@ impl Handler for ClusterSettings {
     fn handle(&self, _from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
             let refuse = |error: postcard::Error| HandlerError(error.to_string());
-            let SettingsQuestion { revision } = postcard::from_bytes(&body).map_err(refuse)?;
+            let SettingsRequest { revision } = postcard::from_bytes(&body).map_err(refuse)?;
             let used = self.reached(revision, left.min(REACH_WITHIN)).await;
             let answer = postcard::to_stdvec(&used).map_err(refuse)?;
             Ok(answer.into())

@@ -1,7 +1,7 @@
-//! The data directory: which node it belongs to, and the files in it.
+//! The data directory: its owner and its files.
 //!
-//! One directory belongs to one (cluster, node, incarnation). `identity.json` says which. Log and state
-//! repeat it, so the node notices a mixed-up or wiped directory before it does harm.
+//! A directory belongs to one (cluster, node, incarnation), recorded in `identity.json`. The log and the
+//! state record it too, so a mixed-up or wiped directory is detected before it is used.
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -181,7 +181,7 @@ impl DataDirectory {
     /// When another process has locked it, or it cannot be written.
     pub(crate) fn lock(path: &Path) -> Result<Self> {
         std::fs::create_dir_all(path)
-            .with_context(|| format!("making the data directory {}", path.display()))?;
+            .with_context(|| format!("creating the data directory {}", path.display()))?;
         permissions::restrict_existing_files(path);
         let lock = OpenOptions::new()
             .create(true)
@@ -226,8 +226,8 @@ impl DataDirectory {
         let identity = self.load("identity.json")?;
         if identity.is_none() && (is_there(&self.log())? || is_there(&self.state())?) {
             bail!(
-                "{} holds data but no identity.json: it cannot be told whose it is. Restore the \
-                 file, or empty the directory and join as a new node",
+                "{} holds data but no identity.json, so its owner is unknown. Restore the file, or empty \
+                 the directory and join as a new node",
                 self.path.display()
             );
         }
@@ -360,7 +360,7 @@ impl DataDirectory {
             }
             number += 1;
         };
-        std::fs::create_dir(&aside).context("making room for the damaged data")?;
+        std::fs::create_dir(&aside).context("creating a directory for the corrupt data")?;
         let names = [
             "log",
             "state",
@@ -405,7 +405,7 @@ impl DataDirectory {
         };
         serde_json::from_str(&text)
             .map(Some)
-            .with_context(|| format!("understanding {}", path.display()))
+            .with_context(|| format!("parsing {}", path.display()))
     }
 
     fn save<T: Serialize>(&self, name: &str, value: &T) -> Result<()> {
@@ -453,7 +453,7 @@ impl MetadataStore for DataDirectory {
 /// Returns whether a file exists. If this is unknown, it returns an error and not `false`.
 pub(crate) fn is_there(path: &Path) -> Result<bool> {
     path.try_exists()
-        .with_context(|| format!("looking for {}", path.display()))
+        .with_context(|| format!("checking whether {} exists", path.display()))
 }
 
 #[cfg(test)]

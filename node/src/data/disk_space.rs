@@ -10,7 +10,7 @@ use storage::free_space::{self, FreeSpace, Reserve};
 /// the node.
 pub(crate) fn check(reserve: &Reserve) -> FreeSpace {
     reserve.check().unwrap_or_else(|error| {
-        tracing::error!(%error, "the data disk does not answer");
+        tracing::error!(%error, "could not read the free space of the data disk");
         FreeSpace {
             free_bytes: 0,
             is_low: true,
@@ -30,10 +30,10 @@ pub(crate) fn low_space_check(reserve: &Arc<Reserve>) -> raft::options::Room {
 /// Says how much is missing. Also when the disk does not answer.
 pub(crate) fn check_room(path: &Path, bytes: u64, spare_bytes: u64) -> Result<()> {
     let free = free_space::free_bytes(existing(path));
-    let free = free.with_context(|| format!("looking at the disk of {}", path.display()))?;
+    let free = free.with_context(|| format!("reading the free space of {}", path.display()))?;
     ensure!(
         free >= bytes.saturating_add(spare_bytes),
-        "the disk of {} has too little room: {} MiB are free, {} MiB are needed, and {} MiB have to stay free",
+        "the disk of {} has too little free space: {} MiB are free, {} MiB are needed, and {} MiB are reserved",
         path.display(),
         free >> 20,
         bytes.div_ceil(1 << 20),
@@ -49,7 +49,8 @@ pub(crate) fn check_room(path: &Path, bytes: u64, spare_bytes: u64) -> Result<()
 pub(crate) fn is_same_disk(one: &Path, other: &Path) -> Result<bool> {
     let disk = |path: &Path| {
         let metadata = existing(path).metadata();
-        let metadata = metadata.with_context(|| format!("looking at {}", path.display()))?;
+        let metadata =
+            metadata.with_context(|| format!("reading the metadata of {}", path.display()))?;
         anyhow::Ok(metadata.dev())
     };
     Ok(disk(one)? == disk(other)?)
@@ -80,7 +81,7 @@ mod tests {
         }
         for (bytes, spare_bytes) in [(u64::MAX, 0), (0, u64::MAX), (u64::MAX, u64::MAX)] {
             let why = check_room(&new, bytes, spare_bytes).unwrap_err();
-            assert!(why.to_string().contains("too little room"), "{why}");
+            assert!(why.to_string().contains("too little free space"), "{why}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Opens and closes the log and the state of this node. They are created once; later their absence is an
+//! Opens and closes this node's log and state. They are created once; after that, a missing store is an
 //! error.
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +45,7 @@ impl LogAndState {
             if state.damage().is_none()
                 && let Err(error) = state.make_durable()
             {
-                tracing::error!(%error, "writing the state; the next start applies its end again");
+                tracing::error!(%error, "could not flush the state; the next start replays the log");
             }
             drop(state);
             log.close()
@@ -97,10 +97,10 @@ pub(crate) fn open(
                     .with_context(|| format!("removing {}", leftover.display()))?;
             }
         }
-        let log =
-            SegmentLog::create(&directory.log(), &owner, log_options).context("making the log")?;
+        let log = SegmentLog::create(&directory.log(), &owner, log_options)
+            .context("creating the log")?;
         let state = RocksState::create(&directory.state(), &owner, state_options)
-            .context("making the state")?;
+            .context("creating the state")?;
         identity.is_established = true;
         directory.save_identity(identity)?;
         return Ok(OpenResult::Ready(LogAndState {

@@ -1,4 +1,5 @@
-//! What a node stores: the files of its data directory on this machine, and the videos in the bucket.
+//! A node's storage: its data directory, log and state, the bucket, and the cluster settings that it
+//! applies.
 pub(crate) mod bucket;
 pub(crate) mod cluster_settings;
 pub(crate) mod directory;

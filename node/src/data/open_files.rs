@@ -1,5 +1,5 @@
-//! Shares out the open files. The system limits them for each process, and each client connection needs one.
-//! Without a reserve, idle clients could take the files that log and state need.
+//! Divides the file descriptor limit between storage and client connections, so that idle clients cannot
+//! exhaust the descriptors that the log and the state need.
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::operators;
@@ -12,7 +12,7 @@ const RESERVE: u64 = 96;
 const OPERATORS: u64 = operators::CONNECTIONS_MAX as u64;
 /// A request may need one more file than its connection: a connection to the bucket, or an upload's spool
 /// file.
-const FILES_A_CONNECTION: u64 = 2;
+const FILES_PER_CONNECTION: u64 = 2;
 /// Maximum number of client connections, even if more files are available.
 const CONNECTIONS_MAX: u64 = 10_000;
 /// With fewer connections than this, the log warns the operator.
@@ -45,8 +45,8 @@ impl OpenFiles {
                 limit,
                 state,
                 connections,
-                "few open files: more clients than `connections` at a time have to wait; raise the \
-                 hard limit (`ulimit -Hn`, `LimitNOFILE=`) to {}",
+                "the open file limit is low: clients beyond `connections` must wait; raise the hard limit \
+                 (`ulimit -Hn`, `LimitNOFILE=`) to {}",
                 enough()
             );
         } else {
@@ -59,7 +59,7 @@ impl OpenFiles {
         let operators = operator_ports * OPERATORS;
         let most = u64::from(storage::state::options::Options::default().open_files_max);
         let state = most.min(limit / 4);
-        let left = limit.saturating_sub(state + RESERVE + operators) / FILES_A_CONNECTION;
+        let left = limit.saturating_sub(state + RESERVE + operators) / FILES_PER_CONNECTION;
         Self {
             limit,
             state: u32::try_from(state).unwrap_or(u32::MAX),
@@ -72,7 +72,7 @@ impl OpenFiles {
 /// Returns a limit that is enough for all connections.
 fn enough() -> u64 {
     let state = u64::from(storage::state::options::Options::default().open_files_max);
-    (state + RESERVE + FILES_A_CONNECTION * CONNECTIONS_MAX).next_power_of_two()
+    (state + RESERVE + FILES_PER_CONNECTION * CONNECTIONS_MAX).next_power_of_two()
 }
 
 /// Raises the limit and returns the new one.
@@ -90,7 +90,7 @@ fn raise() -> u64 {
     match setrlimit(Resource::Nofile, raised) {
         Ok(()) => hard,
         Err(error) => {
-            tracing::warn!(%error, soft, hard, "the limit of open files could not be raised");
+            tracing::warn!(%error, soft, hard, "could not raise the open file limit");
             soft
         }
     }
@@ -104,7 +104,7 @@ mod tests {
     fn clients_never_get_the_files_that_the_node_needs() {
         for limit in [160, 200, 256, 1_024, 4_096, 65_536, LIMIT_MAX] {
             let files = OpenFiles::share(limit, u64::from(limit >= 200));
-            let taken = files.connections as u64 * FILES_A_CONNECTION + u64::from(files.state);
+            let taken = files.connections as u64 * FILES_PER_CONNECTION + u64::from(files.state);
             assert!(taken + RESERVE <= limit, "{files:?}");
             assert!(limit < 200 || taken + RESERVE + OPERATORS <= limit);
         }

@@ -1,4 +1,4 @@
-//! Makes the node's data readable only for its owner. It holds chats, password hashes and keys.
+//! Restricts the node's data to its owner, because it contains messages, password hashes and keys.
 use std::fs::Permissions;
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
@@ -29,7 +29,7 @@ pub(crate) fn restrict_existing_files(data: &Path) {
     let mut failed = None;
     // The path may be a link to the data.
     match data.canonicalize() {
-        Ok(data) => close(&data, &mut failed),
+        Ok(data) => restrict(&data, &mut failed),
         Err(error) => failed = Some(error),
     }
     if let Some(error) = failed {
@@ -43,7 +43,7 @@ pub(crate) fn restrict_existing_files(data: &Path) {
 
 /// Removes the rights of other users below `path`, for everything that this user owns. Notes the first
 /// failure and continues.
-fn close(path: &Path, failed: &mut Option<std::io::Error>) {
+fn restrict(path: &Path, failed: &mut Option<std::io::Error>) {
     let mut note = |error: std::io::Error| {
         failed.get_or_insert(error);
     };
@@ -64,7 +64,7 @@ fn close(path: &Path, failed: &mut Option<std::io::Error>) {
     match std::fs::read_dir(path) {
         Ok(entries) => {
             for entry in entries.flatten() {
-                close(&entry.path(), failed);
+                restrict(&entry.path(), failed);
             }
         }
         Err(error) if error.kind() == ErrorKind::NotADirectory || !is_own => {}

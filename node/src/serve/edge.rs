@@ -1,4 +1,4 @@
-//! Tells the HTTP API which nodes there are, and shares between the nodes how far clients are from them.
+//! Gives the HTTP API the list of nodes, and shares measured client latencies between nodes.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,10 +87,10 @@ impl ClusterEdge {
         if message.measurements.is_empty() {
             return;
         }
-        let body = postcard::to_stdvec(&message).expect("numbers and addresses can be written");
+        let body = postcard::to_stdvec(&message).expect("measurements are serializable");
         let sent = self.network.request(peer, ROUND_TRIPS, body.into(), WITHIN);
         if let Err(error) = sent.await {
-            tracing::debug!(%error, "sharing how far clients are");
+            tracing::debug!(%error, "could not share client latencies");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Tells the other nodes by gossip how this one is: its role, its progress, its load.
+//! Publishes this node's role, progress and load through gossip.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

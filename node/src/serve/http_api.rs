@@ -1,4 +1,4 @@
-//! Gives the HTTP API what it needs from this node.
+//! Builds the HTTP API from this node's components.
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -91,7 +91,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         &parts.data,
         parts.config.storage.spool_reserve_bytes,
     ));
-    let own = std::env::current_exe().context("finding this program's own path")?;
+    let own = std::env::current_exe().context("finding the path of this executable")?;
     let options = parts.config.api.clone();
     let cities = CityData::find(parts.config.admin.city_data.as_deref());
     let feeds = Arc::new(FeedCounter::new(cities, hour_of(parts.clock.now())));

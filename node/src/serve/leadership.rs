@@ -24,9 +24,9 @@ pub(crate) async fn hand_over(replica: &Replica) {
     }
     let handed_over = tokio::time::timeout(HAND_OVER_WITHIN, replica.transfer_leader(None));
     match handed_over.await {
-        Ok(Ok(())) => tracing::info!("handed leadership over"),
-        Ok(Err(error)) => tracing::warn!(%error, "could not hand leadership over"),
-        Err(_) => tracing::warn!("handing leadership over took too long"),
+        Ok(Ok(())) => tracing::info!("transferred leadership"),
+        Ok(Err(error)) => tracing::warn!(%error, "could not transfer leadership"),
+        Err(_) => tracing::warn!("the leadership transfer timed out"),
     }
 }
 
@@ -63,7 +63,7 @@ impl Job for PlaceLeader {
             zone = standing.zone(to),
             write_ms_now = now.as_millis(),
             write_ms_then = then.as_millis(),
-            "writes are faster with a leader in another zone: handing leadership over"
+            "transferring leadership to another zone to reduce write latency"
         );
         let moved = self.replica.transfer_leader(Some(to)).await;
         moved.with_context(|| format!("transferring leadership to node {to}"))?;

@@ -1,7 +1,7 @@
-//! One count of wrong passwords for the whole cluster, in the leader's memory.
+//! Counts failed logins for the whole cluster, in the leader's memory.
 //!
-//! Each node asks the leader before it checks a password, and reports the result afterwards. If no leader
-//! answers, or one with an older build, the node counts alone.
+//! Each node queries the leader before it checks a password, and reports the outcome afterwards. If the
+//! leader is unreachable or runs an older build, the node counts locally.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,7 +89,7 @@ impl Logins for ClusterLogins {
                     Ok(verdict) => return verdict,
                     Err(error) => tracing::debug!(
                         error = format!("{error:#}"),
-                        "the leader does not count tries to log in: this node counts alone"
+                        "the leader did not count a login attempt; counting it locally"
                     ),
                 }
             }
@@ -112,7 +112,7 @@ impl Logins for ClusterLogins {
         };
         for node in others {
             let Ok(permit) = self.reports.clone().try_acquire_owned() else {
-                tracing::debug!(peer = %node, "too many outcomes of logins are on their way");
+                tracing::debug!(peer = %node, "too many login outcomes are in flight; dropping one");
                 return;
             };
             let network = self.network.clone();
@@ -122,7 +122,8 @@ impl Logins for ClusterLogins {
                     outcome: Some(outcome),
                 };
                 if let Err(error) = send(&*network, node, message).await {
-                    tracing::debug!(error = format!("{error:#}"), peer = %node, "telling how a login ended");
+                    tracing::debug!(error = format!("{error:#}"), peer = %node, "could not report a login \
+                                                                                 outcome");
                 }
                 drop(permit);
             });

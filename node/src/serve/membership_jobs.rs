@@ -346,7 +346,7 @@ impl Job for FollowOwnName {
         if self.elsewhere == MOVED_AFTER {
             tracing::warn!(
                 name, %old, ?new,
-                "this node's name leads to another address: starting anew, to take that"
+                "this node's name resolves to a new address; restarting to use it"
             );
             self.moved.cancel();
         }

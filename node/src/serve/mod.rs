@@ -1,4 +1,4 @@
-//! `yin serve`: starts the parts of a node, runs them, and stops them. Begin with [`node`].
+//! `yin serve`: startup, wiring and shutdown of a node. Start reading at [`node`].
 pub(crate) mod edge;
 pub(crate) mod gossip_reporter;
 pub(crate) mod http_api;

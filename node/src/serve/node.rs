@@ -1,4 +1,4 @@
-//! `yin serve`: starts and stops the parts of a node in order.
+//! `yin serve`: starts and stops the components of a node in order.
 mod wiring;
 
 use std::net::SocketAddr;
@@ -69,7 +69,7 @@ pub(crate) enum ExitReason {
 /// # Errors
 /// When it cannot start, or a part of it fails.
 pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
-    signals::outlive_hangups()?;
+    signals::ignore_reload_signals()?;
     let config = Config::load(flags)?;
     let metrics = telemetry::metrics()?;
     let operator_ports = [config.admin.port(), config.pprof.port()];
@@ -93,7 +93,7 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
         operator_ports::open(&config, &directory, &startup, metrics, tracker, stop).await;
     tasks.for_admin = vec![part::service(&admin_state), checkup::service(&admin_state)];
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
-    startup.report("taking its place in the cluster");
+    startup.report("starting replication");
     let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());
     let running = async {
         let node = RunningNode::start(&config, directory, bucket, identity, stores, tasks).await?;
@@ -116,7 +116,7 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
         Err(error) if own_stores.damage().is_some() => {
             tracing::error!(
                 error = format!("{error:#}"),
-                "starting anew, to come back as a learner"
+                "local data is corrupt; restarting to rejoin as a learner"
             );
             Ok(ExitReason::Damaged)
         }
@@ -284,7 +284,7 @@ impl RunningNode {
         });
         let ended = tokio::select! {
             () = self.tasks.signalled.cancelled() => Ok(ExitReason::Stopped),
-            end = self.until_it_must_leave() => Ok(end),
+            end = self.wait_for_exit_reason() => Ok(end),
             ended = &mut serving => ended
                 .context("the HTTP server")
                 .and_then(|served| served.context("serving HTTP"))
@@ -326,7 +326,7 @@ impl RunningNode {
         if !self.draining.send_replace(true) && !notice.is_zero() {
             tracing::info!(
                 wait_s = notice.as_secs(),
-                "this node is not ready any more, and serves on until load balancers have noticed"
+                "reporting not ready; still serving requests until load balancers notice"
             );
             tokio::time::sleep(notice).await;
         }
@@ -335,7 +335,7 @@ impl RunningNode {
         if !serving.is_finished()
             && let Ok(Err(error)) = serving.await
         {
-            tracing::warn!(%error, "the HTTP server ended badly");
+            tracing::warn!(%error, "the HTTP server failed");
         }
         self.tasks.backups.finish(&self.backup_job()).await;
         let departure = *self.tasks.leave.borrow();
@@ -344,20 +344,24 @@ impl RunningNode {
 
     /// Waits until this node has to leave: an operator drained it and load balancers had time to notice, it
     /// was retired, or its name leads to another address.
-    async fn until_it_must_leave(&self) -> ExitReason {
+    async fn wait_for_exit_reason(&self) -> ExitReason {
         let mut leave = self.tasks.leave.subscribe();
         tokio::select! {
             _ = leave.wait_for(Option::is_some) => {}
             () = self.tasks.moved.cancelled() => return ExitReason::Moved,
             () = self.tasks.retired.cancelled() => {
                 tracing::warn!(
-                    "this node was retired and ends: empty its data directory to join again as a new one"
+                    "this node was retired and is shutting down: empty its data directory to join again as \
+                     a new node"
                 );
                 return ExitReason::Stopped;
             }
         }
         let wait = leave.borrow().unwrap_or_default().wait;
-        tracing::info!(wait_s = wait.as_secs(), "an operator drains this node");
+        tracing::info!(
+            wait_s = wait.as_secs(),
+            "draining this node at an operator's request"
+        );
         self.draining.send_replace(true);
         tokio::time::sleep(wait).await;
         ExitReason::Stopped
@@ -367,7 +371,7 @@ impl RunningNode {
         let mut status = self.replica.watch();
         match status.wait_for(|status| status.stopped.is_some()).await {
             Ok(status) => status.stopped.clone().unwrap_or_default(),
-            Err(_) => "its status is gone".to_owned(),
+            Err(_) => "its status channel is closed".to_owned(),
         }
     }
 

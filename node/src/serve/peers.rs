@@ -1,4 +1,4 @@
-//! The parts of a node that talk to other nodes: endpoint, replica options, gossip.
+//! Sets up communication with other nodes: the QUIC endpoint, replica options and gossip.
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Prepares a start: the node's bucket, its identity, its log and state.
+//! The first phase of startup: opens the bucket, establishes the identity, and opens the log and the state.
 use anyhow::Result;
 use model::error::Fault;
 
@@ -56,7 +56,7 @@ pub(crate) async fn node(
         match startup.when_disk_has_space(directory.path(), open).await? {
             OpenResult::Ready(stores) => return Ok((bucket, identity, stores)),
             OpenResult::Damaged(what) => {
-                startup.report("its data is damaged: it comes back as a new learner");
+                startup.report("its data is corrupt: rejoining as a new learner");
                 identity = join::replace(config, directory, &identity, &what).await?;
             }
         }

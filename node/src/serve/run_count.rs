@@ -1,7 +1,7 @@
-//! Counts how often this node failed, also before this process began.
+//! Counts this node's unclean exits across restarts.
 //!
-//! A process that fails mostly ends before Prometheus reads its metrics once more. So the next process tells of it:
-//! each run counts as failed until it has ended well.
+//! A failing process usually exits before Prometheus scrapes it again. Each run is therefore recorded as
+//! failed until it exits cleanly, and the next process reports the count.
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -21,7 +21,10 @@ impl RunCount {
     pub(crate) fn begin(directory: &Arc<DataDirectory>) -> Self {
         let failed = directory.failures().unwrap_or_else(|error| {
             let error = format!("{error:#}");
-            tracing::warn!(error, "earlier failures of this node are not counted");
+            tracing::warn!(
+                error,
+                "could not read this node's failure count; starting from 0"
+            );
             None
         });
         let run = Self {
@@ -43,7 +46,7 @@ impl RunCount {
     fn save(&self, failed: u64) {
         if let Err(error) = self.directory.save_failures(failed) {
             let error = format!("{error:#}");
-            tracing::warn!(error, "the number of this node's failures may be wrong");
+            tracing::warn!(error, "could not store this node's failure count");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What this node answers other nodes, besides the services of its replica. Each has a number, which never
-//! changes its meaning: see DESIGN.md.
+//! The RPC services that this node offers to its peers, besides those of the replica. Service numbers are
+//! permanent: see DESIGN.md.
 use std::sync::Arc;
 
 use anyhow::Result;

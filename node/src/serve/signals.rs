@@ -1,4 +1,4 @@
-//! Signals to this process, and messages to its service manager.
+//! Signal handling, and notifications to the service manager.
 use anyhow::{Context, Result};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -7,18 +7,18 @@ use tokio::signal::unix::{SignalKind, signal};
 ///
 /// # Errors
 /// When the system does not allow waiting for signals.
-pub(crate) fn outlive_hangups() -> Result<()> {
+pub(crate) fn ignore_reload_signals() -> Result<()> {
     for (name, kind) in [
         ("SIGHUP", SignalKind::hangup()),
         ("SIGUSR1", SignalKind::user_defined1()),
         ("SIGUSR2", SignalKind::user_defined2()),
     ] {
-        let mut signals = signal(kind).with_context(|| format!("awaiting {name}"))?;
+        let mut signals = signal(kind).with_context(|| format!("installing the {name} handler"))?;
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
                 tracing::info!(
-                    "{name} changes nothing: there is no log file to open anew, and the configuration is \
-                     read at the start; restart this process to read it again"
+                    "{name} is ignored: there is no log file to reopen; restart the process to reload its \
+                     configuration"
                 );
             }
         });
@@ -34,7 +34,7 @@ pub(crate) async fn signalled() {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
     }
-    tracing::info!("stopping; a second signal ends at once");
+    tracing::info!("stopping; a second signal exits immediately");
     tokio::spawn(async move {
         tokio::select! {
             _ = terminate.recv() => {}
@@ -47,6 +47,6 @@ pub(crate) async fn signalled() {
 /// Sends `states` to the service manager, if there is one.
 pub(crate) fn notify(states: &[sd_notify::NotifyState]) {
     if let Err(error) = sd_notify::notify(states) {
-        tracing::warn!(%error, "telling the service manager");
+        tracing::warn!(%error, "could not notify the service manager");
     }
 }

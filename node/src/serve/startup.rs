@@ -1,5 +1,5 @@
-//! The time before a node serves clients. The node logs what it does or waits for, and reports it to the
-//! service manager and to operators. The HTTP port is open from the beginning and answers "not ready".
+//! Reports startup progress to the log, the service manager and operators. The HTTP port is open from the
+//! beginning, and responds with "not ready".
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -31,7 +31,7 @@ pub(crate) struct Startup {
     pub(crate) connections_max: usize,
     progress: watch::Sender<String>,
     listener: TcpListener,
-    answering: JoinHandle<std::io::Result<()>>,
+    server: JoinHandle<std::io::Result<()>>,
     stop: CancellationToken,
 }
 
@@ -49,7 +49,7 @@ impl Startup {
         let listener = listener.into_std().context("the HTTP listener")?;
         let second = listener.try_clone().context("the HTTP listener")?;
         let stop = CancellationToken::new();
-        let answering = tokio::spawn(api::serve(
+        let server = tokio::spawn(api::serve(
             TcpListener::from_std(second).context("the HTTP listener")?,
             api::starting(),
             stop.clone().cancelled_owned(),
@@ -57,9 +57,9 @@ impl Startup {
         ));
         Ok(Self {
             connections_max,
-            progress: watch::channel("it has just begun".to_owned()).0,
+            progress: watch::channel("initializing".to_owned()).0,
             listener: TcpListener::from_std(listener).context("the HTTP listener")?,
-            answering,
+            server,
             stop,
         })
     }
@@ -81,13 +81,13 @@ impl Startup {
         while let Some(what) = obstacle() {
             if last_logged.is_none_or(|last_logged| last_logged.elapsed() >= LOG_EVERY) {
                 last_logged = Some(Instant::now());
-                tracing::warn!("the start waits: {what}");
+                tracing::warn!("startup is blocked: {what}");
             }
             self.report(&what);
             tokio::time::sleep(CHECK_EVERY).await;
         }
         if last_logged.is_some() {
-            tracing::info!("the start goes on");
+            tracing::info!("startup continues");
         }
     }
 
@@ -106,7 +106,7 @@ impl Startup {
                 return Some(obstacle);
             }
             match work() {
-                Err(error) if is_full(&error) => Some(format!("{error:#}: make room")),
+                Err(error) if is_full(&error) => Some(format!("{error:#}: free up disk space")),
                 result => {
                     done = Some(result);
                     None
@@ -134,8 +134,8 @@ impl Startup {
             let early = begin.duration_since(SystemTime::now()).ok()?;
             (begun.elapsed() < CLOCK_WITHIN).then(|| {
                 format!(
-                    "this machine's clock is {} hours before the first day of the node's certificate: \
-                     set the clock. The start goes on after {} s",
+                    "the system clock is {} hours behind the start of the node certificate's validity: set \
+                     the clock. Startup continues after {} s",
                     early.as_secs().div_ceil(3_600),
                     CLOCK_WITHIN.as_secs()
                 )
@@ -148,10 +148,10 @@ impl Startup {
     /// Stops the "not ready" answers and returns the listener.
     pub(crate) async fn end(self) -> TcpListener {
         self.stop.cancel();
-        match self.answering.await {
+        match self.server.await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "answering while the node started"),
-            Err(error) => tracing::warn!(%error, "answering while the node started"),
+            Ok(Err(error)) => tracing::warn!(%error, "the startup HTTP server failed"),
+            Err(error) => tracing::warn!(%error, "the startup HTTP server failed"),
         }
         self.listener
     }
@@ -164,7 +164,7 @@ fn lack_of_space(data: &Path) -> Option<String> {
     let free = storage::free_space::free_bytes(data.ancestors().find(there)?).ok()?;
     (free < FREE_BYTES_MIN).then(|| {
         format!(
-            "the disk of {} is full ({} KiB free, {} needed): make room",
+            "the disk of {} is full ({} KiB free, {} needed): free up disk space",
             data.display(),
             free >> 10,
             FREE_BYTES_MIN >> 10
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn a_full_disk_is_recognised_by_its_words() {
         let error = anyhow::anyhow!("IO error: No space left on device: While appending to file");
-        assert!(is_full(&error.context("making the state")));
+        assert!(is_full(&error.context("creating the state")));
         let errors = [Errno::NOSPC, Errno::DQUOT, Errno::ACCESS].map(std::io::Error::from);
         assert_eq!(
             errors.map(|error| is_full(&error.into())),

@@ -1,6 +1,6 @@
-//! Writes log lines to standard error, through a queue of limited length and a separate thread. So
-//! a reader that is stuck (a log collector, a paused terminal) blocks only that thread. When the
-//! queue is full, lines are dropped and counted. The next written line is followed by their number.
+//! Writes log lines to standard error through a bounded queue and a dedicated thread, so that a stalled
+//! reader, such as a log collector or a paused terminal, blocks only that thread. When the queue is full,
+//! lines are dropped, and their number is logged after the next successful write.
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,5 +1,5 @@
-//! The table of this crate's metrics, and the way to those of all crates. `/metrics` and
-//! `docs/reference/metrics.md` print their meaning.
+//! Describes this crate's metrics, and registers those of all crates. The descriptions appear in `/metrics`
+//! and `docs/reference/metrics.md`.
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
 use crate::telemetry::process_metrics;
@@ -18,25 +18,23 @@ fn describe() {
     describe_gauge!(
         "yin_ready",
         Unit::Count,
-        "1 while clients may be sent to this node, 0 while it starts, drains, is behind or misses a \
-         quorum: /readyz on the admin port says why. Checked every 5 s"
+        "1 if this node is ready for clients; 0 while it is starting, draining, lagging or without a \
+         quorum. /readyz on the admin port gives the reason. Updated every 5 s"
     );
     describe_gauge!(
         "yin_build_info",
         Unit::Count,
-        "Always 1. The label version has the release of yin"
+        "Always 1. The label version is the yin version"
     );
     describe_gauge!(
         "yin_node_info",
         Unit::Count,
-        "Always 1. The label node has this node's number, by which other nodes name it in their \
-         metrics"
+        "Always 1. The label node is this node's id, which other nodes use in their peer labels"
     );
     describe_gauge!(
         "yin_http_in_flight",
         Unit::Count,
-        "Requests whose answers are not completely sent, including downloads and waiting chat \
-         polls: a steady rise means that this node is overloaded"
+        "Requests in progress, including downloads and long polls. A steady rise indicates overload"
     );
     describe_feeds();
     describe_cluster();
@@ -58,8 +56,8 @@ fn describe_feeds() {
     describe_counter!(
         "yin_feeds_total",
         Unit::Count,
-        "Feeds that clients got, by their country, region and city. The first 100 places of each \
-         node are counted apart, and later ones as country other. Without city data, all are unknown"
+        "Feed requests by the client's country, region and city. Each node labels its first 100 locations, \
+         and counts the rest as country other. Without a city database, the country is unknown"
     );
     for country in ["unknown", "other"] {
         counter!("yin_feeds_total", "country" => country, "region" => "", "city" => "").absolute(0);
@@ -70,28 +68,28 @@ fn describe_cluster() {
     describe_gauge!(
         "yin_cluster_members",
         Unit::Count,
-        "Members of the cluster as this node sees them, by state: alive or dead"
+        "Cluster members as seen by this node, by state: alive or dead"
     );
     describe_gauge!(
         "yin_cluster_voters_alive",
         Unit::Count,
-        "Voters that this node sees alive: without a majority of all voters, all writes wait"
+        "Voters that this node considers alive. Writes need a majority of all voters"
     );
     describe_gauge!(
         "yin_peer_round_trip_seconds",
         Unit::Seconds,
-        "Round trip to another node, by its number (label peer): NaN while that node is dead"
+        "Round-trip time to another node (label peer); NaN while that node is dead"
     );
     describe_gauge!(
         "yin_peer_is_fellow_voter",
         Unit::Count,
-        "1 if both this node and another one (label peer) have a vote, otherwise 0: writes may wait for the \
-         round trip between two voters"
+        "1 if both this node and the peer are voters, otherwise 0. Round-trip times between voters affect \
+         write latency"
     );
     describe_gauge!(
         "yin_settings_revision",
         Unit::Count,
-        "Revision of the cluster's settings that this node uses: it should be the same on all nodes"
+        "Revision of the cluster settings that this node has applied. It should be the same on all nodes"
     );
     describe_gauge!(
         "yin_backup_time_seconds",
@@ -111,30 +109,30 @@ fn describe_cluster() {
     describe_counter!(
         "yin_backup_failures_total",
         Unit::Count,
-        "Backups, test restores and copies of the log that failed at this node: yin status says why"
+        "Backups, test restores and log archiving runs that failed on this node. yin status gives the reason"
     );
     describe_counter!(
         "yin_leader_moves_total",
         Unit::Count,
-        "Times that this node handed leadership to another zone because most writes enter there: \
-         a steady rise means that clients move to and fro"
+        "Leadership transfers from this node to the zone that receives most writes. A steady rise means \
+         that the write load keeps shifting between zones"
     );
     describe_counter!(
         "yin_traces_sent_total",
         Unit::Count,
-        "Traces that the collector took (trace.endpoint)"
+        "Traces accepted by the collector (trace.endpoint)"
     );
     describe_counter!(
         "yin_traces_lost_total",
         Unit::Count,
-        "Traces that the collector did not get (label why): collector, because it did not take them, or \
-         queue, because too many waited. Requests are not affected"
+        "Traces that were not exported, by the label why: collector (the export failed) or queue (the \
+         queue was full). Requests are not affected"
     );
     describe_gauge!(
         "yin_certificate_expires_seconds",
         Unit::Seconds,
-        "Unix time at which this node's certificate ends. Nodes renew it after 30 of its 90 days: \
-         if less than 50 are left, that fails, and the log says why"
+        "Unix time at which this node's certificate expires. It is renewed after 30 of its 90 days. If \
+         fewer than 50 days remain, renewal is failing, and yin jobs gives the reason"
     );
 }
 
@@ -152,24 +150,23 @@ fn describe_machine() {
     describe_gauge!(
         "yin_disk_reserve_bytes",
         Unit::Bytes,
-        "With less free space than this, the node refuses writes (storage.disk_reserve_bytes)"
+        "Free space below which the node rejects writes (storage.disk_reserve_bytes)"
     );
     describe_counter!(
         "yin_node_failures_total",
         Unit::Count,
-        "Times that this node ended without being stopped: after an error, by a crash or by a kill. The next \
-         process tells of it, and yin logs has the reason"
+        "Unclean exits of this node: errors, crashes and kills. The count persists across restarts; see \
+         yin logs for the reason"
     );
     describe_counter!(
         "yin_log_lines_lost_total",
         Unit::Count,
-        "Lines that are missing in the log, by output: stderr if no process reads standard error, disk \
-         if the disk is full or slow"
+        "Dropped log lines, by output: stderr if nothing reads standard error, disk if the disk is full or slow"
     );
     describe_counter!(
         "process_cpu_seconds_total",
         Unit::Seconds,
-        "Time that this process spent on processors, in whole seconds"
+        "CPU time of this process, in whole seconds"
     );
     describe_gauge!(
         "process_start_time_seconds",
@@ -179,23 +176,23 @@ fn describe_machine() {
     describe_gauge!(
         "process_resident_memory_bytes",
         Unit::Bytes,
-        "Memory of this process that is not swapped out"
+        "Resident memory of this process"
     );
     describe_gauge!(
         "process_virtual_memory_bytes",
         Unit::Bytes,
-        "Address space of this process: most of it needs no memory"
+        "Virtual memory size of this process"
     );
     describe_gauge!("process_threads", Unit::Count, "Threads of this process");
     describe_gauge!(
         "process_open_fds",
         Unit::Count,
-        "Open files and connections of this process"
+        "Open file descriptors of this process"
     );
     describe_gauge!(
         "process_max_fds",
         Unit::Count,
-        "The most files and connections that this process may open"
+        "Maximum number of open file descriptors"
     );
 }
 

@@ -1,5 +1,7 @@
-//! Logs and metrics. Logs are readable text on a terminal, and otherwise one JSON object per line.
-//! Metrics go to a Prometheus recorder.
+//! Logs, metrics, traces, traffic statistics and profiles.
+//!
+//! This file initializes logging (text on a terminal, otherwise one JSON object per line) and the
+//! Prometheus recorder.
 pub(crate) mod log_writer;
 pub(crate) mod logs;
 mod metric_table;
@@ -81,8 +83,8 @@ pub(crate) fn logs() -> std::io::Result<LogOutputs> {
     };
     // The command fails with the filter's error, which has to be logged, too.
     let filter = filter().or_else(|_| parse_filter(USUAL_FILTER));
-    let filter = filter.expect("the usual filter can be read");
-    let (filter, changed_filter) = reload::Layer::new(with_necessary(filter));
+    let filter = filter.expect("the default filter is valid");
+    let (filter, changed_filter) = reload::Layer::new(with_mandatory_targets(filter));
     let lines = LineLayer {
         stderr: format.is_json.then(|| outputs.stderr.clone()),
         disk: outputs.disk.clone(),
@@ -116,7 +118,7 @@ pub(crate) fn logs() -> std::io::Result<LogOutputs> {
 pub(crate) fn write_to_disk(options: Option<DiskOptions>) {
     let started = CONTROLS.get().map(|it| it.disk.start(options));
     if let Some(Err(error)) = started {
-        tracing::warn!(%error, "this node keeps no log on its disk, so `yin logs` misses its lines");
+        tracing::warn!(%error, "could not start the log files, so `yin logs` will not include this node");
     }
 }
 
@@ -129,12 +131,12 @@ pub(crate) fn set_filter(text: &str) -> Result<()> {
         "" => filter()?,
         text => parse_filter(text)?,
     };
-    let controls = CONTROLS.get().context("this program has no log")?;
+    let controls = CONTROLS.get().context("logging is not initialized")?;
     controls
         .filter
-        .reload(with_necessary(new))
-        .context("changing the filter of the log")?;
-    tracing::info!(target: "audit", filter = text, "the filter of the log was changed");
+        .reload(with_mandatory_targets(new))
+        .context("changing the log filter")?;
+    tracing::info!(target: "audit", filter = text, "the log filter was changed");
     Ok(())
 }
 
@@ -161,7 +163,7 @@ pub(crate) fn why_not_in_use(text: &str) -> Option<String> {
             ));
         }
     }
-    let wanted = with_necessary(parse_filter(text).ok()?).to_string();
+    let wanted = with_mandatory_targets(parse_filter(text).ok()?).to_string();
     (wanted != filter_in_use())
         .then(|| "`yin log-level` overrides it: run `yin log-level --reset` there".to_owned())
 }
@@ -180,7 +182,7 @@ fn may_be_target(prefix: &str) -> bool {
     roots.any(|root| root.replace('-', "_").starts_with(start))
 }
 
-fn with_necessary(filter: EnvFilter) -> EnvFilter {
+fn with_mandatory_targets(filter: EnvFilter) -> EnvFilter {
     let always = ALWAYS.into_iter();
     always.fold(filter, |filter, always| {
         filter.add_directive(always.parse().expect("a directive"))
@@ -193,7 +195,7 @@ fn with_necessary(filter: EnvFilter) -> EnvFilter {
 /// When a part of it is neither a level nor `target=level`.
 pub(crate) fn filter() -> Result<EnvFilter> {
     match std::env::var("YIN_LOG") {
-        Ok(text) => parse_filter(&text).context("understanding YIN_LOG"),
+        Ok(text) => parse_filter(&text).context("parsing YIN_LOG"),
         Err(VarError::NotPresent) => parse_filter(""),
         Err(VarError::NotUnicode(_)) => bail!("YIN_LOG is not UTF-8"),
     }
@@ -219,7 +221,7 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
         .location()
         .map_or_else(String::new, ToString::to_string);
     let thread = std::thread::current();
-    let thread = thread.name().unwrap_or("without a name");
+    let thread = thread.name().unwrap_or("unnamed");
     let backtrace = Backtrace::capture();
     let backtrace =
         (backtrace.status() == BacktraceStatus::Captured).then(|| backtrace.to_string());

@@ -1,4 +1,4 @@
-//! The metrics of this process: the same names as in other programs that Prometheus watches.
+//! The standard Prometheus `process_*` metrics.
 use std::fs;
 use std::io;
 use std::time::SystemTime;
@@ -41,7 +41,7 @@ pub(crate) fn begin() {
 /// Updates the other metrics.
 pub(crate) fn update() {
     if let Err(error) = read() {
-        tracing::debug!(%error, "the system does not tell about this process");
+        tracing::debug!(%error, "could not read process statistics");
     }
 }
 

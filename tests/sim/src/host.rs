@@ -314,7 +314,7 @@ impl Boot {
                 },
                 interval: Duration::from_secs(1),
                 bucket: watch::channel(BucketStatus::Usable).1,
-                is_shared: watch::Sender::default(),
+                is_shared: Arc::default(),
             }),
         ];
         let runner = Runner::new(replica.clone(), self.clock.clone());

@@ -160,7 +160,7 @@ async fn a_bucket_that_is_only_down_ends_no_start() {
     let node = &cluster.nodes[new];
     let named = problem(node).expect("a first start asks before it joins");
     assert!(
-        named.contains("does not answer") && named.contains("s3.endpoint"),
+        named.contains("does not respond") && named.contains("s3.endpoint"),
         "{named}"
     );
     cluster.start_s3().await;

@@ -326,7 +326,7 @@ async fn a_full_disk_at_the_start_is_waited_for() {
     cluster.run(0);
     let node = &cluster.nodes[0];
     wait::until("a line about the disk", PATIENCE, || async {
-        node.log().contains("make room").then_some(())
+        node.log().contains("free up disk space").then_some(())
     })
     .await;
     let answer = reqwest::get(format!("{}/readyz", node.url())).await;

@@ -1,4 +1,4 @@
-//! Problems with a node's machine: signals, few open files, file systems without sockets, a wrong
+//! Problems with a node's machine: signals, open file limit is low, file systems without sockets, a wrong
 //! clock.
 use std::path::Path;
 use std::time::Instant;
@@ -58,7 +58,7 @@ async fn idle_clients_do_not_take_the_files_that_snapshots_need() {
         }
         assert!(began.elapsed() < PATIENCE, "snapshots are not taken");
     }
-    node.says("few open files").await;
+    node.says("open file limit is low").await;
     let log = node.log();
     assert!(!log.contains("the replica died"), "{log}");
 }

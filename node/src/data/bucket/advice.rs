@@ -8,10 +8,10 @@ use crate::config::settings::S3Config;
 pub(super) fn of_invalid(invalid: &BucketConfigError) -> String {
     match invalid {
         BucketConfigError::PathStyle { endpoint } => format!(
-            "s3.endpoint is the address {endpoint}, and the bucket's name can't stand before an \
-             address: set s3.path_style = true"
+            "s3.endpoint is the IP address {endpoint}, which cannot have the bucket name as a subdomain: \
+             set s3.path_style = true"
         ),
-        invalid => format!("the settings in [s3] can't work: {invalid}"),
+        invalid => format!("invalid settings in [s3]: {invalid}"),
     }
 }
 
@@ -24,41 +24,39 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
     };
     match problem {
         Problem::NoAnswer { why } => format!(
-            "the bucket's server {server} does not answer ({why}): start it, or change s3.endpoint \
-             (http or https, host, port)"
+            "the S3 server {server} does not respond ({why}): start it, or change s3.endpoint (http or \
+             https, host, port)"
         ),
-        Problem::Failing { why } => format!(
-            "the bucket's server {server} has trouble of its own ({why}): look into its log"
-        ),
+        Problem::Failing { why } => {
+            format!("the S3 server {server} reports a server error ({why}): check its log")
+        }
         Problem::Clock { why } => format!(
-            "the clocks of this machine and of the bucket's server {server} differ too much ({why}): \
-             set them right"
+            "the clocks of this machine and the S3 server {server} differ too much ({why}): synchronize them"
         ),
         Problem::Certificate { why } => of_certificate(why, &server, s3),
         Problem::NotS3 { why } => format!(
-            "what answers at {server} is no S3 ({why}): change host or port in s3.endpoint{}{}",
+            "{server} is not an S3 server ({why}): change host or port in s3.endpoint{}{}",
             or_without_path(s3),
             or_path_style(s3)
         ),
-        Problem::PathStyle => format!(
-            "the bucket's server {server} is not found under a name that begins with {bucket:?}: set \
-             s3.path_style = true"
-        ),
+        Problem::PathStyle => {
+            format!("the S3 server {server} has no subdomain {bucket:?}: set s3.path_style = true")
+        }
         Problem::NoBucket => format!(
-            "there is no bucket {bucket:?} at {server}: make it, or change s3.bucket{}{}",
+            "there is no bucket {bucket:?} at {server}: create it, or change s3.bucket{}{}",
             or_without_path(s3),
             or_path_style(s3)
         ),
         Problem::NoKeys { why } => format!(
-            "there are no keys for the bucket, or the temporary ones have expired ({why}): set \
-             YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY, or see to the AWS_… variables and this machine's role"
+            "the S3 keys are missing or have expired ({why}): set YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY, \
+             or check the AWS_… variables and this machine's IAM role"
         ),
         Problem::AccessKey => format!(
-            "the bucket's server {server} does not know the access key: change YIN_S3_ACCESS_KEY (or \
+            "the S3 server {server} does not know the access key: change YIN_S3_ACCESS_KEY (or \
              s3.access_key_file)"
         ),
         Problem::SecretKey => format!(
-            "the secret key is not that of the access key, says the bucket's server {server}: change \
+            "the S3 server {server} reports that the secret key does not match the access key: change \
              YIN_S3_SECRET_KEY (or s3.secret_key_file)"
         ),
         Problem::Region { expected } => {
@@ -68,17 +66,17 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
             )
         }
         Problem::Rights { missing } if missing.len() == Right::ALL.len() => format!(
-            "the keys may do nothing in the bucket {bucket:?}: change s3.bucket if it is another's, or \
-             allow them {}",
+            "the keys have no permissions on the bucket {bucket:?}: change s3.bucket if it belongs to \
+             another account, or allow them {}",
             actions(missing)
         ),
         Problem::Rights { missing } => format!(
-            "the keys may not do all that a node needs in the bucket {bucket:?}: allow them {}, or \
-             change YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY",
+            "the keys lack permissions on the bucket {bucket:?}: allow them {}, or change \
+             YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY",
             actions(missing)
         ),
         Problem::Refused { right, why } => {
-            format!("the bucket {bucket:?} refuses {}: {why}", right.action())
+            format!("the bucket {bucket:?} rejects {}: {why}", right.action())
         }
     }
 }
@@ -87,13 +85,14 @@ fn of_certificate(why: &str, server: &str, s3: &S3Config) -> String {
     // rustls refuses such a certificate even if it is trusted, and has no words for that.
     if why.contains("CaUsedAsEndEntity") {
         return format!(
-            "the bucket's server {server} shows the certificate of a CA as its own, as `openssl req -x509` makes \
-             them: make it again with `-addext basicConstraints=critical,CA:FALSE`, and name it in SSL_CERT_FILE"
+            "the S3 server {server} uses a CA certificate, the default of `openssl req -x509`, as its \
+             server certificate: recreate it with `-addext basicConstraints=critical,CA:FALSE`, and set \
+             SSL_CERT_FILE to it"
         );
     }
     format!(
-        "no trusted connection to the bucket's server {server} ({why}): name the issuer of its \
-         certificate in SSL_CERT_FILE, or begin s3.endpoint with http:// if it speaks no TLS{}",
+        "no trusted connection to the S3 server {server} ({why}): set SSL_CERT_FILE to the issuer of its \
+         certificate, or start s3.endpoint with http:// if it does not use TLS{}",
         or_path_style(s3)
     )
 }
@@ -145,7 +144,7 @@ mod tests {
         let some = [Right::DeleteObject, Right::ListBucket];
         for (problem, words) in [
             (Problem::NoAnswer { why: why() }, "change s3.endpoint"),
-            (Problem::Failing { why: why() }, "look into its log"),
+            (Problem::Failing { why: why() }, "check its log"),
             (Problem::Clock { why: why() }, "clock"),
             (Problem::Certificate { why: why() }, "SSL_CERT_FILE"),
             (
@@ -181,7 +180,7 @@ mod tests {
                     right: Right::PutObject,
                     why: why(),
                 },
-                "refuses s3:PutObject: why",
+                "rejects s3:PutObject: why",
             ),
         ] {
             let line = of(&problem, &s3("http://127.0.0.1:9000", true));

@@ -1,4 +1,5 @@
-//! Finds the keys of the bucket: the operator's, or those that AWS gives to programs on its machines.
+//! Finds the S3 credentials: those that the operator configured, or those that the AWS environment
+//! provides.
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -58,7 +59,7 @@ pub(super) fn again(s3: &S3Config) -> KeySource {
     let s3 = s3.clone();
     KeySource::Read(Arc::new(move || match read(&s3) {
         Ok(Some(keys)) => Ok(keys),
-        Ok(None) => Err("the keys are gone".to_owned()),
+        Ok(None) => Err("the S3 keys are no longer set".to_owned()),
         Err(error) => Err(format!("{error:#}")),
     }))
 }

@@ -1,4 +1,4 @@
-//! Hands the parts of a running node to the HTTP API, the admin socket and the background tasks.
+//! Passes the components of a running node to the HTTP API, the admin socket and the background jobs.
 use std::net::SocketAddr;
 use std::time::Duration;
 

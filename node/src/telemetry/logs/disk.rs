@@ -1,11 +1,11 @@
-//! Keeps the last lines of the log in the data directory. So operators can read them with `yin logs`, and a
-//! collector that was away can read again from the start.
+//! Keeps recent log lines in the data directory, for `yin logs` and for collectors that catch up after an
+//! outage.
 //!
-//! The folder has numbered files, such as `00000012.jsonl`. A file only grows until it is full, and never gets
-//! another name. The oldest ones are deleted.
+//! The files are numbered, such as `00000012.jsonl`. They are append-only and never renamed; the oldest are
+//! deleted.
 //!
-//! A separate thread writes, and lines wait for it in a queue of limited length. If the disk is full or does
-//! not answer, lines are lost and counted, and the node continues.
+//! A dedicated thread writes them from a bounded queue. If the disk is full or stalls, lines are dropped
+//! and counted, and the node continues.
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
@@ -198,7 +198,7 @@ impl DiskWriter {
             return;
         }
         self.refused = 0;
-        let why = "log lines were dropped: the disk did not take them";
+        let why = "log lines were dropped: the disk was full or too slow";
         if self
             .try_write(&line::notice(lost, why, module_path!()))
             .is_err()
@@ -234,8 +234,8 @@ impl DiskWriter {
             tracing::warn!(
                 %error,
                 folder = %self.options.folder.display(),
-                "the log on this disk cannot be written, so `yin logs` misses lines: make room, or give the \
-                 node's user the right to write there"
+                "cannot write the log files, so `yin logs` misses lines: free up disk space, or give the \
+                 node's user write permission"
             );
         }
     }

@@ -1,5 +1,5 @@
-//! Turns each event of the program into one line of the log, a JSON object. All lines have the same first
-//! fields, so one rule of a collector fits all; `docs/reference/logs.md` lists them.
+//! Formats each tracing event as one JSON line. All lines start with the same fields, so one collector rule
+//! can parse them; see `docs/reference/logs.md`.
 use std::fmt;
 use std::fmt::Write as _;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! What this program logs: how a line looks, the log on this disk, and how operators read it from all nodes.
+//! The log line format, the log files on disk, and queries over the logs of all nodes.
 pub(crate) mod disk;
 pub(crate) mod line;
 pub(crate) mod merge;

@@ -1,4 +1,4 @@
-//! Reads the log on this disk in pages, so that neither a node nor an answer ever holds all of it.
+//! Reads the log files in pages, which bounds memory use and response size.
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Seek as _, SeekFrom};
 use std::path::Path;

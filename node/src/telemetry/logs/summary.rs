@@ -1,4 +1,4 @@
-//! Counts what went wrong, by hour and kind.
+//! Counts errors, warnings and failed requests, by hour and kind.
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +46,7 @@ impl LogSummary {
             ("access", _) => {
                 let route = line["route"].as_str().unwrap_or_else(|| text("what"));
                 match line["code"].as_u64() {
-                    None | Some(0) => format!("requests to {route}: slow or refused"),
+                    None | Some(0) => format!("requests to {route}: slow or rejected"),
                     Some(code) => format!("requests to {route}: error {code}"),
                 }
             }

@@ -1,5 +1,4 @@
-//! Counts the problems in the log on this disk for the operators' page. It reads each line once, so asking again
-//! costs little.
+//! Incrementally counts the problems in the log files for the operator page. Each line is read only once.
 use std::io;
 use std::path::Path;
 

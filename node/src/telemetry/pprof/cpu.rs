@@ -1,4 +1,4 @@
-//! The processor profile: finds the names of the functions that the samples saw.
+//! The CPU profile: resolves sampled addresses to function names.
 use std::collections::HashMap;
 use std::io;
 use std::ptr;

@@ -1,5 +1,5 @@
-//! Profiles of the running node for `go tool pprof`: what uses the processors, what uses the memory, and
-//! where requests wait. They have the paths of Go programs, and a port and a token of their own.
+//! CPU, heap and wait profiles for `go tool pprof`. They use Go's URL paths, on a separate port with its
+//! own token.
 mod cpu;
 mod heap;
 pub(crate) mod sampler;
@@ -28,17 +28,17 @@ const SECONDS_MAX: u64 = 60;
 /// The length of a processor profile if the request names none. Go takes the same.
 const SECONDS: u64 = 30;
 
-const NOTHING_HERE: &str = "there is nothing under this path: /debug/pprof/profile?seconds=30, \
-                            /debug/pprof/heap and /debug/pprof/block?seconds=30 are\n";
+const NOT_FOUND_TEXT: &str = "not found: use /debug/pprof/profile?seconds=30, /debug/pprof/heap or \
+                            /debug/pprof/block?seconds=30\n";
 
 /// The status and the text of an answer without a profile.
-type Refusal = (StatusCode, String);
+type ErrorResponse = (StatusCode, String);
 
 #[derive(Clone)]
 struct PprofState {
     metrics: PrometheusHandle,
     /// Locked while a profile is made.
-    only_one: Arc<Mutex<()>>,
+    in_progress: Arc<Mutex<()>>,
 }
 
 #[derive(Deserialize)]
@@ -50,24 +50,23 @@ struct PprofQuery {
 pub(crate) fn router(metrics: PrometheusHandle) -> Router {
     let state = PprofState {
         metrics,
-        only_one: Arc::default(),
+        in_progress: Arc::default(),
     };
     Router::new()
         .route("/debug/pprof/profile", get(profile))
         .route("/debug/pprof/heap", get(heap))
         .route("/debug/pprof/block", get(block))
-        .fallback(|| async { (StatusCode::NOT_FOUND, NOTHING_HERE) })
+        .fallback(|| async { (StatusCode::NOT_FOUND, NOT_FOUND_TEXT) })
         .with_state(state)
 }
 
 impl PprofState {
     /// Begins a profile, unless another one is running.
-    fn begin(&self) -> Result<OwnedMutexGuard<()>, Refusal> {
-        let turn = Arc::clone(&self.only_one).try_lock_owned();
-        turn.map_err(|_| {
+    fn begin(&self) -> Result<OwnedMutexGuard<()>, ErrorResponse> {
+        let guard = Arc::clone(&self.in_progress).try_lock_owned();
+        guard.map_err(|_| {
             let why = format!(
-                "another profile is being made, and there can be only one: try again when it is done, after \
-                 {SECONDS_MAX} s at the latest\n"
+                "another profile is in progress: try again when it has finished, in at most {SECONDS_MAX} s\n"
             );
             (StatusCode::CONFLICT, why)
         })
@@ -75,7 +74,7 @@ impl PprofState {
 }
 
 impl PprofQuery {
-    fn time(&self) -> Result<Duration, Refusal> {
+    fn time(&self) -> Result<Duration, ErrorResponse> {
         let seconds = self.seconds.unwrap_or(SECONDS);
         if (1..=SECONDS_MAX).contains(&seconds) {
             return Ok(Duration::from_secs(seconds));
@@ -89,17 +88,17 @@ impl PprofQuery {
 async fn profile(
     State(state): State<PprofState>,
     Query(query): Query<PprofQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorResponse> {
     let time = query.time()?;
-    let turn = state.begin()?;
+    let guard = state.begin()?;
     let sampling = Sampling::start().map_err(failed)?;
     tokio::time::sleep(time).await;
     let make = || cpu::file(&sampling.end()?);
-    answer(turn, move || make().map_err(failed)).await
+    answer(guard, move || make().map_err(failed)).await
 }
 
 /// Which functions asked for the memory that is in use now.
-async fn heap(State(state): State<PprofState>) -> Result<Response, Refusal> {
+async fn heap(State(state): State<PprofState>) -> Result<Response, ErrorResponse> {
     answer(state.begin()?, heap::file).await
 }
 
@@ -107,27 +106,27 @@ async fn heap(State(state): State<PprofState>) -> Result<Response, Refusal> {
 async fn block(
     State(state): State<PprofState>,
     Query(query): Query<PprofQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorResponse> {
     let read = || Waits::read(&state.metrics.render());
     let (mut before, mut lasted) = (Waits::default(), Duration::ZERO);
     let time = query.time()?;
-    let turn = state.begin()?;
+    let guard = state.begin()?;
     if query.seconds.is_some() {
         (before, lasted) = (read(), time);
         tokio::time::sleep(time).await;
     }
     let waits = read();
-    answer(turn, move || waits.file(&before, lasted).map_err(failed)).await
+    answer(guard, move || waits.file(&before, lasted).map_err(failed)).await
 }
 
 /// Makes the file on a thread of its own. The next profile may begin when it is done.
 async fn answer(
-    turn: OwnedMutexGuard<()>,
-    make: impl FnOnce() -> Result<Vec<u8>, Refusal> + Send + 'static,
-) -> Result<Response, Refusal> {
+    guard: OwnedMutexGuard<()>,
+    make: impl FnOnce() -> Result<Vec<u8>, ErrorResponse> + Send + 'static,
+) -> Result<Response, ErrorResponse> {
     let made = tokio::task::spawn_blocking(move || {
         let file = make();
-        drop(turn);
+        drop(guard);
         file
     });
     let file = made.await.map_err(failed)??;
@@ -141,7 +140,7 @@ async fn answer(
     Ok((headers, file).into_response())
 }
 
-fn failed(error: impl Display) -> Refusal {
-    let why = format!("no profile: {error}\n");
+fn failed(error: impl Display) -> ErrorResponse {
+    let why = format!("profiling failed: {error}\n");
     (StatusCode::INTERNAL_SERVER_ERROR, why)
 }

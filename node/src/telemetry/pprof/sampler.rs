@@ -1,8 +1,9 @@
-//! Samples what the processors do. While a profile runs, the system sends a signal to a running thread
-//! after every 10 ms of processor time, and the thread notes its own stack.
+//! The CPU sampler. During a profile, the kernel signals a running thread after every 10 ms of CPU time,
+//! and the signal handler records its stack. Unwinding in a signal handler is not async-signal-safe, so
+//! profiling can hang or crash the node.
 //!
-//! Without a profile there is neither a timer nor a signal, so requests cost nothing more. Frame pointers are
-//! not needed: the unwinder reads the tables that panics and C++ exceptions use.
+//! There is no overhead outside a profile. Frame pointers are not needed: the unwinder reads the same
+//! tables as panics and C++ exceptions.
 #![allow(
     unsafe_code,
     reason = "std has no signal handlers and no timers, and allocates memory when it walks a stack"
@@ -58,7 +59,7 @@ impl Sampling {
     pub(crate) fn start() -> io::Result<Self> {
         if IN_HANDLER.load(SeqCst) > 0 {
             return Err(io::Error::other(
-                "the last profile is still ending: try again",
+                "the previous profile is still finishing: try again",
             ));
         }
         // The unwinder may prepare itself at its first use. It must not do that in a signal handler.
@@ -87,7 +88,7 @@ impl Sampling {
         while IN_HANDLER.load(SeqCst) > 0 {
             if ended.elapsed() > SETTLE_WITHIN {
                 return Err(io::Error::other(
-                    "a thread still notes its stack: this machine is too busy for a profile",
+                    "a thread is still recording its stack: this machine is too busy to profile",
                 ));
             }
             std::thread::yield_now();
@@ -111,7 +112,7 @@ pub(crate) fn halt() {
     IS_ON.store(false, SeqCst);
     // Ignoring the signal also drops one that is on its way.
     if let Err(error) = set_timer(Duration::ZERO).and_then(|()| react(libc::SIG_IGN)) {
-        tracing::error!(%error, "the timer of the profile goes on: restart this node");
+        tracing::error!(%error, "could not stop the profiling timer: restart this node");
     }
 }
 
@@ -124,7 +125,7 @@ pub(crate) fn is_kernel_code(address: usize) -> bool {
 fn stacks() -> Vec<Vec<usize>> {
     let used = WORDS_USED.load(SeqCst);
     if used > WORDS_MAX {
-        tracing::warn!("the profile was too long: the samples of its last part are missing");
+        tracing::warn!("the sample buffer is full: the end of the profile is missing");
     }
     let words = &WORDS[..used.min(WORDS_MAX)];
     let mut words = words.iter().map(|word| word.load(Relaxed));

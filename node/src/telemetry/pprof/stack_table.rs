@@ -1,5 +1,5 @@
-//! The file format of `go tool pprof`: a gzipped message of protocol buffers. The numbers of its fields are
-//! in <https://github.com/google/pprof/blob/main/proto/profile.proto>.
+//! The pprof file format, a gzipped Protocol Buffers message:
+//! <https://github.com/google/pprof/blob/main/proto/profile.proto>.
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Write as _};
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! The profile of waits: how often and how long requests and log entries waited where yin measures it.
+//! The wait profile: how often and how long requests and log entries waited at instrumented points.
 //!
-//! It takes the place of Go's `block`. Rust has no list of waiting tasks, so this does not see all waits:
-//! locks and channels are missing. The figures are those of `/metrics`, so they cost nothing more.
+//! It replaces Go's `block` profile, but does not cover locks and channels. It is derived from existing
+//! metrics, so it adds no overhead.
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;

@@ -1,8 +1,8 @@
-//! Gathers the traces of all nodes.
+//! Assembles traces from all nodes.
 //!
-//! The node that answered a request keeps its trace. Shortly after the answer, it asks the others what they did
-//! for the request's log entry. So requests between nodes carry nothing more, and nodes with an older build
-//! only refuse that question.
+//! The node that served a request keeps its trace. Shortly after the response, it queries the other nodes
+//! for their timings of the request's log entry. Requests between nodes therefore carry no trace context,
+//! and older builds simply reject the query.
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -50,9 +50,9 @@ const LAST_TRACES: Duration = Duration::from_secs(1);
 const SLOWEST_SHOWN: usize = 2;
 const FAILED_SHOWN: usize = 20;
 
-/// A question to another node, as JSON. Newer builds may add questions, which older ones refuse.
+/// A query to another node, as JSON. Newer builds may add questions, which older ones refuse.
 #[derive(Debug, Serialize, Deserialize)]
-enum Question {
+enum TraceQuery {
     /// What did you do for these log entries? The answer is a list of [`StepInfo`].
     Steps(Vec<u64>),
     /// Which requests failed or took long? The answer is a [`RecentTraces`].
@@ -125,8 +125,8 @@ impl ClusterTraces {
 
     /// Returns the traces of all nodes.
     pub(crate) async fn recent(&self, members: &MemberList) -> RecentTraces {
-        let question = Question::Recent;
-        let asked = self.ask_others::<RecentTraces>(members, &question).await;
+        let query = TraceQuery::Recent;
+        let asked = self.ask_others::<RecentTraces>(members, &query).await;
         let mut all = self.own_recent();
         for (peer, answer) in asked {
             match answer {
@@ -135,7 +135,7 @@ impl ClusterTraces {
                     all.slowest.extend(told.slowest);
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "asking for traces");
+                    tracing::debug!(%error, "could not fetch traces from a peer");
                     all.silent.push(peer.0);
                 }
             }
@@ -161,7 +161,7 @@ impl ClusterTraces {
             told: Instant::now(),
             steps: self.own_steps(&entries),
         };
-        let asked = self.ask_others(members, &Question::Steps(entries)).await;
+        let asked = self.ask_others(members, &TraceQuery::Steps(entries)).await;
         let mut all = vec![own];
         for (peer, answer) in asked {
             match answer {
@@ -170,21 +170,21 @@ impl ClusterTraces {
                     told,
                     steps,
                 }),
-                Err(error) => tracing::debug!(%error, "asking for the steps of writes"),
+                Err(error) => tracing::debug!(%error, "could not fetch write timings from a peer"),
             }
         }
         all
     }
 
     /// Asks all other living nodes at once. Each answer comes with the time at which it was given, which is
-    /// halfway between question and answer.
+    /// halfway between query and answer.
     async fn ask_others<T: DeserializeOwned>(
         &self,
         members: &MemberList,
-        question: &Question,
+        query: &TraceQuery,
     ) -> Vec<(PeerId, anyhow::Result<(Instant, T)>)> {
         let me = self.network.me();
-        let body = Bytes::from(serde_json::to_vec(question).expect("numbers can be written"));
+        let body = Bytes::from(serde_json::to_vec(query).expect("numbers can be written"));
         let others = members.values().filter(|it| it.is_alive && it.peer != me);
         let others: Vec<PeerId> = others.map(|it| it.peer).collect();
         let asked = others.into_iter().map(|peer| self.ask(peer, body.clone()));
@@ -195,10 +195,10 @@ impl ClusterTraces {
     async fn ask<T: DeserializeOwned>(
         &self,
         peer: PeerId,
-        question: Bytes,
+        query: Bytes,
     ) -> (PeerId, anyhow::Result<(Instant, T)>) {
         let began = Instant::now();
-        let asked = self.network.request(peer, TRACES, question, WITHIN).await;
+        let asked = self.network.request(peer, TRACES, query, WITHIN).await;
         let told = began + began.elapsed() / 2;
         let answer = asked.map_err(anyhow::Error::from);
         let read = answer.and_then(|answer| Ok(serde_json::from_slice(&answer)?));
@@ -278,10 +278,10 @@ impl Handler for ClusterTraces {
     fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
             let refuse = |error: serde_json::Error| HandlerError(error.to_string());
-            let question: Question = serde_json::from_slice(&body).map_err(refuse)?;
-            let answer = match question {
-                Question::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
-                Question::Recent => serde_json::to_vec(&self.own_recent()),
+            let query: TraceQuery = serde_json::from_slice(&body).map_err(refuse)?;
+            let answer = match query {
+                TraceQuery::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
+                TraceQuery::Recent => serde_json::to_vec(&self.own_recent()),
             };
             Ok(answer.map_err(refuse)?.into())
         })

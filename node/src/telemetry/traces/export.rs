@@ -1,6 +1,6 @@
-//! Sends traces to a collector, by OTLP over HTTP.
+//! Exports traces to a collector with OTLP over HTTP.
 //!
-//! No request waits for it. A collector that is slow or away costs traces, and these are counted.
+//! Requests never wait for the export. If the collector is slow or down, traces are dropped and counted.
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ async fn send_all(collector: Url, mut waiting: mpsc::Receiver<Trace>) {
     let client = match Client::builder().timeout(WITHIN).build() {
         Ok(client) => client,
         Err(error) => {
-            tracing::error!(%error, "no trace can be sent to the collector");
+            tracing::error!(%error, "could not create the client for the trace collector");
             return;
         }
     };
@@ -65,7 +65,7 @@ async fn send_all(collector: Url, mut waiting: mpsc::Receiver<Trace>) {
             Ok(_) => {
                 metrics::counter!("yin_traces_sent_total").increment(count);
                 if std::mem::take(&mut is_away) {
-                    tracing::info!("the collector takes traces again");
+                    tracing::info!("the collector accepts traces again");
                 }
             }
             Err(error) => {
@@ -75,7 +75,7 @@ async fn send_all(collector: Url, mut waiting: mpsc::Receiver<Trace>) {
                     let error = anyhow::Error::from(error.without_url());
                     tracing::warn!(
                         error = format!("{error:#}"),
-                        "the collector takes no traces: check trace.endpoint; requests are not affected"
+                        "could not export traces: check trace.endpoint; requests are not affected"
                     );
                 }
             }

@@ -1,5 +1,4 @@
-//! Traces of requests: where their time went, on all nodes. `yin trace` shows them, and a collector can get
-//! them.
+//! Request traces across nodes. `yin trace` shows them, and they can be exported to a collector.
 pub(crate) mod cluster;
 mod export;
 pub(crate) mod tree;

@@ -1,4 +1,4 @@
-//! Joins what several nodes did for a request to one tree.
+//! Combines the timings of several nodes into one request's span tree.
 use std::time::{Duration, Instant};
 
 use api::traces::{FinishedRequest, TimedStep, WrittenEntry};

@@ -1,5 +1,5 @@
-//! Finds the place of an address in city data that an operator installed: files in MaxMind's format
-//! (`.mmdb`). They are kept in memory, since a node looks there for every feed.
+//! Looks up the location of an IP address in city databases in MaxMind's format (`.mmdb`), which the operator
+//! installs. They are kept in memory, because every feed request needs a lookup.
 //!
 //! Their records have one of two forms:
 //!
@@ -44,17 +44,17 @@ impl CityData {
                     if configured.is_some() {
                         tracing::error!(
                             place = %place.display(),
-                            "there is no city data at `admin.city_data`, so no places are known"
+                            "no city database at `admin.city_data`, so client locations are unknown"
                         );
                     }
                 }
                 Ok(found) => {
-                    tracing::info!(from = %place.display(), "places of clients are known from city data");
+                    tracing::info!(from = %place.display(), "loaded the city database");
                     return found;
                 }
                 Err(error) => tracing::error!(
                     error = format!("{error:#}"),
-                    "this city data cannot be used: replace it, or set `admin.city_data`"
+                    "cannot use this city database: replace it, or set `admin.city_data`"
                 ),
             }
         }

@@ -1,5 +1,4 @@
-//! Counts the feeds that clients get from this node, by hour and place. It forgets each client's address at
-//! once.
+//! Counts this node's feed requests by hour and location. Client addresses are not retained.
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -88,7 +87,7 @@ impl FeedCounter {
         while counts.hours.len() > HOURS_MAX {
             counts.hours.pop_first();
             tracing::warn!(
-                "feeds of an hour are no longer counted: for two days the cluster could not store them"
+                "dropped one hour of traffic counts: the cluster could not store them for two days"
             );
         }
     }

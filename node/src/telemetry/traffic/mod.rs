@@ -1,5 +1,5 @@
-//! Where and when clients ask for feeds. [`counter`] counts on this node, [`report`] tells the cluster the
-//! sums, and [`crate::admin::traffic`] shows them to operators.
+//! Feed requests by hour and client location. [`counter`] counts them on this node, and [`report`] writes
+//! the counts to the replicated log.
 pub(crate) mod cities;
 pub(crate) mod counter;
 pub(crate) mod report;

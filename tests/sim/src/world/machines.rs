@@ -1,6 +1,6 @@
 //! Machines that come and go while the membership plan chooses the voters.
 //!
-//! In a real node, background tasks do this (`node/src/serve/background.rs`,
+//! In a real node, jobs do this (`node/src/serve/membership_jobs.rs`,
 //! `node/src/membership/admission.rs`).
 //! Here the driver exchanges addresses, follows the plan for each leader, and ends retired nodes.
 use std::collections::{BTreeMap, BTreeSet};
