@@ -11,3 +11,18 @@ pub(crate) static VERSION: LazyLock<String> = LazyLock::new(|| {
         model::level::LATEST
     )
 });
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use crate::cli::Cli;
+
+    #[test]
+    fn the_version_includes_commit_and_feature_level() {
+        let printed = Cli::try_parse_from(["yin", "--version"]).unwrap_err().to_string();
+        let start = concat!("yin ", env!("CARGO_PKG_VERSION"), " (commit ");
+        let end = format!(", feature level {})\n", model::level::LATEST);
+        assert!(printed.starts_with(start) && printed.ends_with(&end), "{printed}");
+    }
+}

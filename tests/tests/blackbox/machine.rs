@@ -1,4 +1,4 @@
-//! Problems with a node's machine: signals, open file limit is low, file systems without sockets, a wrong
+//! Problems with a node's machine: signals, few open files, file systems without sockets, a wrong
 //! clock.
 use std::path::Path;
 use std::time::Instant;

@@ -33,6 +33,7 @@ mod growth;
 mod hostile;
 mod https;
 mod idempotency;
+mod jobs;
 mod load;
 mod logins;
 mod logs;
