@@ -20,9 +20,14 @@ mod tests {
 
     #[test]
     fn the_version_includes_commit_and_feature_level() {
-        let printed = Cli::try_parse_from(["yin", "--version"]).unwrap_err().to_string();
+        let printed = Cli::try_parse_from(["yin", "--version"])
+            .unwrap_err()
+            .to_string();
         let start = concat!("yin ", env!("CARGO_PKG_VERSION"), " (commit ");
         let end = format!(", feature level {})\n", model::level::LATEST);
-        assert!(printed.starts_with(start) && printed.ends_with(&end), "{printed}");
+        assert!(
+            printed.starts_with(start) && printed.ends_with(&end),
+            "{printed}"
+        );
     }
 }

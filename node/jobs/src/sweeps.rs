@@ -82,7 +82,7 @@ impl Job for BlobSweep {
             Err(error @ sweeper::Error::Shared) => tracing::warn!("{error}"),
             Err(error) => return Err(error.into()),
             Ok(swept) if swept.deleted > 0 => {
-                tracing::info!(deleted = swept.deleted, "deleted orphaned blobs")
+                tracing::info!(deleted = swept.deleted, "deleted orphaned blobs");
             }
             Ok(_) => {}
         }

@@ -220,10 +220,8 @@ impl RunningNode {
             directory: directory.clone(),
         };
         let services = ClusterServices::add(&mut handlers, config, &bucket, admission, &endpoint)?;
-        let access = &tasks.backups.access;
-        handlers
-            .requests
-            .extend(peer::services(&stores, &identity.cluster_id, access));
+        let for_backups = peer::services(&stores, &identity.cluster_id, &tasks.backups.access);
+        handlers.requests.extend(for_backups);
         handlers.requests.extend(tasks.for_admin.clone());
         peers::set_first_access(&endpoint, &stores)?;
         network.serve(handlers);

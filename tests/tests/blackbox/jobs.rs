@@ -38,5 +38,8 @@ async fn jobs_are_listed_and_a_failing_one_is_a_warning() {
     let is_failing = |row: &str| row.starts_with("check-bucket") && row.contains("FAILING");
     assert!(table.lines().any(is_failing), "{table}");
     let (_, status, _) = run(&words(&["status", "--data", path(&node.data)]));
-    assert!(status.contains("warning: background job check-bucket has failed"), "{status}");
+    assert!(
+        status.contains("warning: background job check-bucket has failed"),
+        "{status}"
+    );
 }
