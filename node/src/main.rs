@@ -1,5 +1,4 @@
-//! The `yin` binary: parses the command line, sets up logging and the async runtime, and runs a command from
-//! `cli`.
+//! The `yin` binary: sets up logging and the async runtime, runs a command, and exits or restarts.
 mod admin;
 mod backup;
 mod cli;
@@ -10,6 +9,7 @@ mod membership;
 mod random;
 mod serve;
 mod telemetry;
+mod version;
 
 use std::io::IsTerminal as _;
 use std::os::unix::process::CommandExt as _;
@@ -27,8 +27,8 @@ use crate::telemetry::pprof::sampler;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// How long the process waits at exit for its last log lines to be written.
-const LAST_LINES: Duration = Duration::from_secs(1);
+/// How long an exiting process waits for its log lines to be written.
+const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     permissions::restrict_new_files();
@@ -42,12 +42,12 @@ fn main() -> ExitCode {
     }
     // The benchmark needs neither this runtime nor logs.
     if let CliCommand::Bench(flags) = &cli.command {
-        return ended(cli::bench::run(flags).map(|()| ExitCode::SUCCESS), false);
+        return exit_code(cli::bench::run(flags).map(|()| ExitCode::SUCCESS), false);
     }
     let is_server = matches!(cli.command, CliCommand::Serve(_) | CliCommand::Dev(_));
     rustls::crypto::ring::default_provider()
         .install_default()
-        .expect("nothing else installs a TLS provider");
+        .expect("no other TLS provider is installed");
     let (logs, runtime) = match (telemetry::logs(), tokio::runtime::Runtime::new()) {
         (Ok(logs), Ok(runtime)) => (logs, runtime),
         (Err(error), _) | (_, Err(error)) => {
@@ -59,12 +59,12 @@ fn main() -> ExitCode {
     let result = result.and_then(|next| match next {
         Next::Exit(code) => Ok(code),
         Next::Restart => {
-            logs.flush(LAST_LINES);
-            Err(restart()).context("restarting")
+            logs.flush(LOG_FLUSH_TIMEOUT);
+            Err(restart()).context("restarting the process")
         }
     });
-    let code = ended(result, is_server);
-    logs.flush(LAST_LINES);
+    let code = exit_code(result, is_server);
+    logs.flush(LOG_FLUSH_TIMEOUT);
     code
 }
 
@@ -78,7 +78,7 @@ fn explain_usage(error: &clap::Error) -> ExitCode {
     if let Ok(logs) = telemetry::logs() {
         let text = error.to_string();
         tracing::error!(target: "fatal", "{}", text.trim_start_matches("error: ").trim_end());
-        logs.flush(LAST_LINES);
+        logs.flush(LOG_FLUSH_TIMEOUT);
     }
     ExitCode::from(2)
 }
@@ -90,7 +90,7 @@ fn restart() -> std::io::Error {
     let program = program.unwrap_or_else(|_| "/proc/self/exe".into());
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_else(|| "yin".into());
-    // The timer of a running profile would survive `exec` and kill the new program.
+    // A profiling timer survives `exec`, and its signal would kill the new program.
     sampler::halt();
     std::process::Command::new(program)
         .arg0(name)
@@ -98,8 +98,8 @@ fn restart() -> std::io::Error {
         .exec()
 }
 
-/// Reports a command's error. A server without a terminal logs it, for collectors and the journal.
-fn ended(result: Result<ExitCode>, is_server: bool) -> ExitCode {
+/// Returns the exit code, and prints the error, if any. A server without a terminal logs it instead.
+fn exit_code(result: Result<ExitCode>, is_server: bool) -> ExitCode {
     result.unwrap_or_else(|error| {
         if is_server && !std::io::stderr().is_terminal() {
             tracing::error!(target: "fatal", "{error:#}");

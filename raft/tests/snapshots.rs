@@ -20,8 +20,8 @@ use transport::network::{self, Network as _, PeerId};
 use crate::codec;
 use crate::interface::{Consistency, Error};
 use crate::options::{Blocking, Limits, Options};
-use crate::snapshot::{self, Builder, Durability, SnapshotData};
-use crate::snapshot_transfer::{self, ArrivedPart, IncomingSnapshots, OutgoingSnapshots};
+use crate::store::snapshot::{self, Builder, Durability, SnapshotData};
+use crate::store::snapshot_transfer::{self, ArrivedPart, IncomingSnapshots, OutgoingSnapshots};
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::wait::{eventually, until};
 use crate::types::{LogId, StoredMembership, log_id};
@@ -66,7 +66,7 @@ async fn build(durability: &Arc<Durability>) {
     use openraft::storage::RaftSnapshotBuilder as _;
     let mut builder = Builder {
         durability: Arc::clone(durability),
-        guard: crate::shutdown::channel().0,
+        guard: crate::recovery::shutdown::channel().0,
     };
     builder.build_snapshot().await.unwrap();
 }
@@ -266,7 +266,7 @@ async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
     until("purged", &first.replica, |it| it.purged_index > 20).await;
     let before = first.replica.status().snapshot_index;
 
-    let mut events = cluster.node(4).replica.events();
+    let mut events = cluster.node(4).replica.commits();
     let transfers = || first.network.sent().transfers;
     let tried = transfers();
     cluster.hub.heal();
@@ -289,7 +289,7 @@ async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
     let moved = first.replica.status().snapshot_index - before;
     until("caught up", learner, |it| it.applied_index >= written).await;
     let installed = std::iter::from_fn(|| events.try_recv().ok());
-    (installed.filter(|it| it.is_replaced).count(), moved)
+    (installed.filter(|it| it.events.is_none()).count(), moved)
 }
 
 /// The leader's next snapshot was due after 50 entries. Then the log behind the first one would have been gone,

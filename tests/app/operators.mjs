@@ -24,7 +24,7 @@ const openNextPage = (size) => {
 const people = { phone: await openNextPage(PHONE), wide: await openNextPage(DESKTOP) };
 const atVictim = await openNextPage(PHONE);
 for (const { page } of [...Object.values(people), atVictim]) {
-  await page.getByRole("heading", { name: "All is well" }).waitFor();
+  await page.getByRole("heading", { name: "Healthy" }).waitFor();
   await page.locator("#requests .bars").first().waitFor();
 }
 console.log(`all is well; now node ${number} dies`);
@@ -35,7 +35,7 @@ const faults = [];
 for (const [size, person] of Object.entries(people)) {
   const { page } = person;
   const attention = page.getByRole("region", { name: /needs? attention/ });
-  await attention.getByRole("listitem").filter({ hasText: `node ${number} is not alive` }).waitFor();
+  await attention.getByRole("listitem").filter({ hasText: `node ${number} is down` }).waitFor();
   await attention.getByRole("button", { name: `yin retire ${number}` }).waitFor();
   await page.getByRole("row", { name: new RegExp(`^${number} dead`) }).waitFor();
   console.log(`${size}: shown ${Date.now() - died} ms after the death`);
@@ -50,8 +50,8 @@ for (const [size, person] of Object.entries(people)) {
   faults.push(...person.faults);
 }
 // The page of the dead node must not go on saying that all is well.
-await atVictim.page.getByRole("alert").filter({ hasText: "this node does not answer" }).waitFor();
-assert.equal(await atVictim.page.getByRole("heading", { name: "All is well" }).count(), 0);
+await atVictim.page.getByRole("alert").filter({ hasText: "this node is not responding" }).waitFor();
+assert.equal(await atVictim.page.getByRole("heading", { name: "Healthy" }).count(), 0);
 await atVictim.page.screenshot({ path: `${out}/dead.png` });
 for (const fault of await audit(atVictim.page)) faults.push(`at the dead node: ${fault}`);
 await browser.close();

@@ -1,15 +1,14 @@
 //! The leader's cleanup jobs: expired records in the state, and orphaned blobs in the bucket.
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use api::seam::Random;
 use api::sweeper::{self, Sweeper};
 use async_trait::async_trait;
-use model::command::{Operation, Reply, RequestId};
+use model::command::{Operation, Reply};
 use model::level;
 use model::sweep::Sweep;
-use raft::interface::Proposal;
 use raft::replica::Replica;
 use tokio::sync::watch;
 
@@ -20,7 +19,6 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Deletes records that have expired by cluster time, such as tokens and deduplication records.
 pub struct ExpirySweep {
     pub replica: Replica,
-    pub random: Arc<dyn Random>,
     pub interval: Duration,
     /// The most records that one command deletes. Other writes wait while it is applied.
     pub limit: u32,
@@ -33,16 +31,9 @@ impl Job for ExpirySweep {
     }
 
     async fn work(&mut self) -> Result<Progress> {
-        let mut request = RequestId([0; 16]);
-        self.random.fill_id(&mut request.0);
-        let proposal = Proposal {
-            request,
-            issued: None,
-            actor: None,
-            operation: Operation::Sweep(Sweep { limit: self.limit }),
-        };
-        let written = self.replica.write(proposal, WRITE_TIMEOUT).await;
-        Ok(match written.context("proposing the sweep")?.reply {
+        let sweep = Operation::Sweep(Sweep { limit: self.limit });
+        let reply = self.replica.propose(sweep, WRITE_TIMEOUT).await;
+        Ok(match reply.context("proposing the sweep")? {
             Reply::Swept { removed } if removed >= u64::from(self.limit) => Progress::More,
             _ => Progress::Done,
         })
@@ -65,8 +56,8 @@ pub struct BlobSweep {
     pub interval: Duration,
     /// A sweep waits until the bucket is usable.
     pub bucket: watch::Receiver<BucketStatus>,
-    /// Whether the latest sweep found another cluster's mark. Resetting it starts a new sweep.
-    pub is_shared: watch::Sender<bool>,
+    /// Whether the latest sweep found another cluster's mark.
+    pub is_shared: Arc<AtomicBool>,
 }
 
 #[async_trait]
@@ -85,17 +76,16 @@ impl Job for BlobSweep {
         usable.await.map(drop).context("waiting for the bucket")?;
         let swept = self.sweeper.sweep().await;
         let is_shared = matches!(swept, Err(sweeper::Error::Shared));
-        self.is_shared.send_replace(is_shared);
-        let deleted = swept?.deleted;
-        if deleted > 0 {
-            tracing::info!(deleted, "deleted orphaned blobs");
+        self.is_shared.store(is_shared, Ordering::Relaxed);
+        match swept {
+            // Not a failure of the job: `yin status` has its own warning, which `yin bucket claim` clears.
+            Err(error @ sweeper::Error::Shared) => tracing::warn!("{error}"),
+            Err(error) => return Err(error.into()),
+            Ok(swept) if swept.deleted > 0 => {
+                tracing::info!(deleted = swept.deleted, "deleted orphaned blobs");
+            }
+            Ok(_) => {}
         }
         Ok(Progress::Done)
-    }
-
-    async fn wait(&mut self) {
-        let mut is_shared = self.is_shared.subscribe();
-        let changed = is_shared.changed().await;
-        changed.expect("this job holds a sender");
     }
 }

@@ -166,14 +166,11 @@ mod tests {
     fn a_wrong_clock_is_named_with_what_to_do() {
         assert_eq!(warnings(&survey(&[0, 40, -4_900], 30_000)), [""; 0]);
         let wrong = warnings(&survey(&[0, 0, -28_800_000], 0));
-        let node_3 = "the clock of node 3 is 8 h 0 min behind the other voters'. \
-                      `sudo timedatectl set-ntp true` there sets it right";
+        let node_3 = "the clock of node 3 is 8 h 0 min behind the other voters' clocks: \
+                      run `sudo timedatectl set-ntp true` on that node";
         assert_eq!(wrong, [node_3]);
         let far = warnings(&survey(&[0], 2_600_000_000));
-        assert!(
-            far[0].contains("30 d 2 h ahead of the cluster's own time"),
-            "{far:?}"
-        );
+        assert!(far[0].contains("30 d 2 h ahead of cluster time"), "{far:?}");
         assert!(far[0].contains("yin clock --accept"), "{far:?}");
     }
 

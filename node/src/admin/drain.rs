@@ -118,7 +118,7 @@ mod tests {
         assert!(drain(&[1, 2, 3], &[1, 2, 9], 1, false).contains("node 3 does not respond"));
         assert!(drain(&[1, 2], &[1, 2], 1, false).contains("add a third node"));
         assert_eq!(drain(&[1, 2, 3], &[1, 9], 9, false), "");
-        assert!(drain(&[1, 2, 3], &[1, 9], 9, true).contains("could not retire"));
+        assert!(drain(&[1, 2, 3], &[1, 9], 9, true).contains("cannot retire"));
         assert_eq!(drain(&[1, 2, 3], &[1, 2, 9], 9, true), "");
     }
 }

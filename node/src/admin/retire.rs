@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(after.voters, ids(&[1, 2]));
         let mut gone = standing(&[1, 2], &[], &[1, 2]);
         let unknown = without(gone.clone(), NodeId(3)).unwrap_err();
-        assert!(unknown.contains("no member"), "{unknown}");
+        assert!(unknown.contains("never been a member"), "{unknown}");
         gone.standing.zones.insert(NodeId(3), String::new());
         let forgotten = without(gone.clone(), NodeId(3)).unwrap();
         assert_eq!(forgotten.retired, ids(&[3]), "it could have come back");
@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn what_would_stop_all_writes_is_refused() {
         let dead = without(standing(&[1, 2, 3], &[], &[1, 2]), NodeId(2)).unwrap_err();
-        assert!(dead.contains("start node 3 again"), "{dead}");
+        assert!(dead.contains("restart node 3"), "{dead}");
         let last = without(standing(&[1], &[], &[1]), NodeId(1)).unwrap_err();
         assert!(last.contains("only voter"), "{last}");
         let stuck = without(standing(&[1, 2], &[], &[1]), NodeId(2)).unwrap_err();

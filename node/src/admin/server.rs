@@ -17,9 +17,9 @@ use axum::serve::IncomingStream;
 use axum::{Json, Router};
 use gossip::members::MemberList;
 use metrics_exporter_prometheus::PrometheusHandle;
-use model::command::{Operation, Reply, RequestId};
+use model::command::{Operation, Reply};
 use model::id::NodeId;
-use raft::interface::{Consistency, Proposal};
+use raft::interface::Consistency;
 use raft::replica::Replica;
 use storage::breaker::CircuitBreaker;
 use storage::free_space::Reserve;
@@ -40,7 +40,6 @@ use crate::data::bucket::MonitoredBucket;
 use crate::data::cluster_settings::ClusterSettings;
 use crate::data::directory::DataDirectory;
 use crate::membership::observer::Observer;
-use crate::random;
 use crate::telemetry::traces::cluster::ClusterTraces;
 
 const WITHIN: Duration = Duration::from_secs(10);
@@ -67,6 +66,7 @@ pub(crate) struct AdminContext {
     pub(crate) observer: Observer,
     pub(crate) settings: ClusterSettings,
     pub(crate) backups: Backups,
+    pub(crate) jobs: jobs::Runner,
     /// Set when `yin drain` requests a shutdown.
     pub(crate) leave: watch::Sender<Option<drain::Departure>>,
     /// Why the cluster does not accept this node at its address.
@@ -107,13 +107,7 @@ impl AdminContext {
 /// # Errors
 /// When the cluster does not answer in time.
 pub(crate) async fn write(replica: &Replica, operation: Operation) -> anyhow::Result<Reply> {
-    let proposal = Proposal {
-        request: RequestId(random::bytes()),
-        issued: None,
-        actor: None,
-        operation,
-    };
-    Ok(replica.write(proposal, WITHIN).await?.reply)
+    Ok(replica.propose(operation, WITHIN).await?)
 }
 
 /// The user at the other end of the socket.
@@ -329,6 +323,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/clock", get(clocks::show).post(clocks::accept))
         .route("/logs", post(logs::show))
         .route("/log-level", get(logs::level).post(logs::set_level))
+        .route("/jobs", get(super::jobs::list))
         .route("/trace", get(traces::show))
         .merge(imports::routes())
         .layer(middleware::from_fn_with_state(stop.clone(), end_with_node))

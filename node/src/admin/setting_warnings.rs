@@ -291,7 +291,7 @@ mod tests {
         // Settings, and what the warning about the first one says. Empty: there is no warning.
         for (values, expected) in [
             ("api.write_timeout_ms 30000", ""),
-            ("api.write_timeout_ms 30001", "end after 30000 ms"),
+            ("api.write_timeout_ms 30001", "time out after 30000 ms"),
             ("api.chat_wait_ms_max 25000", ""),
             ("api.chat_wait_ms_max 25001", "25000 ms at most"),
             ("api.chat_wait_ms_max 9\napi.chat_waiting_max 0", "is 0"),
@@ -355,7 +355,7 @@ mod tests {
             text.contains("on node 1: /") && text.contains("was changed"),
             "{text}"
         );
-        assert!(text.contains("has other words on"), "{text}");
+        assert!(text.contains("has different contents on"), "{text}");
         std::fs::remove_file(&file).unwrap();
         let text = warned(&[&first, &first]);
         assert!(

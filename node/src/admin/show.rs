@@ -171,7 +171,7 @@ fn find(view: &impl View, subject: ShowSubject) -> Result<FoundRecord, NotShown>
 }
 
 fn missing(what: String) -> NotShown {
-    NotShown(StatusCode::NOT_FOUND, format!("no such {what}"))
+    NotShown(StatusCode::NOT_FOUND, format!("{what} not found"))
 }
 
 fn stored_user(view: &impl View, user: UserId) -> Result<StoredUser, NotShown> {

@@ -2,13 +2,14 @@
 //!
 //! One node, the *archiver*, archives the log every `backup.log_every_s` and makes a backup whenever one is due:
 //! by the schedule, on a new timeline, or because the archived log has a gap. If it dies, another takes over.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use gossip::members::MemberList;
 use model::backup::{self, BackupEvent, BackupTask};
 use model::id::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use storage::state::SharedView;
@@ -184,9 +185,7 @@ impl Backups {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Option<BackupOrder>> {
-        // Nothing under this lock can panic half way through a change.
-        let order = self.shared.order.lock();
-        order.unwrap_or_else(PoisonError::into_inner)
+        self.shared.order.lock()
     }
 
     /// Works until `stop`.

@@ -1,11 +1,11 @@
 //! Throttles a backup, so that it does not delay the node's own reads and syncs.
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::backup::stored_file::FileStream;
@@ -37,9 +37,7 @@ impl Pace {
     pub(crate) async fn pass(&self, bytes: usize) {
         let now = Instant::now();
         let begin = {
-            let free_at = self.free_at.lock();
-            // Nothing under this lock can panic half way through a change.
-            let mut free_at = free_at.unwrap_or_else(PoisonError::into_inner);
+            let mut free_at = self.free_at.lock();
             let begin = now.max(*free_at);
             let micros = bytes as u64 * 1_000_000 / self.bytes_per_s;
             *free_at = begin + Duration::from_micros(micros);

@@ -110,7 +110,7 @@ mod tests {
             silent: vec![3],
         };
         expect![[r"
-            failed requests of the last ten minutes
+            failed requests in the last ten minutes
 
             POST /douyin/favorite/action/      node 2   at       0.0 ms  took      25.0 ms  failed
               write                            node 2   at       2.0 ms  took      20.0 ms  failed
@@ -122,7 +122,7 @@ mod tests {
                     sync                       node 3   at       8.0 ms  took       6.0 ms
               12 s ago, HTTP 503, code 5003, request mine
 
-            node 3 did not tell its requests: it is away, or runs an older build"]]
+            node 3 did not report its traces: it is unreachable, or runs an older build"]]
         .assert_eq(&text(&traces, 100));
         assert_eq!(ms(-1_250), "-1.2");
         assert!(text(&RecentTraces::default(), 0).contains("no request"));

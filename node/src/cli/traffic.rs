@@ -141,7 +141,7 @@ mod tests {
             Lyon, FR              35
             Jinan, Shandong, CN   30
             Yantai, Shandong, CN  10
-            other places          2
+            other locations       2
             unknown               3"#]]
         .assert_eq(&rows.join("\n"));
         assert_eq!(text.matches(":00 ").count(), 24, "{text}");

@@ -86,6 +86,6 @@ mod tests {
         assert_eq!(local.address.to_string(), "127.0.0.1:7001");
         assert_eq!(local.name(), Some("localhost:7001"));
         let error = "nowhere.invalid".parse::<HostPort>().expect_err("no port");
-        assert!(error.contains("give HOST:PORT"), "{error}");
+        assert!(error.contains("specify HOST:PORT"), "{error}");
     }
 }

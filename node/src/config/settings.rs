@@ -493,7 +493,7 @@ mod tests {
         let https = "data = \"x\"\n[https]\ncertificate_file = \"tls.pem\"\n[http]\nadvertise_url";
         assert!(parse(&format!("{https} = \"https://a.example\"")).is_ok());
         let error = parse(&format!("{https} = \"http://a.example\"")).unwrap_err();
-        assert!(error.to_string().contains("begin it with https://"));
+        assert!(error.to_string().contains("must start with https://"));
     }
 
     #[test]

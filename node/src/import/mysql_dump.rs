@@ -290,7 +290,7 @@ mod tests {
     fn what_cannot_be_read_is_named() {
         for (dump, expected) in [
             ("", "empty"),
-            ("\x1f\n\u{8}", "not compressed"),
+            ("\x1f\n\u{8}", "uncompressed"),
             (
                 "INSERT INTO `video` VALUES (1);\n",
                 "none of the tables user",

@@ -348,12 +348,12 @@ mod tests {
     #[test]
     fn damage_is_told() {
         let cases: [(&[u8], &str); 5] = [
-            (b"hello, world", "no dump of Redis"),
-            (b"REDIS0010\x00\x01a\x05ab", "breaks off"),
+            (b"hello, world", "not a Redis dump"),
+            (b"REDIS0010\x00\x01a\x05ab", "is truncated"),
             (b"REDIS0010\x0f\x01a", "type 15"),
             (
                 b"REDIS0010\x14\x01a\x08\0\0\0\0\x01\0\x83a",
-                "packed set breaks off",
+                "listpack is truncated",
             ),
             (
                 b"REDIS0010\x00\x01a\xc3\x02\x03\x20\x00",

@@ -3,7 +3,7 @@
 //! Any node accepts the request. The id comes from the log. Signing the certificate requires the seal key, which
 //! decrypts the CA's key. Only voters have it, so other nodes forward the request to a voter.
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -15,12 +15,13 @@ use model::level::RENEWALS;
 use model::time::Timestamp;
 use model::token::TokenHash;
 use model::view::View;
+use parking_lot::Mutex;
 use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use transport::endpoint::Endpoint;
 use transport::identity::{Authority, SealKey};
-use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
+use transport::join::{Admission, JoinGrant, JoinRequest};
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
@@ -335,10 +336,7 @@ impl HelloHandler {
             "node {from} {MISPLACED}, because {why}: set --cluster-advertise to a unique address that the other \
              machines can reach over UDP"
         );
-        let mut logged = self
-            .last_logged
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.last_logged.lock();
         if *logged != words {
             tracing::warn!("{words}");
             logged.clone_from(&words);

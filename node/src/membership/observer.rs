@@ -1,12 +1,13 @@
 //! Observes the members, and builds the input of the membership plan and of `yin retire`.
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use gossip::Gossip;
 use gossip::members::MemberList;
 use model::id::NodeId;
+use parking_lot::Mutex;
 use raft::interface::{Consistency, Role};
 use raft::plan::{self, MemberLiveness, Standing};
 use raft::replica::Replica;
@@ -175,7 +176,7 @@ pub(crate) fn is_namesake(members: &MemberList, me: NodeId, node: NodeId) -> boo
 /// without a break.
 fn lasting(since: &Since, nodes: &BTreeSet<NodeId>, time: Duration) -> BTreeSet<NodeId> {
     let now = Instant::now();
-    let mut since = since.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut since = since.lock();
     since.retain(|node, _| nodes.contains(node));
     for node in nodes {
         since.entry(*node).or_insert(now);

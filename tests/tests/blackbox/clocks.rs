@@ -82,7 +82,7 @@ async fn one_node_takes_writes_while_its_clock_is_wrong_and_after() {
         clock.set_ahead(hours * HOUR_S).expect("it is set");
         writes_pass(node, &login, &format!("at once {number}").replace(' ', "-")).await;
         let status = status_when(node, "the clock to be named, or not", |status| {
-            warns(status, "the cluster's own time") == (hours != 0)
+            warns(status, "cluster time") == (hours != 0)
         });
         status.await;
         writes_pass(node, &login, &format!("after-{number}")).await;
@@ -161,7 +161,7 @@ async fn a_cluster_that_was_off_takes_writes_within_ten_seconds() {
         println!("{days} days off: first write after {:?}", began.elapsed());
         node.ready().await;
         writes_pass(node, &login, &format!("after-{days}")).await;
-        let words = "ahead of the cluster's own time";
+        let words = "ahead of cluster time";
         let status = status_when(node, "the clocks to be looked at", |status| {
             status["level"] != 0 && warns(status, words) == is_named
         });

@@ -1,20 +1,22 @@
-//! Keeps the last lines of the log in the data directory. So operators can read them with `yin logs`, and a
-//! collector that was away can read again from the start.
+//! Keeps recent log lines in the data directory, for `yin logs` and for collectors that catch up after an
+//! outage.
 //!
-//! The folder has numbered files, such as `00000012.jsonl`. A file only grows until it is full, and never gets
-//! another name. The oldest ones are deleted.
+//! The files are numbered, such as `00000012.jsonl`. They are append-only and never renamed; the oldest are
+//! deleted.
 //!
-//! A separate thread writes, and lines wait for it in a queue of limited length. If the disk is full or does
-//! not answer, lines are lost and counted, and the node continues.
+//! A dedicated thread writes them from a bounded queue. If the disk is full or stalls, lines are dropped
+//! and counted, and the node continues.
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use storage::free_space;
+
+use parking_lot::Mutex;
 
 use crate::config::settings::StorageConfig;
 use crate::telemetry::log_writer::count_lost;
@@ -89,7 +91,7 @@ impl DiskLog {
     /// # Errors
     /// When the system gives no thread.
     pub(crate) fn start(&self, options: Option<DiskOptions>) -> io::Result<()> {
-        let unread = self.lock_unread().take();
+        let unread = self.unread.lock().take();
         let (Some(commands), Some(options)) = (unread, options) else {
             return Ok(());
         };
@@ -114,7 +116,7 @@ impl DiskLog {
 
     /// Waits until all lines so far are written, or the time ends.
     pub(crate) fn flush(&self, within: Duration) {
-        if self.lock_unread().is_some() {
+        if self.unread.lock().is_some() {
             return;
         }
         let (done, is_done) = sync_channel(1);
@@ -123,10 +125,6 @@ impl DiskLog {
             // The caller continues, even if the answer is late.
             let _ = is_done.recv_timeout(within);
         }
-    }
-
-    fn lock_unread(&self) -> std::sync::MutexGuard<'_, Option<Receiver<DiskCommand>>> {
-        self.unread.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -200,7 +198,7 @@ impl DiskWriter {
             return;
         }
         self.refused = 0;
-        let why = "log lines were dropped: the disk did not take them";
+        let why = "log lines were dropped: the disk was full or too slow";
         if self
             .try_write(&line::notice(lost, why, module_path!()))
             .is_err()
@@ -236,8 +234,8 @@ impl DiskWriter {
             tracing::warn!(
                 %error,
                 folder = %self.options.folder.display(),
-                "the log on this disk cannot be written, so `yin logs` misses lines: make room, or give the \
-                 node's user the right to write there"
+                "cannot write the log files, so `yin logs` misses lines: free up disk space, or give the \
+                 node's user write permission"
             );
         }
     }

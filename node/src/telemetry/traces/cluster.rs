@@ -1,22 +1,25 @@
-//! Gathers the traces of all nodes.
+//! Assembles traces from all nodes.
 //!
-//! The node that answered a request keeps its trace. Shortly after the answer, it asks the others what they did
-//! for the request's log entry. So requests between nodes carry nothing more, and nodes with an older build
-//! only refuse that question.
+//! The node that served a request keeps its trace. Shortly after the response, it queries the other nodes
+//! for their timings of the request's log entry. Requests between nodes therefore carry no trace context,
+//! and older builds simply reject the query.
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use api::traces::{FinishedRequest, Traces};
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use gossip::members::MemberList;
+use jobs::{Job, Progress, Spec};
+use parking_lot::Mutex;
 use raft::replica::Replica;
 use reqwest::Url;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
+use tokio::task::JoinHandle;
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Handlers, Network, PeerId, Service, TrafficClass,
 };
@@ -47,9 +50,9 @@ const LAST_TRACES: Duration = Duration::from_secs(1);
 const SLOWEST_SHOWN: usize = 2;
 const FAILED_SHOWN: usize = 20;
 
-/// A question to another node, as JSON. Newer builds may add questions, which older ones refuse.
+/// A query to another node, as JSON. Newer builds may add questions, which older ones refuse.
 #[derive(Debug, Serialize, Deserialize)]
-enum Question {
+enum TraceQuery {
     /// What did you do for these log entries? The answer is a list of [`StepInfo`].
     Steps(Vec<u64>),
     /// Which requests failed or took long? The answer is a [`RecentTraces`].
@@ -108,32 +111,22 @@ impl ClusterTraces {
         Ok(traces)
     }
 
-    /// Builds traces until the node stops.
-    pub(crate) async fn run(
-        self,
-        members: watch::Receiver<Arc<MemberList>>,
-        stop: CancellationToken,
-    ) {
-        let finished = self.finished.lock();
-        let finished = finished.unwrap_or_else(PoisonError::into_inner).take();
-        let finished = finished.expect("this is called once");
-        let (exporter, sending) = self.collector.clone().map(Exporter::new).unzip();
-        let sending = sending.map(tokio::spawn);
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = self.build_all(finished, &members, exporter.as_ref()) => {}
-        }
-        drop(exporter);
-        if let Some(sending) = sending {
-            // What a collector does not take now is lost.
-            let _ = tokio::time::timeout(LAST_TRACES, sending).await;
-        }
+    /// Returns the job that builds traces from finished requests. Call it once.
+    pub(crate) fn job(&self, members: watch::Receiver<Arc<MemberList>>) -> Box<dyn Job> {
+        let exporter = self.collector.clone().map(Exporter::new);
+        Box::new(BuildTraces {
+            traces: self.clone(),
+            members,
+            finished: self.finished.lock().take().expect("this is called once"),
+            batch: Vec::new(),
+            exporter: exporter.map(|(exporter, sending)| (exporter, tokio::spawn(sending))),
+        })
     }
 
     /// Returns the traces of all nodes.
     pub(crate) async fn recent(&self, members: &MemberList) -> RecentTraces {
-        let question = Question::Recent;
-        let asked = self.ask_others::<RecentTraces>(members, &question).await;
+        let query = TraceQuery::Recent;
+        let asked = self.ask_others::<RecentTraces>(members, &query).await;
         let mut all = self.own_recent();
         for (peer, answer) in asked {
             match answer {
@@ -142,7 +135,7 @@ impl ClusterTraces {
                     all.slowest.extend(told.slowest);
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "asking for traces");
+                    tracing::debug!(%error, "could not fetch traces from a peer");
                     all.silent.push(peer.0);
                 }
             }
@@ -150,31 +143,6 @@ impl ClusterTraces {
         RecentTraces {
             silent: all.silent,
             ..choose(all.failed.iter().chain(&all.slowest))
-        }
-    }
-
-    async fn build_all(
-        &self,
-        mut finished: mpsc::Receiver<FinishedRequest>,
-        members: &watch::Receiver<Arc<MemberList>>,
-        exporter: Option<&Exporter>,
-    ) {
-        let mut batch = Vec::new();
-        while finished.recv_many(&mut batch, BATCH_MAX).await > 0 {
-            tokio::time::sleep(SETTLE).await;
-            let known = members.borrow().clone();
-            let steps = self.steps(&batch, &known).await;
-            for request in batch.drain(..) {
-                let (is_exported, is_shown) = (request.is_exported, request.is_shown);
-                let trace = Trace::new(self.network.me().0, request, &steps, now_us());
-                if let Some(exporter) = exporter.filter(|_| is_exported) {
-                    exporter.send(trace.clone());
-                }
-                // Samples would soon take the place of the slow and failed requests.
-                if is_shown {
-                    self.keep(trace);
-                }
-            }
         }
     }
 
@@ -193,7 +161,7 @@ impl ClusterTraces {
             told: Instant::now(),
             steps: self.own_steps(&entries),
         };
-        let asked = self.ask_others(members, &Question::Steps(entries)).await;
+        let asked = self.ask_others(members, &TraceQuery::Steps(entries)).await;
         let mut all = vec![own];
         for (peer, answer) in asked {
             match answer {
@@ -202,21 +170,21 @@ impl ClusterTraces {
                     told,
                     steps,
                 }),
-                Err(error) => tracing::debug!(%error, "asking for the steps of writes"),
+                Err(error) => tracing::debug!(%error, "could not fetch write timings from a peer"),
             }
         }
         all
     }
 
     /// Asks all other living nodes at once. Each answer comes with the time at which it was given, which is
-    /// halfway between question and answer.
+    /// halfway between query and answer.
     async fn ask_others<T: DeserializeOwned>(
         &self,
         members: &MemberList,
-        question: &Question,
+        query: &TraceQuery,
     ) -> Vec<(PeerId, anyhow::Result<(Instant, T)>)> {
         let me = self.network.me();
-        let body = Bytes::from(serde_json::to_vec(question).expect("numbers can be written"));
+        let body = Bytes::from(serde_json::to_vec(query).expect("numbers can be written"));
         let others = members.values().filter(|it| it.is_alive && it.peer != me);
         let others: Vec<PeerId> = others.map(|it| it.peer).collect();
         let asked = others.into_iter().map(|peer| self.ask(peer, body.clone()));
@@ -227,10 +195,10 @@ impl ClusterTraces {
     async fn ask<T: DeserializeOwned>(
         &self,
         peer: PeerId,
-        question: Bytes,
+        query: Bytes,
     ) -> (PeerId, anyhow::Result<(Instant, T)>) {
         let began = Instant::now();
-        let asked = self.network.request(peer, TRACES, question, WITHIN).await;
+        let asked = self.network.request(peer, TRACES, query, WITHIN).await;
         let told = began + began.elapsed() / 2;
         let answer = asked.map_err(anyhow::Error::from);
         let read = answer.and_then(|answer| Ok(serde_json::from_slice(&answer)?));
@@ -247,19 +215,62 @@ impl ClusterTraces {
     }
 
     fn own_recent(&self) -> RecentTraces {
-        let mut kept = self.kept();
+        let mut kept = self.kept.lock();
         forget_old(&mut kept, now_us());
         choose(kept.iter())
     }
 
     fn keep(&self, trace: Trace) {
-        let mut kept = self.kept();
+        let mut kept = self.kept.lock();
         kept.push_back(trace);
         forget_old(&mut kept, now_us());
     }
+}
 
-    fn kept(&self) -> MutexGuard<'_, VecDeque<Trace>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+struct BuildTraces {
+    traces: ClusterTraces,
+    members: watch::Receiver<Arc<MemberList>>,
+    finished: mpsc::Receiver<FinishedRequest>,
+    batch: Vec<FinishedRequest>,
+    exporter: Option<(Exporter, JoinHandle<()>)>,
+}
+
+#[async_trait]
+impl Job for BuildTraces {
+    fn spec(&self) -> Spec {
+        Spec::every_node("build-traces")
+    }
+
+    async fn work(&mut self) -> anyhow::Result<Progress> {
+        let batch = std::mem::take(&mut self.batch);
+        tokio::time::sleep(SETTLE).await;
+        let members = self.members.borrow().clone();
+        let steps = self.traces.steps(&batch, &members).await;
+        for request in batch {
+            let (is_exported, is_shown) = (request.is_exported, request.is_shown);
+            let trace = Trace::new(self.traces.network.me().0, request, &steps, now_us());
+            if let Some((exporter, _)) = self.exporter.as_ref().filter(|_| is_exported) {
+                exporter.send(trace.clone());
+            }
+            // Sampled requests would soon displace the slow and failed ones.
+            if is_shown {
+                self.traces.keep(trace);
+            }
+        }
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        // The channel never closes, because `traces` holds a sender.
+        self.finished.recv_many(&mut self.batch, BATCH_MAX).await;
+    }
+
+    async fn finish(&mut self) {
+        if let Some((exporter, sending)) = self.exporter.take() {
+            drop(exporter);
+            // Traces that the collector does not accept in time are lost.
+            let _ = tokio::time::timeout(LAST_TRACES, sending).await;
+        }
     }
 }
 
@@ -267,10 +278,10 @@ impl Handler for ClusterTraces {
     fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
             let refuse = |error: serde_json::Error| HandlerError(error.to_string());
-            let question: Question = serde_json::from_slice(&body).map_err(refuse)?;
-            let answer = match question {
-                Question::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
-                Question::Recent => serde_json::to_vec(&self.own_recent()),
+            let query: TraceQuery = serde_json::from_slice(&body).map_err(refuse)?;
+            let answer = match query {
+                TraceQuery::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
+                TraceQuery::Recent => serde_json::to_vec(&self.own_recent()),
             };
             Ok(answer.map_err(refuse)?.into())
         })
