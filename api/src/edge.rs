@@ -1,33 +1,32 @@
-//! Leads clients to their nearest node: `/edge/nearest`, `/edge/probe`, and the header `X-Yin-Nearest`.
+//! Finds the nearest node for a client, for `/edge/nearest` and the `X-Yin-Nearest` header.
 //!
-//! [`Edge`] has what this node knows for that: the nodes, and how far clients are from them. `estimate` makes
-//! an answer of it.
+//! [`Edge`] holds the inputs: the cluster's nodes, and measured latencies between them and clients. `estimate`
+//! derives a client's latency to each node.
 pub(crate) mod estimate;
 pub(crate) mod handshake;
 pub(crate) mod hint;
 pub mod measurements;
-pub(crate) mod nearest;
 pub mod nodes;
-pub(crate) mod probe;
 mod recent_table;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use http::Extensions;
 use model::id::NodeId;
+use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
 use self::estimate::Estimate;
 use self::hint::{ClientHints, MARGIN};
 use self::measurements::{Measurement, Measurements};
 use self::nodes::NodeMap;
-use crate::answer::base_url::BaseUrl;
-use crate::request::address::{ConnectionInfo, Origin};
+use crate::http::address::{ConnectionInfo, Origin};
+use crate::http::base_url::BaseUrl;
 
 /// How many new measurements wait for [`Edge::take_news`]. Further ones stay on this node.
 const NEWS_MAX: usize = 4_096;
@@ -53,7 +52,7 @@ struct EdgeState {
 
 /// Where the client of a request is, as far as its connection shows.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ClientPlace {
+pub(crate) struct ClientLocation {
     /// An IPv4 address or an IPv6 /64. `None`: a trusted proxy that names no client.
     pub(crate) address: Option<IpAddr>,
     /// The round trip from this node. `None` behind a trusted proxy: the connection only shows how far the
@@ -61,7 +60,7 @@ pub(crate) struct ClientPlace {
     pub(crate) round_trip: Option<Duration>,
 }
 
-impl ClientPlace {
+impl ClientLocation {
     pub(crate) fn of(extensions: &Extensions, origin: &Origin) -> Self {
         let connection = extensions.get::<ConnectionInfo>();
         Self {
@@ -79,7 +78,7 @@ impl Edge {
         let is_far = |node: &NodeId| nodes.between(me, *node).is_some_and(|time| time >= MARGIN);
         let is_spread = nodes.nodes.keys().any(is_far);
         let living = u32::try_from(nodes.living().count()).unwrap_or(u32::MAX);
-        let mut known = self.0.nodes.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.nodes.write();
         *known = Arc::new(nodes);
         drop(known);
         self.0.is_spread.store(is_spread, Ordering::Relaxed);
@@ -90,14 +89,14 @@ impl Edge {
     /// 4,096 round trips. The other nodes should [`Edge::learn`] them.
     #[must_use]
     pub fn take_news(&self) -> Vec<Measurement> {
-        std::mem::take(&mut *locked(&self.0.news))
+        std::mem::take(&mut *self.0.news.lock())
     }
 
     /// Returns the round trips between clients and `node`, at most 4,096. A node that has just come needs
     /// them.
     #[must_use]
     pub fn measured_at(&self, node: NodeId) -> Vec<Measurement> {
-        let mut measured = locked(&self.0.measurements).at(node, Instant::now());
+        let mut measured = self.0.measurements.lock().at(node, Instant::now());
         measured.truncate(NEWS_MAX);
         measured
     }
@@ -106,14 +105,14 @@ impl Edge {
     pub fn learn(&self, measured: &[Measurement]) {
         count("node", measured.len());
         let now = Instant::now();
-        let mut measurements = locked(&self.0.measurements);
+        let mut measurements = self.0.measurements.lock();
         for measurement in measured {
             measurements.insert(*measurement, now);
         }
     }
 
     pub(crate) fn nodes(&self) -> Arc<NodeMap> {
-        let nodes = self.0.nodes.read().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.0.nodes.read();
         Arc::clone(&nodes)
     }
 
@@ -140,11 +139,15 @@ impl Edge {
             });
         }
         // The next answer already considers it.
-        locked(&self.0.hints).reconsider(client, Instant::now());
+        self.0.hints.lock().reconsider(client, Instant::now());
     }
 
     /// Estimates how far each node is from a client of this node, `me`. A node without any sign is left out.
-    pub(crate) fn estimates(&self, me: NodeId, place: ClientPlace) -> BTreeMap<NodeId, Estimate> {
+    pub(crate) fn estimates(
+        &self,
+        me: NodeId,
+        place: ClientLocation,
+    ) -> BTreeMap<NodeId, Estimate> {
         let Some(client) = place.address else {
             return BTreeMap::new();
         };
@@ -157,7 +160,7 @@ impl Edge {
             });
             count("handshake", usize::from(is_news));
         }
-        let (own, neighbours) = locked(&self.0.measurements).around(client, Instant::now());
+        let (own, neighbours) = self.0.measurements.lock().around(client, Instant::now());
         estimate::estimates(&self.nodes(), &own, &neighbours)
     }
 
@@ -167,13 +170,13 @@ impl Edge {
     pub(crate) fn nearer_node(
         &self,
         me: NodeId,
-        place: ClientPlace,
+        place: ClientLocation,
         lag_max: u64,
         own: impl FnOnce() -> Option<BaseUrl>,
     ) -> Option<NodeId> {
         let client = place.address?;
         let now = Instant::now();
-        let (last, is_due) = locked(&self.0.hints).last(client, now);
+        let (last, is_due) = self.0.hints.lock().last(client, now);
         if !is_due {
             return last;
         }
@@ -185,15 +188,19 @@ impl Edge {
             *id == me || source.is_some_and(|source| sources.contains(&source))
         });
         let node = hint::choose(last, me, &estimates, &nodes, lag_max);
-        locked(&self.0.hints).set(client, node, now);
+        self.0.hints.lock().set(client, node, now);
         node
     }
 
     /// Returns whether the other nodes do not know this yet.
     fn note(&self, measurement: Measurement) -> bool {
-        let is_news = locked(&self.0.measurements).insert(measurement, Instant::now());
+        let is_news = self
+            .0
+            .measurements
+            .lock()
+            .insert(measurement, Instant::now());
         if is_news {
-            let mut news = locked(&self.0.news);
+            let mut news = self.0.news.lock();
             if news.len() < NEWS_MAX {
                 news.push(measurement);
             }
@@ -207,9 +214,4 @@ fn count(source: &'static str, measured: usize) {
         metrics::counter!("yin_edge_measurements_total", "source" => source)
             .increment(measured as u64);
     }
-}
-
-/// Every change is one complete step, so the data of a poisoned lock is intact.
-fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,43 +1,43 @@
-//! HTTP in and out: the client contract, media, the web app, health.
+//! The HTTP interface of a node: the APIs, media delivery, the web app and health checks.
 //!
-//! Randomness and identity end here: this crate hashes passwords and makes tokens and request ids.
-//! The layers below get only commands and queries.
+//! This crate hashes passwords and generates tokens and request ids. The layers below receive only commands and
+//! queries.
 //!
-//! Read `server::routes` for the list of endpoints, then one endpoint file, say `contract::favorite`.
-//! Then read `request::call` (what a handler can do) and `server::middleware` (what happens around
-//! every handler). `answer::error` has every error answer.
-mod answer;
-mod contract;
+//! Start with the route table in `douyin` and one handler, such as `douyin::favorite`. Then read `service::call`
+//! (what a handler can do), `server::middleware` (what happens around every handler) and `http::error`.
+mod delivery;
+mod douyin;
 pub mod edge;
-pub mod import;
-mod media;
+mod http;
+mod limits;
 pub mod metric_table;
 mod options;
-mod request;
 pub mod seam;
 mod server;
+mod service;
 pub mod traces;
+mod upload;
 pub mod words;
 
 use axum::Router;
 
-pub use crate::answer::error::Code;
-pub use crate::media::sweeper;
+pub use crate::http::error::Code;
+pub use crate::http::recent_requests::{MinuteCount, RecentRequests};
+pub use crate::limits::refusals::{Refusals, RefusedClient};
 pub use crate::options::{
     InvalidSetting, Options, PasswordOptions, Rate, RateLimits, UploadOptions, WordAction,
     WordOptions,
 };
-pub use crate::request::logins;
-pub use crate::request::refusals::{Refusals, RefusedClient};
-pub use crate::server::app::{Load, NodeParts};
 pub use crate::server::certificate::{HttpsFiles, UnusableCertificate};
-pub use crate::server::health::{Health, Readiness, ReadyFor};
 pub use crate::server::https::Https;
-pub use crate::server::live_options::Tuner;
 pub use crate::server::page::app_file;
-pub use crate::server::recent_requests::{MinuteCount, RecentRequests};
 pub use crate::server::serve::{Bounds, serve, track_requests};
 pub use crate::server::starting::starting;
+pub use crate::server::tuner::Tuner;
+pub use crate::service::app::{Load, NodeParts};
+pub use crate::service::health::{Health, Readiness, ReadyFor};
+pub use crate::service::{import, logins};
+pub use crate::upload::sweeper;
 
 /// Returns the router for all HTTP requests of a node; serve it with [`serve`].
 ///
@@ -55,7 +55,7 @@ pub fn tunable_router(
     options: Options,
     parts: NodeParts,
 ) -> Result<(Router, Tuner), InvalidSetting> {
-    let app = server::app::App::new(options, parts)?;
+    let app = service::app::App::new(options, parts, server::routes::all())?;
     let router = server::routes::router(&app);
     Ok((router, Tuner(app)))
 }

@@ -1,12 +1,13 @@
-//! The table of this crate's metrics: kind, name, unit and meaning. `/metrics` and
-//! `docs/reference/metrics.md` print the meaning.
+//! This crate's metrics: type, name, unit and description. The descriptions appear in `/metrics` and in
+//! `docs/reference/metrics.md`.
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
 
-use crate::answer::error::Code;
-use crate::request::rate_limit::LimitScope;
-use crate::request::refusals::{BODIES, CONNECTIONS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS};
-use crate::server::meter::{LISTS, PASSWORDS, QUEUES, UPLOADS};
-use crate::server::routes::HttpRoute;
+use crate::http::error::Code;
+use crate::http::route::{RouteClass, method_label};
+use crate::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
+use crate::limits::rate_limit::LimitScope;
+use crate::limits::refusals::{BODIES, CONNECTIONS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS};
+use crate::server::routes;
 
 /// Codes from this one on do not depend on what an endpoint does, so pages and files can have them, too.
 const COMMON_CODES: u16 = 4_000;
@@ -18,77 +19,72 @@ pub fn describe() {
     describe_counter!(
         "yin_http_requests_total",
         Unit::Count,
-        "Answered requests, by route, method and HTTP status: a rising share of 5xx means trouble \
-         in this node or in the cluster. A response that broke off counts as 503"
+        "Completed requests, by route, method and HTTP status: a rising share of 5xx indicates a problem in this \
+         node or in the cluster. An interrupted response counts as 503"
     );
     describe_histogram!(
         "yin_http_request_seconds",
         Unit::Seconds,
-        "Time until the answer began, by route, without the time that a chat poll waited for \
-         messages: the log has each request above 1 s"
+        "Latency until the response began, by route, excluding the wait of long polls: requests above 1 s are logged"
     );
     describe_counter!(
         "yin_http_failures_total",
         Unit::Count,
-        "Requests that ended with an error, by route and by the status_code of the answer (label \
-         code): codes from 5001 on are not the client's fault"
+        "Failed requests, by route and error code (label code): codes from 5001 upwards are server errors"
     );
     describe_counter!(
         "yin_http_limited_total",
         Unit::Count,
-        "Requests refused and connections closed because there were too many, or too many wrong \
-         passwords, by limit (label scope): a sudden rise means an attack or a limit that is too \
-         low. `yin limits` shows the clients"
+        "Requests rejected and connections closed by a limit (label scope): a sudden rise indicates an attack or \
+         a limit that is too low. `yin limits` shows the clients"
     );
     describe_counter!(
         "yin_http_panics_total",
         Unit::Count,
-        "Requests that made the program panic: each is a bug in yin, and the log shows it"
+        "Requests whose handler panicked: each is a bug in yin, and is logged"
     );
     describe_gauge!(
         "yin_http_queue_length",
         Unit::Count,
-        "Requests that wait for their turn on this node, by queue: passwords that have to be \
-         hashed, uploads, covers of uploaded videos, and pages of long lists"
+        "Queued requests on this node, by queue: password hashes, uploads, cover extraction, and pages of long lists"
     );
     describe_histogram!(
         "yin_http_queue_wait_seconds",
         Unit::Seconds,
-        "How long requests waited for their turn, by queue: a rise means that this node has too \
-         much to do. The queue threads is that of all requests"
+        "Time that requests spent queued, by queue: a rise indicates overload. The queue named threads is the \
+         run queue of all requests"
     );
     describe_counter!(
         "yin_edge_hints_total",
         Unit::Count,
-        "Answers that named a clearly nearer node to the client (X-Yin-Nearest): a steady rise \
-         means that something sends clients to a far node, for example the DNS"
+        "Responses that recommended a nearer node (X-Yin-Nearest): a steady rise means that clients are directed \
+         to a distant node, for example by DNS"
     );
     describe_counter!(
         "yin_edge_measurements_total",
         Unit::Count,
-        "Round trips between clients and nodes that this node learned, by source: client means \
-         that clients measured them, handshake that this node did, and node that another node \
-         told them"
+        "Round-trip times between clients and nodes that this node recorded, by source: client (reported by a \
+         client), handshake (measured by this node) or node (received from another node)"
     );
     describe_counter!(
         "yin_http_traces_dropped_total",
         Unit::Count,
-        "Requests that should have left a trace and did not, because too many waited for theirs: a \
+        "Traces that were dropped because the export queue was full: a \
          steady rise means that trace.sample_one_in is too small"
     );
     describe_gauge!(
         "yin_https_certificate_expires_seconds",
         Unit::Seconds,
-        "Unix time at which the first certificate expires in the chain that clients get \
-         (https.certificate_file): a replaced file is used within seconds"
+        "Unix time of the earliest expiry in the served certificate chain (https.certificate_file): a replaced \
+         file is loaded within seconds"
     );
     begin();
 }
 
 /// Prometheus does not see the first events of a counter that appears with them.
 fn begin() {
-    for route in HttpRoute::all() {
-        let method = if route.is_write() { "POST" } else { "GET" };
+    for route in routes::all() {
+        let method = method_label(&route.method);
         for status in STATUSES {
             counter!(
                 "yin_http_requests_total",
@@ -96,7 +92,7 @@ fn begin() {
             )
             .absolute(0);
         }
-        if route.can_fail() {
+        if route.class != RouteClass::Health {
             begin_failures(route.path, route.is_endpoint());
         }
     }

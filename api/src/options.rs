@@ -1,12 +1,7 @@
 //! All settings of the HTTP API, each with its unit and default.
 use std::time::Duration;
 
-use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
-
-use crate::answer::base_url::BaseUrl;
-use crate::request::address::Networks;
-use crate::server::routes::HttpRoute;
 
 /// The node's `[api]` settings. Every field has a default; unknown fields are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -288,72 +283,7 @@ pub struct InvalidSetting {
     pub why: String,
 }
 
-/// The settings that are not plain numbers, parsed.
-#[derive(Clone, Debug)]
-pub(crate) struct ParsedOptions {
-    pub(crate) public: Option<BaseUrl>,
-    pub(crate) cdn: Option<BaseUrl>,
-    pub(crate) zone: TimeZone,
-    pub(crate) proxies: Networks,
-}
-
 impl Options {
-    /// Checks the settings.
-    ///
-    /// # Errors
-    /// [`InvalidSetting`] names the first invalid setting.
-    pub fn check(&self) -> Result<(), InvalidSetting> {
-        self.parse().map(drop)
-    }
-
-    pub(crate) fn parse(&self) -> Result<ParsedOptions, InvalidSetting> {
-        for (name, is_set) in [
-            ("requests_max", self.requests_max > 0),
-            ("lists_max", self.lists_max > 0),
-            ("idle_timeout_ms", self.idle_timeout_ms > 0),
-            ("body_bytes_max", self.body_bytes_max > 0),
-            ("list_items_max", self.list_items_max > 0),
-            ("friends_max", self.friends_max > 0),
-            ("chat_messages_max", self.chat_messages_max > 0),
-            ("upload.parallel_max", self.upload.parallel_max > 0),
-        ] {
-            if !is_set {
-                return Err(InvalidSetting {
-                    name,
-                    why: "must be at least 1".to_owned(),
-                });
-            }
-        }
-        crate::request::password::Hasher::check(&self.password)?;
-        self.limits.routes().map_err(|why| InvalidSetting {
-            name: "limits.per_route",
-            why,
-        })?;
-        if self.words.names == WordAction::Mask {
-            return Err(InvalidSetting {
-                name: "words.names",
-                why: "must be pass or refuse: a user with a masked name could not log in"
-                    .to_owned(),
-            });
-        }
-        Ok(ParsedOptions {
-            public: base("public_url", self.public_url.as_deref())?,
-            cdn: base("cdn_url", self.cdn_url.as_deref())?,
-            zone: TimeZone::get(&self.time_zone).map_err(|error| InvalidSetting {
-                name: "time_zone",
-                why: error.to_string(),
-            })?,
-            proxies: self.proxies()?,
-        })
-    }
-
-    pub(crate) fn proxies(&self) -> Result<Networks, InvalidSetting> {
-        Networks::parse(&self.trusted_proxies).map_err(|why| InvalidSetting {
-            name: "trusted_proxies",
-            why,
-        })
-    }
-
     pub(crate) fn overload_wait(&self) -> Duration {
         Duration::from_millis(self.overload_wait_ms)
     }
@@ -371,38 +301,6 @@ impl Options {
     pub(crate) fn write_timeout(&self) -> Duration {
         Duration::from_millis(self.write_timeout_ms)
     }
-}
-
-impl RateLimits {
-    /// Returns the limits of routes, by path.
-    pub(crate) fn routes(&self) -> Result<Vec<(&'static str, Rate)>, String> {
-        let limits = self.per_route.split_whitespace();
-        let limits = limits.map(|limit| {
-            route_limit(limit).ok_or_else(|| {
-                format!(
-                    "{limit} is not PATH=RATE/BURST with the path of an endpoint, such as \
-                     /douyin/comment/list=50/200"
-                )
-            })
-        });
-        limits.collect()
-    }
-}
-
-fn route_limit(limit: &str) -> Option<(&'static str, Rate)> {
-    let (path, rate) = limit.split_once('=')?;
-    let route = HttpRoute::find(path).filter(|route| route.is_endpoint())?;
-    let (per_second, burst) = rate.split_once('/')?;
-    let rate = Rate {
-        per_second: per_second.parse().ok()?,
-        burst: burst.parse().ok()?,
-    };
-    Some((route.path, rate))
-}
-
-fn base(name: &'static str, url: Option<&str>) -> Result<Option<BaseUrl>, InvalidSetting> {
-    url.map(|url| BaseUrl::parse(url).map_err(|why| InvalidSetting { name, why }))
-        .transpose()
 }
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Two interfaces that tests and the simulator can replace: randomness, and work that would block
-//! async threads.
+//! Interfaces that tests and the simulator replace: randomness, and the execution of blocking work.
 use std::sync::Arc;
 
 use rand::RngCore as _;
@@ -78,7 +77,7 @@ impl BlockingExecutor for LowPriorityThreads {
         let quiet = move || {
             // On Linux this changes the current thread only.
             if let Err(error) = rustix::process::nice(NICENESS) {
-                tracing::debug!(%error, "work that should wait for others does not");
+                tracing::debug!(%error, "cannot lower a thread's priority");
             }
             work();
         };
@@ -94,7 +93,7 @@ impl BlockingExecutor for LowPriorityThreads {
 
 /// The work panicked, no thread could be started for it, or the pool is shutting down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the work was given up")]
+#[error("the task was aborted")]
 pub(crate) struct GivenUp;
 
 /// Runs `work` on `blocking` and waits for its result.

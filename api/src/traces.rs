@@ -1,7 +1,7 @@
-//! Which requests leave a trace: those that failed or took long, and a sample of all.
+//! Selects the requests to trace: failed ones, slow ones, and a sample of all.
 //!
-//! For all others, only a few numbers are compared. A [`FinishedRequest`] goes to the node, which adds what
-//! other nodes did for it.
+//! For other requests this costs only a few comparisons. A [`FinishedRequest`] is passed to the node, which adds
+//! the spans of other nodes.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use http::{HeaderMap, HeaderName};
 use tokio::sync::mpsc;
 
-use crate::answer::error::Code;
-use crate::request::trace;
+use crate::http::error::Code;
+use crate::http::trace;
 
 const PARENT_HEADER: HeaderName = HeaderName::from_static("traceparent");
 /// Requests that may wait for the node. Further ones leave no trace.

@@ -1,7 +1,7 @@
-//! Sensitive words in names, titles, comments and messages: the operator's list, and how texts are searched.
+//! The filter for sensitive words in names, titles, comments and messages.
 //!
-//! A list has one word or phrase a line. A line that begins with `+` is allowed, although it contains another
-//! one; `#` begins a comment:
+//! A list has one word or phrase per line. A line that begins with `+` is an exception: it is allowed although it
+//! contains a listed word. `#` begins a comment:
 //!
 //! ```text
 //! # finds "spam", "SPAM", "ｓｐａｍ" and "s p a m", but not "spammer"
@@ -16,7 +16,7 @@
 //! +敏感词典
 //! ```
 //!
-//! The node that gets a request decides. The command has the text as all nodes store it.
+//! The node that receives a request applies the filter, so the command contains the final text.
 mod folded;
 mod review;
 
@@ -278,7 +278,7 @@ fn read(path: &str) -> Result<String, String> {
     let bytes = file.metadata().map_err(fault)?.len();
     if bytes > FILE_BYTES_MAX {
         return Err(format!(
-            "{path} has {bytes} bytes, and a list of words at most {FILE_BYTES_MAX}"
+            "{path} has {bytes} bytes, but the limit for a word list is {FILE_BYTES_MAX}"
         ));
     }
     let mut text = String::new();
@@ -286,7 +286,9 @@ fn read(path: &str) -> Result<String, String> {
     let advice = "save it with the encoding UTF-8";
     read.map_err(|error| format!("{path} cannot be read as UTF-8 ({error}): {advice}"))?;
     if text.contains('\0') {
-        return Err(format!("{path} has zero bytes, as UTF-16 does: {advice}"));
+        return Err(format!(
+            "{path} contains NUL bytes, as UTF-16 does: {advice}"
+        ));
     }
     Ok(text)
 }

@@ -70,7 +70,7 @@ cost() {
 cp -p "$here"/tests/ratchet/src/*.rs "$old/tests/ratchet/src/"
 # The API of an older commit may lack these fields of `NodeParts`.
 for field in follows on_feed traces; do
-    if ! grep -q "pub $field: " "$old/api/src/server/app.rs"; then
+    if ! grep -q "pub $field: " "$old"/api/src/*/app.rs; then
         sed -i "/^ *$field: /d" "$old/tests/ratchet/src/lib.rs"
     fi
 done

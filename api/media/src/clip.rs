@@ -1,4 +1,4 @@
-//! The facts of a video file, and how to read them.
+//! The metadata of a video file, and how to read it.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -85,7 +85,7 @@ pub(crate) fn container_of(file: &mut File) -> Result<Container, InvalidVideo> {
 /// Checks the limits that hold for every container.
 pub(crate) fn check(clip: &Clip, limits: &VideoLimits) -> Result<(), InvalidVideo> {
     if clip.width == 0 || clip.height == 0 {
-        return Err(InvalidVideo::damaged("its pictures have no size"));
+        return Err(InvalidVideo::damaged("its frames have no size"));
     }
     InvalidVideo::at_most("the width", clip.width.into(), limits.side_px_max.into())?;
     InvalidVideo::at_most("the height", clip.height.into(), limits.side_px_max.into())?;

@@ -1,9 +1,8 @@
-//! Converts a decoded picture to red, green and blue as Chromium does, so that a cover has the colours of
-//! its video.
+//! Converts a decoded frame to RGB as Chromium does, so that a cover has the same colours as its video.
 //!
-//! Chromium uses a description of colours only if it has all three parts: primaries, transfer and matrix.
-//! Otherwise it guesses (`OnNewFrame` in its `media/filters/ffmpeg_video_decoder.cc`,
-//! `AVStreamToVideoDecoderConfig` in its `media/ffmpeg/ffmpeg_common.cc`).
+//! Chromium uses a colour description only if it has all three parts: primaries, transfer and matrix. Otherwise it
+//! guesses (`OnNewFrame` in `media/filters/ffmpeg_video_decoder.cc`, `AVStreamToVideoDecoderConfig` in
+//! `media/ffmpeg/ffmpeg_common.cc`).
 
 use crate::movie::ColorSpace;
 use crate::sps::VideoSignal;

@@ -1,7 +1,7 @@
-//! The picture that players begin with as a small JPEG.
+//! Extracts the first displayed frame as a small JPEG.
 //!
-//! H.264 only. Decoders read hostile bytes: call this in a sandboxed process ([`crate::worker`]), never in
-//! a server's.
+//! H.264 only. The decoders read untrusted input: call this in a sandboxed process ([`crate::worker`]), never in
+//! the server.
 
 use std::fs::File;
 use std::ops::Range;
@@ -31,9 +31,9 @@ const JPEG_QUALITY: u8 = 80;
 pub enum CoverError {
     #[error("no cover: {0}")]
     Invalid(InvalidVideo),
-    #[error("no cover: pictures coded as {codec} are not decoded here")]
+    #[error("no cover: there is no built-in decoder for {codec}")]
     Codec { codec: String },
-    #[error("no cover: the first picture can't be decoded: {why}")]
+    #[error("no cover: the first frame cannot be decoded: {why}")]
     Undecodable { why: String },
 }
 

@@ -1,10 +1,10 @@
-//! The two H.264 decoders behind covers.
+//! The two H.264 decoders for covers.
 //!
-//! `rust_h264` is fast and decodes what cameras record: 8 or 10 bits, 4:2:0 or 4:2:2, interlaced or not.
-//! `oxideav-h264` is several times slower and needs twice the memory, but it knows every profile, also 4:4:4
-//! and lossless coding. The cover search tries it when the first one has refused a picture.
+//! `rust_h264` is fast and decodes what cameras record: 8 or 10 bits, 4:2:0 or 4:2:2, interlaced or progressive.
+//! `oxideav-h264` is several times slower and needs twice the memory, but supports every profile, including 4:4:4
+//! and lossless coding. It is the fallback when the first rejects a frame.
 //!
-//! Both read hostile bytes. Call them in a sandboxed process only ([`crate::worker`]).
+//! Both read untrusted input. Call them only in a sandboxed process ([`crate::worker`]).
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -66,7 +66,7 @@ impl RustH264 {
 /// Turns a panic of the decoder into an error, so that the other decoder gets its turn.
 fn without_panic<T>(decode: impl FnOnce() -> T) -> Result<T, CoverError> {
     let decoded = catch_unwind(AssertUnwindSafe(decode));
-    decoded.map_err(|_| CoverError::undecodable("the decoder gave up"))
+    decoded.map_err(|_| CoverError::undecodable("the decoder failed"))
 }
 
 fn is_slice(unit: &NalUnit<'_>) -> bool {
@@ -78,7 +78,7 @@ fn is_slice(unit: &NalUnit<'_>) -> bool {
 fn check_slices(avc: &Avc, units: &[NalUnit<'_>]) -> Result<(), CoverError> {
     let slices = || units.iter().filter(|unit| is_slice(unit));
     if (slices().count() as u64).saturating_mul(avc.pixels()) > COPIED_PIXELS_MAX {
-        return Err(CoverError::undecodable("a picture has too many slices"));
+        return Err(CoverError::undecodable("a frame has too many slices"));
     }
     // A slice begins with the number of its first block, and 0 is written as the bit 1.
     match slices().next().and_then(|first| first.rbsp.first()) {
@@ -201,9 +201,7 @@ impl Decoder for Oxideav {
         sent = sent.and(self.send(&END));
         self.take_pictures(on_picture);
         if self.decoder.decode_error_count() > errors {
-            sent = sent.and(Err(CoverError::undecodable(
-                "a part of a picture is refused",
-            )));
+            sent = sent.and(Err(CoverError::undecodable("a slice was rejected")));
         }
         sent
     }

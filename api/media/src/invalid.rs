@@ -1,4 +1,4 @@
-//! Why a file is refused, with advice for its sender.
+//! The reasons for rejecting a file, with advice for the uploader.
 
 use std::io::ErrorKind;
 
@@ -17,33 +17,34 @@ pub enum InvalidVideo {
     #[error("this is {what}: export it as MP4")]
     Container { what: String },
     #[error(
-        "the file is cut off: it has {bytes} bytes, but a part of it reaches to byte {needs}; send it again"
+        "the file is truncated: it has {bytes} bytes, but its contents extend to byte {needs}; send it again"
     )]
     Truncated { needs: u64, bytes: u64 },
-    #[error("this file has no pictures, perhaps only sound: send a video")]
+    #[error("this file has no video frames, perhaps only audio: send a video")]
     NoVideoTrack,
     /// `codec` is the name in the file, such as `mjpa` or `V_MPEG2`.
     #[error("{}", unplayable(.codec))]
     Codec { codec: String },
     #[error(
-        "the file is damaged: a piece of its content at byte {at} would end beyond its last byte {bytes}; \
+        "the file is corrupt: a sample at byte {at} would end beyond its last byte {bytes}; \
          export it again"
     )]
     SampleOutside { at: u64, bytes: u64 },
     #[error("the video is longer than {hours_max} hours: send a shorter one")]
     TooLong { hours_max: u64 },
     #[error(
-        "too much: {what} is {found}, at most {limit} is allowed; export the video again, smaller or shorter"
+        "limit exceeded: {what} is {found}, but at most {limit} is allowed; export the video again, smaller or \
+         shorter"
     )]
     TooMuch {
         what: String,
         found: u64,
         limit: u64,
     },
-    #[error("the file is damaged: {why}; export it again")]
+    #[error("the file is corrupt: {why}; export it again")]
     Damaged { why: String },
     /// A fault of our disk, not of the file.
-    #[error("the file can't be read: {why}")]
+    #[error("the file cannot be read: {why}")]
     Unreadable { why: String },
 }
 

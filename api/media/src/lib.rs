@@ -1,10 +1,10 @@
-//! Reads facts of an uploaded video file and makes its cover picture.
+//! Reads the metadata of an uploaded video and extracts its cover.
 //!
-//! Every file may be hostile. The parsers ([`sniff`], [`inspect`]) are our own safe Rust with bounded
-//! memory and time, so they may run in the server's process. The H.264 decoders behind [`cover`] may not: the
-//! server runs them in a child process ([`worker`]), which sandboxes itself first.
+//! Any file may be malicious. The parsers ([`sniff`], [`inspect`]) are safe Rust with bounded memory and time, so
+//! they may run in the server process. The H.264 decoders behind [`cover`] may not: the server runs them in a
+//! sandboxed child process ([`worker`]).
 //!
-//! Read `clip` (the facts), then `mp4` and `webm` (the parsers), then `cover` and `worker`. [`remux`] says
+//! Read `clip` (the metadata), then `mp4` and `webm` (the parsers), then `cover` and `worker`. [`remux`] determines
 //! how a video is stored. This crate knows nothing about users, buckets or HTTP.
 
 mod clip;

@@ -1,4 +1,4 @@
-//! What the cover of a video is made from, the same for all containers.
+//! The input for cover extraction, independent of the container format.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -95,7 +95,7 @@ impl Movie {
         let Some(picture) = self.opening.get(number) else {
             return Ok(None);
         };
-        InvalidVideo::at_most("the size of a picture", picture.bytes, PICTURE_BYTES_MAX)?;
+        InvalidVideo::at_most("the size of a frame", picture.bytes, PICTURE_BYTES_MAX)?;
         file.seek(SeekFrom::Start(picture.at))?;
         let mut bytes = Vec::new();
         file.by_ref().take(picture.bytes).read_to_end(&mut bytes)?;

@@ -1,13 +1,13 @@
-//! Reads MP4 and QuickTime files: the facts of a clip and the samples for its cover.
+//! Parses MP4 and QuickTime files: a clip's metadata and the samples for its cover.
 //!
-//! This is our own reader, because no crate handled both real and hostile files. re_mp4 0.5 panics on a
-//! duration shorter than its samples, which some real files have. It also allocates by a count in the
-//! header, which a hostile file can set. Our tests compare against it.
+//! No existing crate handled both real and malicious files. re_mp4 0.5 panics on a duration that is shorter than
+//! its samples, which occurs in real files, and allocates memory by a count in the header. The tests compare this
+//! parser with it.
 //!
-//! `boxes` is the syntax and `outline` the top level of a file. `track` and `sample_table` read the index of
-//! a plain file, `fragment` that of a fragmented one. `presentation` says where and when players show a
-//! track, `opening` which pictures a cover needs; `avc` has the H.264 parts. Lists are read in place, and no
-//! memory is allocated by a number from the file.
+//! `boxes` is the syntax, and `outline` the top level of a file. `track` and `sample_table` read the index of a
+//! plain file, and `fragment` that of a fragmented one. `presentation` covers rotation and edit lists, `opening`
+//! selects the frames for a cover, and `avc` has the H.264 specifics. Tables are read in place, and no allocation
+//! is sized by a number from the file.
 
 mod avc;
 mod boxes;
@@ -68,7 +68,7 @@ pub(crate) fn read(
     let duration_ms = scan.duration_ms(&tracks);
     let opening = scan.opening.pictures();
     let Some(first) = opening.first() else {
-        return Err(InvalidVideo::damaged("its video track has no key picture"));
+        return Err(InvalidVideo::damaged("its video track has no keyframe"));
     };
 
     let avc = avc(track, file, first)?;

@@ -1,4 +1,4 @@
-//! Draws default pictures from a number. The same number always gives the same bytes.
+//! Generates default images from a number. The same number always produces the same bytes.
 
 use image::codecs::jpeg::JpegEncoder;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};

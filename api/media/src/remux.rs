@@ -1,5 +1,5 @@
-//! How a video is stored, so that players start at once, know its length and can seek. Nothing is encoded
-//! again, and nothing is copied on disk.
+//! Determines how a video is stored, so that players can start immediately, know its duration and seek. Nothing is
+//! re-encoded or copied on disk.
 
 use std::fs::File;
 use std::ops::Range;
@@ -30,7 +30,7 @@ impl Remuxed {
 /// recording in WebM or Matroska gets its length and an index for seeking.
 ///
 /// `None`: the file is fine as it is, or cannot be rewritten safely. Reads only headers and indexes, and
-/// takes at most 48 MB. Blocking. Fails only if the file can't be read; use [`crate::inspect`] to check
+/// takes at most 48 MB. Blocking. Fails only if the file cannot be read; use [`crate::inspect`] to check
 /// whether it is a video.
 pub fn remux(path: &Path) -> Result<Option<Remuxed>, InvalidVideo> {
     let mut file = File::open(path)?;
@@ -44,7 +44,7 @@ pub fn remux(path: &Path) -> Result<Option<Remuxed>, InvalidVideo> {
     });
     match remuxed {
         Err(why) if !matches!(why, InvalidVideo::Unreadable { .. }) => {
-            tracing::debug!(%why, "a video is stored as it came");
+            tracing::debug!(%why, "a video is stored unchanged");
             Ok(None)
         }
         remuxed => remuxed,

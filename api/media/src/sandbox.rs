@@ -1,4 +1,4 @@
-//! Limits what a process can do that reads hostile bytes with code we do not trust.
+//! Restricts a process that runs untrusted code on untrusted input.
 
 mod landlock_rules;
 mod seccomp_filter;
@@ -76,7 +76,7 @@ fn missing(
 ) -> Vec<String> {
     let paths = match paths {
         Ok(true) => None,
-        Ok(false) => Some("Landlock (this kernel has none, or a container refuses it)".to_owned()),
+        Ok(false) => Some("Landlock (this kernel has none, or a container blocks it)".to_owned()),
         Err(error) => Some(format!("Landlock ({error})")),
     };
     let calls = calls.err().map(|error| format!("seccomp ({error})"));

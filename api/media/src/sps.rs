@@ -1,5 +1,5 @@
-//! The sequence parameter set of H.264 (ITU-T H.264, 7.3.2.1.1 and E.1.1): what a stream says of the size,
-//! the pixels and the colours of its pictures.
+//! Parses the H.264 sequence parameter set (ITU-T H.264, 7.3.2.1.1 and E.1.1): frame size, pixel format and colour
+//! description.
 
 mod bit_reader;
 

@@ -1,11 +1,11 @@
-//! Reads WebM and Matroska files: the facts of a clip and the places of its first pictures.
+//! Parses WebM and Matroska files: a clip's metadata and the offsets of its first frames.
 //!
 //! Browsers record `Segment` and `Cluster` with an unknown size. So the reader enters them instead of
 //! skipping them, and treats the file as one flat list of elements, each of which must end inside the
 //! file.
 //!
-//! `ebml` is the syntax, `track` reads the description of the pictures, `parameter_sets` the one inside
-//! H.264. `remux` adds length and index to a live recording.
+//! `ebml` is the syntax, `track` reads the video track's description, and `parameter_sets` the one inside H.264.
+//! `remux` adds duration and index to a live recording.
 
 mod ebml;
 mod parameter_sets;

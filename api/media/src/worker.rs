@@ -1,14 +1,12 @@
-//! Decodes in a separate process. So a crash, an endless loop or a decompression bomb costs one cover,
-//! not the server.
+//! Decodes in a separate process, so that a crash, an infinite loop or a decompression bomb affects only one cover.
 //!
-//! This file has both sides. The server calls [`CoverWorker::make_cover`], which starts its own program again
-//! as `<program> <args> <in> <out>`. The child calls [`child_main`]: it opens the two files, gives up its
-//! access to everything besides them ([`enter_sandbox`]), decodes, writes the JPEG, and prints a
-//! [`CoverReport`] as JSON.
+//! This file contains both sides. The server calls [`CoverWorker::make_cover`], which runs its own executable as
+//! `<program> <args> <in> <out>`. The child calls [`child_main`]: it opens the two files, drops all other access
+//! ([`enter_sandbox`]), decodes, writes the JPEG, and prints a [`CoverReport`] as JSON.
 //!
-//! An operator's ffmpeg runs in the same way for videos without a light picture from our own decoders. The child
-//! enters its sandbox and then becomes ffmpeg, with the JPEG's file as its standard output. If the first run
-//! shows that the picture could be better, ffmpeg runs a second time.
+//! The optional ffmpeg runs in the same way when the built-in decoders produce no frame, or a dark one. The child
+//! enters its sandbox and executes ffmpeg, with the JPEG file as its standard output. If the first run shows that a
+//! better frame exists, ffmpeg runs again.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -61,13 +59,13 @@ pub enum CoverOutcome {
 /// [`crate::inspect`] can still read that, without a cover.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CoverWorkerError {
-    #[error("the decoder {program} can't be started: {why}")]
+    #[error("the decoder {program} cannot be started: {why}")]
     Start { program: String, why: String },
     #[error("the decoder took longer than {after_ms} ms and was killed")]
     TimedOut { after_ms: u128 },
     #[error("the decoder ended with {status}: {stderr}")]
     Crashed { status: String, stderr: String },
-    #[error("the decoder's answer makes no sense: {why}")]
+    #[error("the decoder's output is invalid: {why}")]
     InvalidReport { why: String },
 }
 
@@ -157,7 +155,7 @@ impl CoverWorker {
         let cover = match (made.await, dark) {
             (Ok(()), _) => Ok(CoverOutcome::Made),
             (Err(why), Some(dark)) => {
-                tracing::debug!(%why, "ffmpeg made no cover, so the dark picture is used");
+                tracing::debug!(%why, "ffmpeg produced no cover, so the dark frame is used");
                 restore(output, dark).await.map(|()| CoverOutcome::Dark)
             }
             (Err(why), None) => Err(why),
@@ -220,7 +218,7 @@ impl CoverWorker {
         let args = [&self.args[..], &own].concat();
         match run(&self.program, &args, input, output, timeout).await {
             Ok(printed) if is_jpeg(output).await => Ok(printed.stderr),
-            Ok(_) => Err("ffmpeg made no picture".into()),
+            Ok(_) => Err("ffmpeg produced no image".into()),
             Err(failure) => Err(format!("ffmpeg: {}", failure.shortened())),
         }
     }

@@ -1,6 +1,5 @@
-//! A decoded picture, on its way to a small one: it is scaled down while it still is luma and chroma (light,
-//! and two differences of colours). That is half of the numbers that red, green and blue would be, and only
-//! the few pixels that are left have to be mixed.
+//! A decoded frame. It is downscaled as luma and chroma samples, which are half as many as RGB samples, so that
+//! only the remaining pixels need colour conversion.
 
 use image::RgbImage;
 

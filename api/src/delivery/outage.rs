@@ -1,11 +1,12 @@
-//! Tells a restart of the bucket from an outage. Requests wait for the end of a restart; during an outage they
+//! Distinguishes a restart of the bucket from an outage. Requests wait for a restart to end; during an outage they
 //! fail immediately.
 //!
-//! The node probes the bucket by itself. Otherwise the first requests after a quiet time could not know how
-//! long it has been down.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+//! The node probes the bucket in the background. Otherwise the first requests after an idle period could not know
+//! how long it has been down.
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use storage::blob::{Blobs, Error};
 use tokio::time::{self, Instant};
 
@@ -75,9 +76,7 @@ impl BucketWatch {
     }
 
     fn since(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.silent_since
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.silent_since.lock()
     }
 }
 

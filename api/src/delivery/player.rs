@@ -1,21 +1,22 @@
-//! Sends a video to a player, in pieces from the bucket. Each is fetched when the player has taken the last
-//! one.
+//! Streams a video from the bucket to a player in chunks. Each chunk is fetched when the player has consumed the
+//! previous one.
 //!
-//! A piece is read in one go, however slow the player is. So a paused player holds no connection to the
-//! bucket and, after some seconds, no memory: when it plays on, the rest of its piece is fetched again. All
-//! pieces together have a limit, which the clients' addresses share.
+//! A chunk is read from the bucket at full speed, however slow the player is. A paused player therefore holds no
+//! connection to the bucket and, after a few seconds, no memory: when it resumes, the rest of its chunk is fetched
+//! again. The memory of all chunks is limited, and shared fairly among client addresses.
 use std::net::IpAddr;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use memmap2::MmapMut;
+use parking_lot::{Mutex, MutexGuard};
 use storage::blob::{Blobs, ByteRange, Error};
 use tokio::time::{self, Instant};
 
-use crate::request::fair_share::{Pool, Share};
+use crate::limits::fair_share::{Pool, Share};
 
 /// The first piece is small, so that a video starts soon.
 const PIECE_BYTES_FIRST: u64 = 256 << 10;
@@ -156,13 +157,13 @@ impl Players {
     }
 
     fn lock(&self) -> MutexGuard<'_, WatchedPieces> {
-        self.watched.lock().unwrap_or_else(PoisonError::into_inner)
+        self.watched.lock()
     }
 }
 
 impl Piece {
     fn unsent(&self) -> MutexGuard<'_, UnsentBytes> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn forget_if_paused(&self) {
@@ -266,19 +267,21 @@ impl Playing {
             match next {
                 Ok(chunk) => {
                     let room = bytes.get_mut(filled..filled + chunk.len());
-                    let room = room.ok_or_else(|| unavailable("it gave too much".to_owned()))?;
+                    let room = room.ok_or_else(|| {
+                        unavailable("the bucket returned too many bytes".to_owned())
+                    })?;
                     room.copy_from_slice(&chunk);
                     filled += chunk.len();
                 }
                 Err(error) if filled == 0 => return Err(error),
                 Err(error) => {
-                    tracing::debug!(%error, "a blob broke off while it was read: the rest is asked for");
+                    tracing::debug!(%error, "reading a blob was interrupted: requesting the rest");
                     break;
                 }
             }
         }
         if filled == 0 {
-            return Err(unavailable("it gave nothing".to_owned()));
+            return Err(unavailable("the bucket returned no data".to_owned()));
         }
         self.fetched = Instant::now();
         *self.piece.unsent() = UnsentBytes {

@@ -1,4 +1,4 @@
-//! Which bytes of a file a client asks for, and whether it has them already (RFC 9110 §13, §14).
+//! Range requests and conditional requests (RFC 9110 §13, §14).
 use std::ops::Range;
 
 use http::header::{IF_NONE_MATCH, IF_RANGE, RANGE};

@@ -1,25 +1,23 @@
 //! `/douyin/comment/…`: comments under videos.
-use model::command::{Operation, Reply};
-use model::comment::{self, AddComment, CommentItem, DeleteComment};
+use model::command::Operation;
+use model::comment::{self, CommentItem, DeleteComment};
 use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
 use model::video;
 use storage::state::SharedView;
 
-use crate::answer::error::{Code, HandlerResult};
-use crate::answer::wire::Shape;
-use crate::contract::list::{self, Listing, Page};
-use crate::request::call::Call;
-use crate::request::session::Caller;
-use crate::request::text;
-
-const TEXT_CHARACTERS_MAX: usize = 500;
+use crate::douyin::call::DouyinCall;
+use crate::douyin::list::{self, Listing, Page};
+use crate::douyin::wire::Shape;
+use crate::http::error::{Code, HandlerResult};
+use crate::service;
+use crate::service::session::Caller;
 
 /// The field of both answers; null after a deletion.
 const COMMENT: &str = "comment";
 
 /// `POST /douyin/comment/action/`: 1 adds, 2 deletes.
-pub(crate) async fn action(call: Call) -> HandlerResult {
+pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let video = call.params.id("video_id", VideoId)?;
     if call.params.is_first_action()? {
@@ -29,41 +27,25 @@ pub(crate) async fn action(call: Call) -> HandlerResult {
     }
 }
 
-async fn add(call: &Call, caller: Caller, video: VideoId) -> HandlerResult {
-    let text = call.params.required("comment_text")?.trim();
-    let text = text::lines("comment_text", text, TEXT_CHARACTERS_MAX)?;
-    let app = &call.app;
-    let text = app.filtered("comment_text", text, |words| words.comments)?;
-    let operation = Operation::AddComment(AddComment { video, text });
-    let written = call.write(Some(caller.token), operation).await?;
-    let Reply::Commented { comment } = &written.reply else {
-        return Err(call.unexpected(&written.reply));
-    };
-    let reader = call.read_on(caller, &written).await?;
-    let author = model::user::profile(&reader.view, Some(caller.user), comment.author)?
-        .ok_or(Code::UserNotFound)?;
-    let item = CommentItem {
-        id: comment.id,
-        author,
-        text: comment.text.clone(),
-        created: comment.created,
-    };
-    call.answer_with(COMMENT, |context, json| item.write(context, json))
+async fn add(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerResult {
+    let text = call.params.input("comment_text")?;
+    let item = service::comment::add(call, caller, video, text).await?;
+    call.respond_with(COMMENT, |context, json| item.write(context, json))
 }
 
-async fn delete(call: &Call, caller: Caller, video: VideoId) -> HandlerResult {
+async fn delete(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerResult {
     let comment = call.params.id("comment_id", CommentId)?;
     let operation = Operation::DeleteComment(DeleteComment { video, comment });
     call.write(Some(caller.token), operation).await?;
-    call.answer_with(COMMENT, |_, json| json.raw("null"))
+    call.respond_with(COMMENT, |_, json| json.raw("null"))
 }
 
 /// `GET /douyin/comment/list/`: newest first.
-pub(crate) async fn list(call: Call) -> HandlerResult {
+pub(crate) async fn list(call: DouyinCall) -> HandlerResult {
     let video = call.params.id("video_id", VideoId)?;
     let reader = call.read().await?;
     let viewer = reader.viewer();
-    list::answer(&call, reader.view, UnderVideo { video, viewer }).await
+    list::respond(&call, reader.view, UnderVideo { video, viewer }).await
 }
 
 struct UnderVideo {

@@ -7,12 +7,12 @@ use model::user;
 use model::video::VideoItem;
 use storage::state::SharedView;
 
-use crate::answer::error::{Code, HandlerResult};
-use crate::contract::list::{self, Listing, Page};
-use crate::request::call::Call;
+use crate::douyin::call::DouyinCall;
+use crate::douyin::list::{self, Listing, Page};
+use crate::http::error::{Code, HandlerResult};
 
 /// `POST /douyin/favorite/action/`: 1 likes, 2 unlikes; either may be repeated.
-pub(crate) async fn action(call: Call) -> HandlerResult {
+pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let video = call.params.id("video_id", VideoId)?;
     let operation = if call.params.is_first_action()? {
@@ -20,15 +20,15 @@ pub(crate) async fn action(call: Call) -> HandlerResult {
     } else {
         Operation::Unlike(Unlike { video })
     };
-    call.write_and_answer(caller, operation).await
+    call.write_and_respond(caller, operation).await
 }
 
 /// `GET /douyin/favorite/list/`: the videos that a user likes, most recently liked first.
-pub(crate) async fn list(call: Call) -> HandlerResult {
+pub(crate) async fn list(call: DouyinCall) -> HandlerResult {
     let user = call.params.id("user_id", UserId)?;
     let reader = call.read().await?;
     let viewer = reader.viewer();
-    list::answer(&call, reader.view, Liked { user, viewer }).await
+    list::respond(&call, reader.view, Liked { user, viewer }).await
 }
 
 struct Liked {
@@ -55,7 +55,7 @@ impl Listing for Liked {
         Ok(user.map_or(0, |user| user.favorite_count))
     }
 
-    fn has_place(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {
+    fn has_position(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {
         Ok(favorite::place(view, self.user, VideoId(element))?.is_some())
     }
 }

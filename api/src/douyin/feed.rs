@@ -4,19 +4,20 @@ use model::feed;
 use model::id::UserId;
 use model::time::Timestamp;
 
-use crate::answer::error::{ApiError, HandlerResult};
-use crate::answer::json::Json;
-use crate::answer::wire;
-use crate::request::call::{Call, json};
-use crate::request::number::Moment;
-use crate::request::session::Reader;
+use crate::douyin::call::DouyinCall;
+use crate::douyin::json::Json;
+use crate::douyin::number::Moment;
+use crate::douyin::wire;
+use crate::http::error::{ApiError, HandlerResult};
+use crate::http::response::json;
+use crate::service::session::Reader;
 
 const VIDEOS_MAX: usize = 30;
 /// A request for the present second may arrive this much after its end.
 const TRAVEL_MS: u64 = 200;
 
 /// `GET /douyin/feed/`: at most 30 videos, strictly older than `latest_time`.
-pub(crate) async fn feed(call: Call) -> HandlerResult {
+pub(crate) async fn feed(call: DouyinCall) -> HandlerResult {
     let latest = call.params.moment("latest_time");
     let reader = call.read().await?;
     let viewer = reader.viewer();
@@ -39,7 +40,7 @@ pub(crate) async fn feed(call: Call) -> HandlerResult {
 /// client's session has them: its bound is later only because nothing newer was published, or comes from its
 /// clock.
 async fn settle(
-    call: &Call,
+    call: &DouyinCall,
     reader: Reader,
     bound: Option<Timestamp>,
 ) -> Result<(Reader, Option<Timestamp>), ApiError> {
@@ -69,7 +70,7 @@ fn is_beyond(reader: &Reader, bound: Timestamp) -> Result<bool, ApiError> {
 /// the client would ask the same for ever. So its next page begins before the second, unless that is the
 /// present one, in which more videos may come.
 fn behind_second(
-    call: &Call,
+    call: &DouyinCall,
     reader: &Reader,
     second: Timestamp,
     bound: Option<Timestamp>,
@@ -78,18 +79,23 @@ fn behind_second(
     if last.is_none_or(|last| last < second) {
         return Ok(None);
     }
-    let now = call.app.leader_time(&reader.view)?;
+    let now = call.leader_time(&reader.view)?;
     let is_over = now.0 >= second.0 + 1_000 + TRAVEL_MS;
     Ok(is_over.then_some(Timestamp(second.0 - 1)))
 }
 
-fn first_page(call: &Call, reader: &Reader, viewer: Option<UserId>) -> Result<Bytes, ApiError> {
+fn first_page(
+    call: &DouyinCall,
+    reader: &Reader,
+    viewer: Option<UserId>,
+) -> Result<Bytes, ApiError> {
     let newest = || {
-        let head = call.app.newest_videos.of(&reader.view)?;
-        feed::before_by(&head, &reader.view, None, None, VIDEOS_MAX)
+        call.app
+            .newest_videos
+            .page(&reader.view, None, None, VIDEOS_MAX)
     };
     let context = || call.render_context();
-    let pages = &call.app.first_pages;
+    let pages = &call.api.first_pages;
     match pages.of(reader.position, call.base(), context, newest)? {
         Some(page) => Ok(page.body(&reader.view, viewer)?),
         None => nothing(call, reader),
@@ -97,14 +103,16 @@ fn first_page(call: &Call, reader: &Reader, viewer: Option<UserId>) -> Result<By
 }
 
 fn page(
-    call: &Call,
+    call: &DouyinCall,
     reader: &Reader,
     viewer: Option<UserId>,
     bound: Option<Timestamp>,
     next_time: Option<Timestamp>,
 ) -> Result<Bytes, ApiError> {
-    let head = call.app.newest_videos.of(&reader.view)?;
-    let mut items = feed::before_by(&head, &reader.view, viewer, bound, VIDEOS_MAX)?;
+    let mut items = call
+        .app
+        .newest_videos
+        .page(&reader.view, viewer, bound, VIDEOS_MAX)?;
     if items.is_empty() {
         return nothing(call, reader);
     }
@@ -119,7 +127,7 @@ fn page(
 
 /// Answers that there are no older videos. `next_time` is the present, so the client starts again at the top.
 /// It is always later than the newest video, whatever this machine's clock says.
-fn nothing(call: &Call, reader: &Reader) -> Result<Bytes, ApiError> {
+fn nothing(call: &DouyinCall, reader: &Reader) -> Result<Bytes, ApiError> {
     let newest = feed::newest(&reader.view)?.unwrap_or_default();
     let now = call.app.parts.clock.now().max(Timestamp(newest.0 + 1));
     let mut text = Json::default();

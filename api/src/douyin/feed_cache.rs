@@ -1,10 +1,8 @@
-//! Caches for the feed: its first page as text, for all readers of the same state, and the ids of its newest
-//! videos, so that most other pages need no scan.
+//! Caches the first page of the feed as JSON text, for all readers at the same log position.
 //!
-//! A first page belongs to one position: the index of the last log entry in the reader's view (its snapshot
-//! of the state). So every applied write makes the cached page old, even a chat message. No write has to
-//! remove it: the first reader at the new position writes a new page. Two flags of each video depend on the
-//! viewer, so they are left out of the text: does the viewer follow the author, and like the video?
+//! Every applied write makes the cached page stale, even a chat message. Writes need not invalidate it: the first
+//! reader at the new position renders a new page. Two flags of each video depend on the viewer (following the
+//! author, liking the video), so they are omitted from the text and inserted per request.
 //!
 //! ```text
 //! log entry                  reader                what it gets
@@ -16,33 +14,25 @@
 //!                            a slow one, at 42     page 42, written now for this reader only
 //!                            Berta, at 43          page 43 from the cache, with her flags
 //! ```
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::error::Fault;
-use model::feed::Head;
 use model::id::{UserId, VideoId};
 use model::marks;
 use model::video::VideoItem;
 use model::view::View;
+use parking_lot::RwLock;
 use raft::position::Position;
-use storage::state::SharedView;
 
-use crate::answer::base_url::BaseUrl;
-use crate::answer::json::Json;
-use crate::answer::wire::{self, RenderContext};
+use crate::douyin::json::Json;
+use crate::douyin::wire::{self, RenderContext};
+use crate::http::base_url::BaseUrl;
 
-/// How many ids are cached. Pages further back need a scan.
-const NEWEST_MAX: usize = 1_024;
 /// For how many base URLs of this node a page is cached; most nodes have one.
 const BASES_MAX: usize = 4;
 /// The length of `false`, the longer value of a flag.
 const FLAG_BYTES: usize = 5;
-
-/// The ids of the newest videos, shared by all requests. One list serves views of any age, as [`Head`]
-/// explains: only new videos make it old.
-#[derive(Debug, Default)]
-pub(crate) struct NewestVideos(RwLock<Arc<Head>>);
 
 /// First pages, shared by all requests: one for each base URL, that of the newest position asked for.
 #[derive(Default)]
@@ -64,24 +54,6 @@ pub(crate) struct FirstPage {
     anonymous: Bytes,
 }
 
-impl NewestVideos {
-    /// Returns a list that covers `view`, with its new videos added.
-    ///
-    /// # Errors
-    /// When this machine could not read its state.
-    pub(crate) fn of(&self, view: &SharedView) -> Result<Arc<Head>, Fault> {
-        let known = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner));
-        if known.covers(view)? {
-            return Ok(known);
-        }
-        let mut kept = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if !kept.covers(view)? {
-            *kept = Arc::new(kept.advance(view, NEWEST_MAX)?);
-        }
-        Ok(Arc::clone(&kept))
-    }
-}
-
 impl FirstPages {
     /// Returns the page of `position`; `None` when the feed is empty.
     ///
@@ -98,12 +70,12 @@ impl FirstPages {
         items: impl FnOnce() -> Result<Vec<VideoItem>, Fault>,
     ) -> Result<Option<Arc<FirstPage>>, Fault> {
         let is_it = |page: &&Arc<FirstPage>| page.position == position && page.base == *base;
-        let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let kept = self.0.read();
         if let Some(page) = kept.iter().find(is_it) {
             return Ok(Some(Arc::clone(page)));
         }
         drop(kept);
-        let mut kept = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.write();
         if let Some(page) = kept.iter().find(is_it) {
             return Ok(Some(Arc::clone(page)));
         }
@@ -199,7 +171,6 @@ mod tests {
     use model::video::{BlobRef, Publish};
 
     use super::*;
-    use crate::answer::wire::Urls;
 
     /// A state and the number of its last change.
     #[derive(Default)]
@@ -281,7 +252,7 @@ mod tests {
 
     fn context(base: &BaseUrl) -> RenderContext {
         RenderContext {
-            urls: Urls(base.clone()),
+            base: base.clone(),
             zone: TimeZone::UTC,
         }
     }
@@ -335,6 +306,6 @@ mod tests {
             let base = BaseUrl::parse(&format!("http://host{number}")).unwrap();
             town.prepared(&pages, &base, None);
         }
-        assert_eq!(pages.0.read().unwrap().len(), BASES_MAX);
+        assert_eq!(pages.0.read().len(), BASES_MAX);
     }
 }

@@ -1,9 +1,7 @@
-//! JSON written by hand into one buffer, for frequent answers.
+//! Handwritten JSON in a single buffer, for frequent responses.
 //!
-//! The caller writes names and punctuation, [`Json`] each value as serde would.
+//! The caller writes names and punctuation; [`Json`] writes each value as serde would.
 use bytes::Bytes;
-
-const HEX: &[u8; 16] = b"0123456789abcdef";
 
 /// A buffer of JSON text.
 #[derive(Debug, Default)]
@@ -41,10 +39,9 @@ impl Json {
         serde_json::to_writer(&mut self.0, text).expect("a text in memory can be written there");
     }
 
-    /// Appends a byte as two lower-case hexadecimal digits.
-    pub(crate) fn hex(&mut self, byte: u8) {
-        self.0.push(HEX[usize::from(byte >> 4)]);
-        self.0.push(HEX[usize::from(byte & 15)]);
+    /// Returns the buffer, to append text that needs no escaping.
+    pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
+        &mut self.0
     }
 
     pub(crate) fn into_bytes(self) -> Bytes {
@@ -70,7 +67,6 @@ mod tests {
         json.raw(",");
         json.flag(true);
         json.flag(false);
-        json.hex(0x0f);
-        assert_eq!(json.into_bytes(), "0,18446744073709551615,truefalse0f");
+        assert_eq!(json.into_bytes(), "0,18446744073709551615,truefalse");
     }
 }

@@ -1,4 +1,4 @@
-//! Answers that take long. Many HTTP clients give up after a few seconds without a byte, so such an answer
+//! Keeps slow responses alive. Many HTTP clients time out after a few seconds without data, so a slow response
 //! begins with spaces, which JSON allows.
 use std::convert::Infallible;
 use std::time::Duration;
@@ -9,47 +9,43 @@ use futures_util::stream;
 use http::{HeaderName, HeaderValue};
 use tokio::time;
 
-use crate::answer::error::{ApiError, HandlerResult};
-use crate::answer::wire;
-use crate::request::call::json;
-use crate::request::trace::RequestTrace;
-use crate::server::routes::HttpRoute;
+use crate::douyin::wire;
+use crate::http::error::{ApiError, HandlerResult};
+use crate::http::response::{Unbuffered, json};
+use crate::http::route::Route;
+use crate::http::trace::RequestTrace;
 
 /// httpx gives up after 5 s, `OkHttp` after 10 s.
 const SPACE_EVERY: Duration = Duration::from_secs(3);
 
-/// Marks an answer that must not be compressed, since that would hold the spaces back.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SentPieceByPiece;
-
-/// Returns `answer`, a JSON text, if it is there within some seconds. Otherwise the response begins, and
-/// goes on with a space now and then until the answer is there.
+/// Returns the JSON text `body` if it is ready within a few seconds. Otherwise begins the response, and sends a
+/// space periodically until the body is ready.
 ///
-/// The response has begun when a late error comes, so the error has HTTP 200. `route` is the endpoint's path.
-pub(crate) async fn patiently(
-    answer: impl Future<Output = Result<Bytes, ApiError>> + Send + 'static,
+/// An error after the response has begun has HTTP status 200.
+pub(crate) async fn with_keepalive(
+    body: impl Future<Output = Result<Bytes, ApiError>> + Send + 'static,
     trace: &RequestTrace,
-    route: &'static str,
 ) -> HandlerResult {
-    let mut answer = Box::pin(answer);
-    if let Ok(answer) = time::timeout(SPACE_EVERY, &mut answer).await {
-        return answer.map(json);
+    let mut body = Box::pin(body);
+    if let Ok(body) = time::timeout(SPACE_EVERY, &mut body).await {
+        return body.map(json);
     }
     trace.waited(SPACE_EVERY);
-    let pieces = stream::unfold(Some(answer), move |answer| async move {
-        let mut answer = answer?;
-        let (piece, rest) = match time::timeout(SPACE_EVERY, &mut answer).await {
+    let route = trace.steps().route;
+    let pieces = stream::unfold(Some(body), move |body| async move {
+        let mut body = body?;
+        let (piece, rest) = match time::timeout(SPACE_EVERY, &mut body).await {
             Ok(Ok(body)) => (body, None),
             Ok(Err(error)) => (late_error(&error, route), None),
-            Err(_) => (SPACE, Some(answer)),
+            Err(_) => (SPACE, Some(body)),
         };
         Some((Ok::<_, Infallible>(piece), rest))
     });
     let start = stream::once(std::future::ready(Ok(SPACE)));
     let pieces = futures_util::StreamExt::chain(start, pieces);
     let mut response = json(Body::from_stream(pieces));
-    response.extensions_mut().insert(SentPieceByPiece);
-    // nginx would collect them.
+    response.extensions_mut().insert(Unbuffered);
+    // nginx would buffer the spaces.
     let (name, value) = (
         HeaderName::from_static("x-accel-buffering"),
         HeaderValue::from_static("no"),
@@ -61,11 +57,11 @@ pub(crate) async fn patiently(
 const SPACE: Bytes = Bytes::from_static(b" ");
 
 /// Returns the body for an error, and counts it. The middleware saw only how the response began.
-fn late_error(error: &ApiError, route: &'static str) -> Bytes {
+fn late_error(error: &ApiError, route: Option<&'static Route>) -> Bytes {
+    let (path, members) = route.map_or(("unknown", ""), |it| (it.path, it.error_members));
     let code = error.code.number().to_string();
-    metrics::counter!("yin_http_failures_total", "route" => route, "code" => code).increment(1);
-    let blank = HttpRoute::find(route).map_or("", |route| route.blank);
-    wire::error_body(error.code, &error.message, blank).into()
+    metrics::counter!("yin_http_failures_total", "route" => path, "code" => code).increment(1);
+    wire::error_body(error.code, &error.message, members).into()
 }
 
 #[cfg(test)]
@@ -74,14 +70,19 @@ mod tests {
     use http_body_util::BodyExt;
 
     use super::*;
-    use crate::answer::error::Code;
+    use crate::http::error::Code;
+    use crate::traces::TraceOrigin;
 
-    async fn text(answer: Result<Bytes, ApiError>, after_s: u64) -> String {
-        let answer = async move {
+    async fn text(body: Result<Bytes, ApiError>, after_s: u64) -> String {
+        let body = async move {
             time::sleep(Duration::from_secs(after_s)).await;
-            answer
+            body
         };
-        let response = patiently(answer, &RequestTrace::default(), "/douyin/message/chat").await;
+        let mut routes = crate::douyin::routes().into_iter().map(|row| row.route);
+        let chat = routes.find(|route| route.path == "/douyin/message/chat");
+        let chat = chat.map(|route| &*Box::leak(Box::new(route)));
+        let trace = RequestTrace::new(std::time::Instant::now(), TraceOrigin::default(), chat);
+        let response = with_keepalive(body, &trace).await;
         let response = response.unwrap();
         assert_eq!(response.status(), StatusCode::OK);
         let body = response.into_body().collect().await.unwrap().to_bytes();
@@ -90,9 +91,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_late_answer_begins_with_spaces() {
-        let answer = || Ok(Bytes::from("{}"));
-        assert_eq!(text(answer(), 1).await, "{}");
-        assert_eq!(text(answer(), 10).await, "   {}");
+        let body = || Ok(Bytes::from("{}"));
+        assert_eq!(text(body(), 1).await, "{}");
+        assert_eq!(text(body(), 10).await, "   {}");
         let late = text(Err(Code::Stopped.into()), 4).await;
         assert!(late.starts_with(r#" {"status_code":5003"#), "{late}");
         assert!(late.ends_with(r#","message_list":[]}"#), "{late}");
@@ -101,7 +102,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn no_client_waits_five_seconds_for_a_byte() {
         let (never, trace) = (std::future::pending(), RequestTrace::default());
-        let response = patiently(never, &trace, "/douyin/message/chat");
+        let response = with_keepalive(never, &trace);
         let response = time::timeout(Duration::from_secs(4), response).await;
         let mut body = response.unwrap().unwrap().into_body();
         for _ in 0..10 {

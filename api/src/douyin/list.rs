@@ -1,37 +1,39 @@
-//! Long lists. A client that does not page gets the whole list, but the node never holds all of it in memory.
+//! Streams long lists. A client that does not paginate gets the whole list, but the node never holds all of it in
+//! memory.
 //!
-//! The first elements are read at once; most lists have no more. The rest is read in pages on threads with a
-//! low priority, from the same view, each when the client has taken the one before. So many long lists keep
-//! each other waiting, but little else. Clients can page with the optional parameters `limit` and `cursor` (the
-//! id of the last element that they have).
+//! The first page is read inline; most lists have no more. The remaining pages are read from the same view on
+//! low-priority threads, each when the client has consumed the previous one. Long lists therefore delay each other,
+//! but little else. Clients can paginate with the optional parameters `limit` and `cursor` (the id of their last
+//! element).
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::stream;
 use model::error::Fault;
+use parking_lot::Mutex;
 use storage::state::SharedView;
 use tokio::task::AbortHandle;
 use tokio::time;
 
-use crate::answer::error::{ApiError, Code, HandlerResult};
-use crate::answer::json::Json;
-use crate::answer::wire::{self, RenderContext, Shape};
-use crate::request::call::{Call, json};
-use crate::request::fair_share::{Pool, Share};
-use crate::request::password::parallel;
-use crate::request::turns::{Turn, TurnScheduler};
+use crate::douyin::call::DouyinCall;
+use crate::douyin::json::Json;
+use crate::douyin::wire::{self, RenderContext, Shape};
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::http::response::json;
+use crate::limits::fair_share::Share;
+use crate::limits::queue::{LISTS, QueueTimer};
+use crate::limits::scheduler::Permit;
 use crate::seam;
-use crate::server::app::App;
-use crate::server::meter::{LISTS, QueueTimer};
+use crate::service::app::App;
 
 /// Read on the async thread: a few milliseconds at most.
 const FIRST_PAGE: usize = 100;
 const PAGE: usize = 500;
-/// How long a list waits for its next page while others have their turn. Most clients give up earlier.
-const TURN_WITHIN: Duration = Duration::from_secs(30);
+/// How long a list waits for its next page while others have their permit. Most clients give up earlier.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A view keeps old data on the disk, so a slower client is cut off. A phone that gets 20 kB a second has 12
 /// MB by then, some 6,000 long comments.
 const VIEW_TIME_MAX: Duration = Duration::from_secs(600);
@@ -43,35 +45,25 @@ pub(crate) struct Page {
     pub(crate) limit: usize,
 }
 
-/// The long lists that are being read. Their pages use half of the processors at most, with low priority, and
-/// the clients take turns.
-pub(crate) struct LongLists {
-    pub(crate) places: Pool<IpAddr>,
-    turns: TurnScheduler,
-}
-
-impl LongLists {
-    pub(crate) fn new(lists_max: usize) -> Self {
-        Self {
-            places: Pool::new(lists_max as u64),
-            // Each list that has a place may wait.
-            turns: TurnScheduler::new(parallel(0), usize::MAX),
-        }
-    }
-
-    /// Waits until this client may read a list that needs much work at once.
-    ///
-    /// # Errors
-    /// [`Code::Overloaded`] when it has its share already, or the others take too long.
-    pub(crate) async fn turn(&self, call: &Call) -> Result<(Share<IpAddr>, Turn), ApiError> {
-        let full = || ApiError::from(Code::Overloaded).by(LISTS);
-        let place = self.places.place(call.origin.client).ok_or_else(full)?;
-        let waiting = QueueTimer::start(LISTS);
-        let within = call.app.options().read_timeout();
-        let turn = self.turns.next(call.origin.address, within).await;
-        drop(waiting);
-        Ok((place, turn.ok_or_else(full)?))
-    }
+/// Waits until this client may read a list that is expensive to compute.
+///
+/// # Errors
+/// [`Code::Overloaded`] if the client has reached its concurrency limit, or the wait times out.
+pub(crate) async fn permit(call: &DouyinCall) -> Result<(Share<IpAddr>, Permit), ApiError> {
+    let full = || ApiError::from(Code::Overloaded).by(LISTS);
+    let slot = call
+        .app
+        .list_slots
+        .slot(call.origin.client)
+        .ok_or_else(full)?;
+    let _waiting = QueueTimer::start(LISTS);
+    let within = call.app.options().read_timeout();
+    let permit = call
+        .app
+        .list_scheduler
+        .next(call.origin.address, within)
+        .await;
+    Ok((slot, permit.ok_or_else(full)?))
 }
 
 /// One kind of list.
@@ -88,13 +80,13 @@ pub(crate) trait Listing: Send + Sync + 'static {
     fn size(&self, view: &SharedView) -> Result<u64, Fault>;
     /// Returns whether a page can begin behind `element`. It may have left the list. Where the ids give the
     /// order, every element has a place.
-    fn has_place(&self, _view: &SharedView, _element: u64) -> Result<bool, Fault> {
+    fn has_position(&self, _view: &SharedView, _element: u64) -> Result<bool, Fault> {
         Ok(true)
     }
 }
 
 /// The `limit` that the client asks for, at most `most`.
-pub(crate) fn limit(call: &Call, most: usize) -> Result<usize, ApiError> {
+pub(crate) fn limit(call: &DouyinCall, most: usize) -> Result<usize, ApiError> {
     match call.params.number("limit")? {
         None => Ok(most),
         Some(0) => Err(ApiError::new(
@@ -106,33 +98,37 @@ pub(crate) fn limit(call: &Call, most: usize) -> Result<usize, ApiError> {
 }
 
 /// The `cursor` that the client sent: an id. No element has the id 0, so that counts as none.
-pub(crate) fn cursor(call: &Call) -> Result<Option<u64>, ApiError> {
+pub(crate) fn cursor(call: &DouyinCall) -> Result<Option<u64>, ApiError> {
     Ok(call.params.number("cursor")?.filter(|id| *id > 0))
 }
 
 /// The error for a cursor without a position. Otherwise the client would get the first page again and again.
 pub(crate) fn unknown_cursor() -> ApiError {
-    let why = "cursor was never in this list: begin again without it";
+    let why = "cursor was never in this list: start again without it";
     ApiError::new(Code::NumberInvalid, why)
 }
 
 /// Answers with a list.
-pub(crate) async fn answer<L: Listing>(call: &Call, view: SharedView, listing: L) -> HandlerResult {
+pub(crate) async fn respond<L: Listing>(
+    call: &DouyinCall,
+    view: SharedView,
+    listing: L,
+) -> HandlerResult {
     let limit = limit(call, call.app.options().list_items_max)?;
     let page = Page {
         after: cursor(call)?,
         limit: limit.min(FIRST_PAGE),
     };
     let full = || ApiError::from(Code::Overloaded).by(LISTS);
-    let place = call.app.long_lists.places.place(call.origin.client);
-    if place.is_none() && limit > FIRST_PAGE && listing.size(&view)? > FIRST_PAGE as u64 {
+    let slot = call.app.list_slots.slot(call.origin.client);
+    if slot.is_none() && limit > FIRST_PAGE && listing.size(&view)? > FIRST_PAGE as u64 {
         // Before the first page is read for nothing.
         return Err(full());
     }
     let context = call.render_context();
     let items = listing.page(&view, page)?.ok_or(L::MISSING)?;
     if let Some(after) = page.after
-        && !listing.has_place(&view, after)?
+        && !listing.has_position(&view, after)?
     {
         return Err(unknown_cursor());
     }
@@ -153,7 +149,7 @@ pub(crate) async fn answer<L: Listing>(call: &Call, view: SharedView, listing: L
         left: limit - items.len(),
         app: call.app.clone(),
         address: call.origin.address,
-        _place: place.ok_or_else(full)?,
+        _slot: slot.ok_or_else(full)?,
     };
     let start = stream::once(std::future::ready(Ok(text.into_bytes())));
     let rest = stream::try_unfold(Some(rest), |rest| async {
@@ -176,12 +172,12 @@ struct Rest<L> {
     left: usize,
     app: App,
     address: IpAddr,
-    _place: Share<IpAddr>,
+    _slot: Share<IpAddr>,
 }
 
 /// Why a list broke off in the middle; its client sees a body that ends too soon.
 #[derive(Debug, thiserror::Error)]
-#[error("the list could not be read to its end: {0}")]
+#[error("the list could not be read completely: {0}")]
 struct BrokenOff(String);
 
 impl<L: Listing> Rest<L> {
@@ -192,18 +188,18 @@ impl<L: Listing> Rest<L> {
             limit: self.left.min(PAGE),
         };
         let waiting = QueueTimer::start(LISTS);
-        let turns = &self.app.long_lists.turns;
-        let turn = turns.next(self.address, TURN_WITHIN).await;
+        let scheduler = &self.app.list_scheduler;
+        let permit = scheduler.next(self.address, PERMIT_TIMEOUT).await;
         drop(waiting);
-        let turn = turn.ok_or_else(|| BrokenOff("this node has too much to do".to_owned()))?;
+        let permit = permit.ok_or_else(|| BrokenOff("this node is overloaded".to_owned()))?;
         let view = self.view.get().ok_or_else(|| {
             tracing::info!(
                 list = L::NAME,
                 left = self.left,
-                "a client took too long for a long list, which broke off: it should ask for parts, with \
+                "a long list was aborted because the client read it too slowly: the client should paginate with \
                  `limit` and `cursor`"
             );
-            BrokenOff("it took too long".to_owned())
+            BrokenOff("the client was too slow".to_owned())
         })?;
         let (listing, context) = (Arc::clone(&self.listing), self.context.clone());
         let read = move || -> Result<_, ApiError> {
@@ -214,7 +210,7 @@ impl<L: Listing> Rest<L> {
                 text.raw(",");
             }
             wire::write_all(&items, &context, &mut text);
-            drop(turn);
+            drop(permit);
             Ok((text, items.len(), items.last().map(L::id)))
         };
         let (mut text, count, last) = seam::run(&self.app.parts.hashing, read)
@@ -243,7 +239,7 @@ impl Lease {
         let lent = Arc::clone(&view);
         let timer = tokio::spawn(async move {
             time::sleep(VIEW_TIME_MAX).await;
-            lent.lock().unwrap_or_else(PoisonError::into_inner).take();
+            lent.lock().take();
         });
         Self {
             view,
@@ -252,10 +248,7 @@ impl Lease {
     }
 
     fn get(&self) -> Option<SharedView> {
-        self.view
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.view.lock().clone()
     }
 }
 

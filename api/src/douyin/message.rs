@@ -1,46 +1,40 @@
 //! `/douyin/message/…`: chat between two users.
 use std::time::Duration;
 
-use model::command::Operation;
 use model::id::{MessageId, UserId};
-use model::message::{self, ChatMessage, Part, SendMessage};
+use model::message::{self, ChatMessage, Part};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::answer::error::{ApiError, Code, HandlerResult};
-use crate::answer::patient::patiently;
-use crate::contract::list;
-use crate::contract::long_poll::ChatPair;
-use crate::contract::seconds::{MESSAGES_PER_SECOND, WholeSeconds};
-use crate::request::call::{Call, json};
-use crate::request::number::Moment;
-use crate::request::session::{Caller, Reader};
-use crate::request::text;
+use crate::douyin::call::{DouyinCall, NoFields, respond};
+use crate::douyin::keepalive::with_keepalive;
+use crate::douyin::list;
+use crate::douyin::number::Moment;
+use crate::douyin::seconds::{MESSAGES_PER_SECOND, WholeSeconds};
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::http::response::json;
 use crate::seam;
-
-const TEXT_CHARACTERS_MAX: usize = 500;
+use crate::service;
+use crate::service::long_poll::ChatPair;
+use crate::service::session::{Caller, Reader};
 
 /// Read on the async thread: most polls find nothing new.
 const INLINE_MAX: usize = 50;
 
 /// `POST /douyin/message/action/`: 1 sends.
-pub(crate) async fn action(call: Call) -> HandlerResult {
+pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let to = call.params.id("to_user_id", UserId)?;
     if !call.params.is_first_action()? {
         return Err(ApiError::new(Code::ActionUnknown, "action_type must be 1"));
     }
-    let text = call.params.required("content")?;
-    let text = text::lines("content", text, TEXT_CHARACTERS_MAX)?;
-    let app = &call.app;
-    let text = app.filtered("content", text, |words| words.messages)?;
-    let operation = Operation::SendMessage(SendMessage { to, text });
-    call.write_and_answer(caller, operation).await
+    service::message::send(&call, caller, to, call.params.input("content")?).await?;
+    respond(&NoFields {})
 }
 
 /// `GET /douyin/message/chat/`: ascending; with `pre_msg_time` only later messages. With `wait_ms`,
 /// an empty answer waits that long for a message. With `cursor`, the latest messages before that one.
-pub(crate) async fn chat(mut call: Call) -> HandlerResult {
+pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
     let peer = call.params.id("to_user_id", UserId)?;
     let after = call.params.moment("pre_msg_time");
     let before = list::cursor(&call)?.map(MessageId);
@@ -70,13 +64,13 @@ pub(crate) async fn chat(mut call: Call) -> HandlerResult {
     match wait {
         Some(wait) if found.messages.is_empty() && before.is_none() => {
             // Polls that wait have places of their own.
-            call.leave_place();
+            call.shared.release_slot();
             let trace = call.trace.clone();
             let answer = async move {
                 let messages = query.wait(&call, caller, wait).await?;
                 Ok::<_, ApiError>(call.list_body(MESSAGES, &messages))
             };
-            patiently(answer, &trace, "/douyin/message/chat").await
+            with_keepalive(answer, &trace).await
         }
         _ => Ok(json(call.list_body(MESSAGES, &found.messages))),
     }
@@ -97,14 +91,14 @@ struct ChatQuery {
 }
 
 impl ChatQuery {
-    async fn find(self, call: &Call, reader: Reader) -> Result<WholeSeconds, ApiError> {
+    async fn find(self, call: &DouyinCall, reader: Reader) -> Result<WholeSeconds, ApiError> {
         if !self.is_in_seconds {
             return Ok(WholeSeconds {
                 messages: self.read(call, reader).await?,
                 next_in: None,
             });
         }
-        let now = call.app.leader_time(&reader.view)?;
+        let now = call.leader_time(&reader.view)?;
         let more = Self {
             limit: self.limit + MESSAGES_PER_SECOND,
             ..self
@@ -113,7 +107,7 @@ impl ChatQuery {
         Ok(WholeSeconds::of(messages, self.limit, now))
     }
 
-    async fn read(self, call: &Call, reader: Reader) -> Result<Vec<ChatMessage>, ApiError> {
+    async fn read(self, call: &DouyinCall, reader: Reader) -> Result<Vec<ChatMessage>, ApiError> {
         let Self {
             user,
             peer,
@@ -136,7 +130,7 @@ impl ChatQuery {
     /// drains. It holds no view while it waits.
     async fn wait(
         self,
-        call: &Call,
+        call: &DouyinCall,
         caller: Caller,
         wait: Duration,
     ) -> Result<Vec<ChatMessage>, ApiError> {
@@ -145,7 +139,7 @@ impl ChatQuery {
             from: self.peer,
             to: self.user,
         };
-        let Some(_place) = app.poll_places.place(call.origin.client) else {
+        let Some(_place) = app.poll_slots.slot(call.origin.client) else {
             return Ok(Vec::new());
         };
         let mut poll = app.long_polls.wait(&app.parts.replica, pair);

@@ -1,5 +1,4 @@
-//! Whole numbers and times as clients write them: `1234567`, `1.234567e+06` and `1234567.0` are the
-//! same id.
+//! Parses integers and times as clients write them: `1234567`, `1.234567e+06` and `1234567.0` are the same id.
 use model::id::ID_MAX;
 use model::time::Timestamp;
 

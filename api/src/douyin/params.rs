@@ -1,19 +1,19 @@
-//! Parameters: from the query first, then from a form body, whatever the method.
+//! Request parameters: from the query string first, then from a form body, regardless of the method.
 use std::net::IpAddr;
 
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use futures_util::stream;
 use http::HeaderMap;
-use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 
-use crate::answer::error::{ApiError, Code};
-use crate::request::body::Drain;
-use crate::request::fair_share::Share;
-use crate::request::form::{self, Field};
-use crate::request::multipart::{self, Multipart};
-use crate::request::number::{self, Moment};
-use crate::request::part::{PartHead, TextEncoding};
+use crate::douyin::number::{self, Moment};
+use crate::http::body::{Drain, REPEATED_CHARACTERS_MAX, compression, content_type, describe_body};
+use crate::http::error::{ApiError, Code};
+use crate::http::form::{self, Field};
+use crate::http::multipart::{self, Multipart};
+use crate::http::part::{PartHead, TextEncoding};
+use crate::limits::fair_share::Share;
+use crate::service::text::Input;
 
 #[derive(Debug, Default)]
 pub(crate) struct Params {
@@ -26,9 +26,6 @@ pub(crate) struct Params {
     /// The encoding of texts that the body names, if it is not UTF-8.
     charset: Option<String>,
 }
-
-/// The most of a header that an error repeats.
-const REPEATED_CHARACTERS_MAX: usize = 60;
 
 impl Params {
     pub(crate) fn of_query(query: Option<&str>) -> Self {
@@ -109,21 +106,18 @@ impl Params {
 
     /// Returns the error for a parameter that is missing.
     fn missing(&self, name: &str) -> ApiError {
-        self.explained(ApiError::missing(name), name)
+        self.unread_body(Code::ParameterMissing, name)
+            .unwrap_or_else(|| ApiError::missing(name))
     }
 
-    /// Says in `error`, which is about a missing parameter, if the body may have it but was not read.
-    pub(crate) fn explained(&self, error: ApiError, name: &str) -> ApiError {
-        match &self.unread {
-            Some(body) => ApiError {
-                message: format!(
-                    "{body} is not read: send {name} in the URL, or in a form (multipart/form-data or \
-                     application/x-www-form-urlencoded) that is not compressed"
-                ),
-                ..error
-            },
-            None => error,
-        }
+    /// Returns an error for a missing parameter if the request has a body that was not parsed.
+    pub(crate) fn unread_body(&self, code: Code, name: &str) -> Option<ApiError> {
+        let body = self.unread.as_ref()?;
+        let message = format!(
+            "{body} is not supported: send {name} in the URL, or in an uncompressed form (multipart/form-data or \
+             application/x-www-form-urlencoded)"
+        );
+        Some(ApiError::new(code, message))
     }
 
     /// A text; empty means absent.
@@ -145,6 +139,12 @@ impl Params {
         self.text(name)?.ok_or_else(|| self.missing(name))
     }
 
+    /// Like [`Params::required`], for a use case that validates the text.
+    pub(crate) fn input(&self, field: &'static str) -> Result<Input<'_>, ApiError> {
+        let value = self.required(field)?;
+        Ok(Input { field, value })
+    }
+
     fn not_utf8(&self, name: &str) -> ApiError {
         let why = match &self.charset {
             Some(charset) => {
@@ -164,7 +164,7 @@ impl Params {
         number::id_or_count(text).map(Some).ok_or_else(|| {
             ApiError::new(
                 Code::NumberInvalid,
-                format!("the parameter {name} is no whole number from 0 to 9007199254740991"),
+                format!("the parameter {name} is not an integer from 0 to 9007199254740991"),
             )
         })
     }
@@ -200,35 +200,12 @@ fn is_urlencoded(headers: &HeaderMap) -> bool {
         .eq_ignore_ascii_case("application/x-www-form-urlencoded")
 }
 
-fn content_type(headers: &HeaderMap) -> &str {
-    let value = headers.get(CONTENT_TYPE);
-    value
-        .and_then(|value| value.to_str().ok())
-        .unwrap_or_default()
-}
-
-/// Says what a body is that no parameters are read from.
-pub(crate) fn describe_body(headers: &HeaderMap) -> String {
-    let cut = |text: &str| -> String { text.chars().take(REPEATED_CHARACTERS_MAX).collect() };
-    match (compression(headers), content_type(headers)) {
-        (Some(encoding), _) => format!("a body with Content-Encoding: {}", cut(encoding)),
-        (None, "") => "a body without a Content-Type".to_owned(),
-        (None, kind) => format!("a body of the type {}", cut(kind)),
-    }
-}
-
-/// Returns how the body is compressed, if it is.
-pub(crate) fn compression(headers: &HeaderMap) -> Option<&str> {
-    let encoding = headers.get(CONTENT_ENCODING)?.to_str().ok()?.trim();
-    let known = ["gzip", "x-gzip", "deflate", "compress", "br", "zstd"];
-    let is_known = |one: &str| known.iter().any(|it| it.eq_ignore_ascii_case(one.trim()));
-    encoding.split(',').any(is_known).then_some(encoding)
-}
-
 #[cfg(test)]
 mod tests {
+    use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
+
     use super::*;
-    use crate::request::fair_share::Pool;
+    use crate::limits::fair_share::Pool;
 
     fn share() -> Share<IpAddr> {
         Pool::new(1_000_000).share(None)

@@ -6,13 +6,14 @@ use model::relation::{self, Follow, Unfollow};
 use model::user::{self, Profile};
 use storage::state::SharedView;
 
-use crate::answer::error::{Code, HandlerResult};
-use crate::contract::list::{self, Listing, Page};
-use crate::request::call::Call;
+use crate::douyin::call::DouyinCall;
+use crate::douyin::list::{self, Listing, Page};
+use crate::http::error::{Code, HandlerResult};
+use crate::http::response::json;
 use crate::seam;
 
 /// `POST /douyin/relation/action/`: 1 follows, 2 unfollows; either may be repeated.
-pub(crate) async fn action(call: Call) -> HandlerResult {
+pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let user = call.params.id("to_user_id", UserId)?;
     let operation = if call.params.is_first_action()? {
@@ -20,28 +21,28 @@ pub(crate) async fn action(call: Call) -> HandlerResult {
     } else {
         Operation::Unfollow(Unfollow { user })
     };
-    call.write_and_answer(caller, operation).await
+    call.write_and_respond(caller, operation).await
 }
 
 /// `GET /douyin/relation/follow/list/`: the users that a user follows, latest first.
-pub(crate) async fn following(call: Call) -> HandlerResult {
+pub(crate) async fn following(call: DouyinCall) -> HandlerResult {
     related(call, Side::Following).await
 }
 
 /// `GET /douyin/relation/follower/list/`: the followers of a user, latest first.
-pub(crate) async fn followers(call: Call) -> HandlerResult {
+pub(crate) async fn followers(call: DouyinCall) -> HandlerResult {
     related(call, Side::Followers).await
 }
 
-async fn related(call: Call, side: Side) -> HandlerResult {
+async fn related(call: DouyinCall, side: Side) -> HandlerResult {
     let user = call.params.id("user_id", UserId)?;
     let reader = call.read().await?;
     let viewer = reader.viewer();
-    list::answer(&call, reader.view, Related { side, user, viewer }).await
+    list::respond(&call, reader.view, Related { side, user, viewer }).await
 }
 
 /// `GET /douyin/relation/friend/list/`: mutual follows; the caller's own with the latest messages.
-pub(crate) async fn friends(call: Call) -> HandlerResult {
+pub(crate) async fn friends(call: DouyinCall) -> HandlerResult {
     let user = call.params.id("user_id", UserId)?;
     let (reader, caller) = call.read_as_caller().await?;
     let limit = list::limit(&call, call.app.options().friends_max)?;
@@ -52,15 +53,15 @@ pub(crate) async fn friends(call: Call) -> HandlerResult {
         return Err(list::unknown_cursor());
     }
     // All are read to sort them, however few are asked for.
-    let turn = call.app.long_lists.turn(&call).await?;
+    let permit = list::permit(&call).await?;
     let found = seam::run(&call.app.parts.blocking, move || {
         let found = relation::friends_after(&reader.view, caller.user, user, after, limit);
-        drop(turn);
+        drop(permit);
         found
     })
     .await??;
     let items = found.ok_or(Code::UserNotFound)?;
-    call.answer_list("user_list", &items)
+    Ok(json(call.list_body("user_list", &items)))
 }
 
 #[derive(Clone, Copy)]
@@ -100,7 +101,7 @@ impl Listing for Related {
         }))
     }
 
-    fn has_place(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {
+    fn has_position(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {
         let other = UserId(element);
         let place = match self.side {
             Side::Following => relation::place(view, self.user, other)?,

@@ -1,7 +1,7 @@
-//! Times in seconds, for clients that cut off the milliseconds.
+//! Supports clients that truncate times to seconds.
 //!
-//! Such a client asks for what comes after the second of its last message, and cannot say which messages of
-//! that second it has. So it gets each second as a whole, soon after its end:
+//! Such a client asks for the messages after the second of its last message, and cannot say which messages of that
+//! second it already has. It therefore receives each second as a whole, shortly after that second ends:
 //!
 //! ```text
 //! messages at      12.100  12.900  13.200
@@ -9,13 +9,13 @@
 //! poll at 13.400   12.100  12.900            the client keeps 12
 //! poll at 14.400   13.200
 //! ```
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use model::error::Fault;
 use model::message::ChatMessage;
 use model::time::{self, Timestamp};
 use model::view::View;
+use parking_lot::Mutex;
 use raft::clock::Clock;
 
 /// A conversation has at most one message in each millisecond.
@@ -58,7 +58,7 @@ impl LeaderTime {
     ) -> Result<Timestamp, Fault> {
         let stamp = time::last_stamp(view)?;
         let boot = clock.since_boot();
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.0.lock();
         let first = seen.filter(|seen| seen.stamp == stamp);
         let first = *seen.insert(first.unwrap_or(SeenStamp { stamp, boot }));
         let passed = boot.saturating_sub(first.boot).as_millis();

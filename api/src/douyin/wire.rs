@@ -1,24 +1,21 @@
-//! The JSON shapes of answers, frozen: clients depend on names, units and quirks.
+//! The JSON of responses. It is frozen: clients depend on its names, units and quirks.
 use bytes::{BufMut, Bytes, BytesMut};
-use http::HeaderValue;
 use jiff::tz::TimeZone;
 use model::comment::CommentItem;
-use model::id::VideoId;
 use model::message::ChatMessage;
 use model::relation::FriendItem;
 use model::time::Timestamp;
 use model::user::Profile;
-use model::video::{BlobRef, VideoItem};
+use model::video::VideoItem;
 use serde::Serialize;
 
-use crate::answer::base_url::BaseUrl;
-use crate::answer::error::Code;
-use crate::answer::json::Json;
+use crate::delivery::url;
+use crate::douyin::json::Json;
+use crate::http::base_url::BaseUrl;
+use crate::http::error::Code;
 
 #[cfg(test)]
 mod shapes;
-
-pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json; charset=utf-8");
 
 /// The start of every successful answer.
 const SUCCESS: &str = r#"{"status_code":0,"status_msg":"success""#;
@@ -26,14 +23,10 @@ const SUCCESS: &str = r#"{"status_code":0,"status_msg":"success""#;
 /// Users cannot write one yet. Clients show it, so it is never empty.
 const SIGNATURE: &str = "Nothing written here yet.";
 
-/// The start of absolute URLs; [`BaseUrl`] says why it needs no escapes.
-#[derive(Clone, Debug)]
-pub(crate) struct Urls(pub(crate) BaseUrl);
-
 /// What shapes need besides the element.
 #[derive(Clone)]
 pub(crate) struct RenderContext {
-    pub(crate) urls: Urls,
+    pub(crate) base: BaseUrl,
     pub(crate) zone: TimeZone,
 }
 
@@ -43,48 +36,6 @@ pub(crate) struct RenderContext {
 /// the same shapes for serde, and a test compares.
 pub(crate) trait Shape {
     fn write(&self, context: &RenderContext, json: &mut Json);
-}
-
-impl Urls {
-    /// Writes a URL with a part of the content's hash: other content has another URL, so caches may
-    /// keep it for ever.
-    fn write_blob(&self, kind: &str, id: VideoId, blob: &BlobRef, json: &mut Json) {
-        json.raw(self.0.as_str());
-        json.raw("/media/");
-        json.raw(kind);
-        json.raw("/");
-        json.number(id.0);
-        json.raw("-");
-        for byte in &blob.sha256[..TAG_BYTES] {
-            json.hex(*byte);
-        }
-        json.raw(".");
-        json.raw(extension(&blob.content_type));
-    }
-}
-
-/// How many bytes of a blob's hash its URLs contain.
-const TAG_BYTES: usize = 6;
-
-/// The part of a blob's hash that its URLs contain.
-pub(crate) fn tag(blob: &BlobRef) -> String {
-    let mut json = Json::with_capacity(2 * TAG_BYTES);
-    for byte in &blob.sha256[..TAG_BYTES] {
-        json.hex(*byte);
-    }
-    String::from_utf8_lossy(&json.into_bytes()).into_owned()
-}
-
-fn extension(content_type: &str) -> &'static str {
-    match content_type {
-        "video/mp4" => "mp4",
-        "video/quicktime" => "mov",
-        "video/webm" => "webm",
-        "video/x-matroska" => "mkv",
-        "image/jpeg" => "jpg",
-        "image/png" => "png",
-        _ => "bin",
-    }
 }
 
 impl Shape for Profile {
@@ -102,7 +53,7 @@ fn write_user(
     json: &mut Json,
     flag: impl FnOnce(&mut Json, bool),
 ) {
-    let base = context.urls.0.as_str();
+    let base = context.base.as_str();
     json.raw("\"id\":");
     json.number(profile.id.0);
     json.raw(",\"name\":");
@@ -163,9 +114,9 @@ pub(crate) fn write_video(
     json.raw(",\"author\":{");
     write_user(&item.author, context, json, &mut flag);
     json.raw("},\"play_url\":\"");
-    context.urls.write_blob("video", item.id, &item.video, json);
+    url::write(&context.base, "video", item.id, &item.video, json.buffer());
     json.raw("\",\"cover_url\":\"");
-    context.urls.write_blob("cover", item.id, &item.cover, json);
+    url::write(&context.base, "cover", item.id, &item.cover, json.buffer());
     json.raw("\",\"favorite_count\":");
     json.number(item.favorite_count);
     json.raw(",\"comment_count\":");
@@ -286,11 +237,11 @@ pub(crate) const LIST_END: &str = "]}";
 /// About the size of an element; a buffer that is too small grows.
 pub(crate) const ITEM_BYTES: usize = 768;
 
-/// The body of a failed answer. `blank`: the endpoint's other fields, empty, each after a comma.
-pub(crate) fn error_body(code: Code, message: &str, blank: &str) -> String {
+/// The body of a failed answer. `members`: the endpoint's other fields, empty, each after a comma.
+pub(crate) fn error_body(code: Code, message: &str, members: &str) -> String {
     let message = serde_json::Value::from(message);
     format!(
-        r#"{{"status_code":{},"status_msg":{message}{blank}}}"#,
+        r#"{{"status_code":{},"status_msg":{message}{members}}}"#,
         code.number()
     )
 }
@@ -329,23 +280,5 @@ mod tests {
             error_body(Code::NameTaken, "a \"b\"", r#","user_id":0"#),
             r#"{"status_code":2004,"status_msg":"a \"b\"","user_id":0}"#
         );
-    }
-
-    #[test]
-    fn urls_name_their_content() {
-        let urls = Urls(BaseUrl::parse("http://h:1").unwrap());
-        let blob = BlobRef {
-            key: "v/secret".to_owned(),
-            bytes: 1,
-            sha256: [0xab; 32],
-            content_type: "video/mp4".to_owned(),
-        };
-        let mut json = Json::with_capacity(0);
-        urls.write_blob("video", VideoId(7), &blob, &mut json);
-        assert_eq!(
-            json.into_bytes(),
-            "http://h:1/media/video/7-abababababab.mp4"
-        );
-        assert_eq!(tag(&blob), "abababababab");
     }
 }

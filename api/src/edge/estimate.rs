@@ -1,4 +1,4 @@
-//! Estimates how far a client is from each node: a pure function of what was measured.
+//! Estimates the round-trip time between a client and each node, as a pure function of the measurements.
 //!
 //! | what is known | the client is from node 3 |
 //! |---|---|

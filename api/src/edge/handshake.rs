@@ -1,4 +1,4 @@
-//! How far a client is, as the kernel saw it in the TCP handshake.
+//! Reads the round-trip time that the kernel measured during the TCP handshake.
 use std::mem::MaybeUninit;
 use std::os::fd::AsRawFd as _;
 use std::time::Duration;

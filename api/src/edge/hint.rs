@@ -1,24 +1,15 @@
-//! `X-Yin-Nearest`: an answer names a clearly nearer node if there is one. Clients that cannot read it may be
-//! redirected.
+//! Chooses the node to recommend in `X-Yin-Nearest`: one with a significantly lower latency than this node.
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use axum::extract::Request;
-use axum::response::{IntoResponse, Response};
-use http::header::{CACHE_CONTROL, LOCATION};
-use http::{HeaderName, HeaderValue, Method, StatusCode};
+use http::HeaderName;
 use model::id::NodeId;
 use tokio::time::Instant;
 
-use crate::answer::base_url::BaseUrl;
-use crate::edge::ClientPlace;
 use crate::edge::estimate::Estimate;
-use crate::edge::nodes::{Availability, NodeMap};
+use crate::edge::nodes::NodeMap;
 use crate::edge::recent_table::RecentTable;
-use crate::request::address::Origin;
-use crate::server::app::App;
-use crate::server::routes::HttpRoute;
 
 pub(crate) const NEAREST_HEADER: HeaderName = HeaderName::from_static("x-yin-nearest");
 
@@ -30,8 +21,6 @@ pub(crate) const MARGIN: Duration = Duration::from_millis(20);
 const DECIDED_FOR: Duration = Duration::from_secs(10);
 /// Clients whose hints are remembered: some 10 MB (calculated).
 const CLIENTS_MAX: usize = 100_000;
-/// This word in the query marks a client that was redirected, so that it is not sent any further.
-const REDIRECTED: &str = "redirected";
 
 /// The last hint for each client. A client whose ways are about equally long keeps its hint.
 pub(crate) struct ClientHints(RecentTable<ClientHint>);
@@ -68,65 +57,6 @@ impl ClientHints {
     pub(crate) fn reconsider(&mut self, client: IpAddr, now: Instant) {
         self.0.entry(client, now).decided = None;
     }
-}
-
-/// Returns the address of a clearly nearer node for the client of a request.
-pub(crate) fn nearer_node(
-    app: &App,
-    request: &Request,
-    origin: &Origin,
-    route: Option<&HttpRoute>,
-) -> Option<HeaderValue> {
-    // All that a request costs while the nodes are in one place.
-    if !app.parts.edge.is_spread() {
-        return None;
-    }
-    let may_move = app.options().redirect_to_nearest;
-    if !route.is_some_and(|route| route.is_endpoint() || may_move && route.can_move()) {
-        return None;
-    }
-    let place = ClientPlace::of(request.extensions(), origin);
-    let lag_max = app.options().ready_lag_entries_max;
-    let own = || BaseUrl::of_request(request.uri(), request.headers(), origin);
-    let edge = &app.parts.edge;
-    let node = edge.nearer_node(app.parts.node, place, lag_max, own)?;
-    let (own, nodes) = (own()?, edge.nodes());
-    let node = nodes.nodes.get(&node)?;
-    // Since it was chosen, the node may have gone, or the client may have come at another address.
-    let is_usable = node.availability == Availability::Serving
-        && nodes
-            .usable_sources(own.as_str())
-            .contains(&node.url_source);
-    if !is_usable || own.as_str() == node.url {
-        return None;
-    }
-    metrics::counter!("yin_edge_hints_total").increment(1);
-    HeaderValue::try_from(&node.url).ok()
-}
-
-/// Returns the answer that sends a client to a nearer node, if the operator wants that, and the request is
-/// for the first page, a video or a cover. All else stays here: many apps do not repeat a POST elsewhere.
-pub(crate) fn redirect(
-    app: &App,
-    request: &Request,
-    route: Option<&HttpRoute>,
-    nearest: &HeaderValue,
-) -> Option<Response> {
-    let can_move = app.options().redirect_to_nearest && route.is_some_and(HttpRoute::can_move);
-    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    let query = request.uri().query().unwrap_or_default();
-    if !can_move || !is_read || query.split('&').any(|part| part == REDIRECTED) {
-        return None;
-    }
-    let nearest = nearest.to_str().ok()?;
-    let path = request.uri().path();
-    let divider = if query.is_empty() { "" } else { "&" };
-    let target = format!("{nearest}{path}?{query}{divider}{REDIRECTED}");
-    let headers = [
-        (LOCATION, HeaderValue::try_from(target).ok()?),
-        (CACHE_CONTROL, HeaderValue::from_static("no-store")),
-    ];
-    Some((StatusCode::TEMPORARY_REDIRECT, headers).into_response())
 }
 
 /// Chooses the node that a client of this node, `me`, should use instead; `None` if it should stay.
@@ -168,6 +98,7 @@ fn is_nearer(one: Duration, other: Duration, margin: Duration, part: u32) -> boo
 mod tests {
     use super::*;
     use crate::edge::estimate::EstimateSource;
+    use crate::edge::nodes::Availability;
     use crate::edge::nodes::tests::map;
 
     fn exactly(millis: u64) -> Estimate {

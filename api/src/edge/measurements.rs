@@ -1,8 +1,8 @@
-//! Measured round trips between clients and nodes: a table with a limited size that forgets.
+//! A bounded table of measured round-trip times between clients and nodes.
 //!
-//! Clients of the same network prefix share what they measure, so one client must not be able to spoil it for
-//! the others. A household has one voice in its prefix, a measurement is forgotten after half an hour, and
-//! `estimate` takes the median.
+//! Clients with the same network prefix share measurements, so one client must not be able to distort them. Each
+//! address contributes one value to its prefix, measurements expire after 30 minutes, and `estimate` uses the
+//! median.
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;

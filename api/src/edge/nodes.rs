@@ -1,11 +1,11 @@
-//! The cluster's nodes as clients can choose among them: addresses, progress, load, and the ways between
+//! The nodes that clients can choose from: their URLs, replication progress and load, and the latencies between
 //! them.
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::id::NodeId;
 
-use crate::answer::base_url::BaseUrl;
+use crate::http::base_url::BaseUrl;
 
 /// What a node knows of all nodes, itself included.
 #[derive(Clone, Debug, Default)]

@@ -1,4 +1,4 @@
-//! A table by client address with a limited size, which forgets the clients that were away longest.
+//! A bounded table keyed by client address, which evicts the least recently seen clients.
 use std::collections::HashMap;
 use std::net::IpAddr;
 

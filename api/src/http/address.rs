@@ -1,12 +1,12 @@
-//! The client's network address: found behind trusted proxies, and made into a key for rate limits.
+//! Determines the client's IP address, also behind trusted proxies, and derives the key for per-client limits.
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Extensions, HeaderMap};
 
-use crate::request::forwarded;
-use crate::server::connections::Usage;
+use crate::http::forwarded;
+use crate::limits::connections::Usage;
 
 /// The trusted proxies: only their `X-Forwarded-*` headers are used.
 #[derive(Clone, Debug, Default)]

@@ -1,4 +1,4 @@
-//! The start of absolute URLs: the configured one, or the host that the client itself used.
+//! The prefix of absolute URLs: the configured one, or the host that the client used.
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use http::HeaderMap;
 use http::header::HOST;
 use http::uri::{Authority, Uri};
 
-use crate::request::address::Origin;
-use crate::request::forwarded;
+use crate::http::address::Origin;
+use crate::http::forwarded;
 
 /// A URL's scheme, authority and optional path prefix, without a trailing slash. Nothing in it
 /// needs an escape in JSON.

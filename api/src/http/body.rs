@@ -1,4 +1,4 @@
-//! Request bodies: read up to a limit. The rest of a refused body is still read, within limits.
+//! Reads request bodies up to a size limit, and drains the rest of rejected ones.
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use axum::body::{Body, HttpBody};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use http::HeaderMap;
-use http::header::{CONTENT_LENGTH, EXPECT};
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT};
 use http_body::{Frame, SizeHint};
 use tokio::sync::Semaphore;
 use tokio::time;
 
-use crate::answer::error::{ApiError, Code};
-use crate::request::fair_share::Share;
-use crate::request::refusals::BODIES;
+use crate::http::error::{ApiError, Code};
+use crate::limits::fair_share::Share;
+use crate::limits::refusals::BODIES;
 
 /// All bodies in memory together. One client address gets as much as is free.
 pub(crate) const BODIES_BYTES_MAX: u64 = 256 << 20;
@@ -25,6 +25,34 @@ pub(crate) const BODIES_BYTES_MAX: u64 = 256 << 20;
 const DRAIN_BYTES_MAX: usize = 64 << 20;
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 const DRAINS_MAX: usize = 64;
+
+/// The most of a header that an error repeats.
+pub(crate) const REPEATED_CHARACTERS_MAX: usize = 60;
+
+pub(crate) fn content_type(headers: &HeaderMap) -> &str {
+    let value = headers.get(CONTENT_TYPE);
+    value
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default()
+}
+
+/// Says what a body is that no parameters are read from.
+pub(crate) fn describe_body(headers: &HeaderMap) -> String {
+    let cut = |text: &str| -> String { text.chars().take(REPEATED_CHARACTERS_MAX).collect() };
+    match (compression(headers), content_type(headers)) {
+        (Some(encoding), _) => format!("a body with Content-Encoding: {}", cut(encoding)),
+        (None, "") => "a body without a Content-Type".to_owned(),
+        (None, kind) => format!("a body of type {}", cut(kind)),
+    }
+}
+
+/// Returns how the body is compressed, if it is.
+pub(crate) fn compression(headers: &HeaderMap) -> Option<&str> {
+    let encoding = headers.get(CONTENT_ENCODING)?.to_str().ok()?.trim();
+    let known = ["gzip", "x-gzip", "deflate", "compress", "br", "zstd"];
+    let is_known = |one: &str| known.iter().any(|it| it.eq_ignore_ascii_case(one.trim()));
+    encoding.split(',').any(is_known).then_some(encoding)
+}
 
 /// Returns the size that the sender declares.
 pub(crate) fn declared(headers: &HeaderMap) -> Option<u64> {
@@ -75,7 +103,7 @@ impl Drain {
                 }
             };
             if time::timeout(DRAIN_TIME_MAX, all).await.is_err() {
-                tracing::debug!("a sender went on too long after it had its answer");
+                tracing::debug!("stopped draining the body of a rejected request: timeout");
             }
             drop(permit);
         });
@@ -114,15 +142,15 @@ impl Drain {
 pub(crate) fn too_large(bytes_max: u64) -> ApiError {
     ApiError::new(
         Code::TooLarge,
-        format!("the body is too large: at most {bytes_max} bytes are taken here"),
+        format!("the request body is too large: the limit is {bytes_max} bytes"),
     )
 }
 
 pub(crate) fn broke_off(error: &axum::Error) -> ApiError {
-    tracing::debug!(%error, "a request body broke off");
+    tracing::debug!(%error, "a request body was interrupted");
     ApiError::new(
         Code::BodyMalformed,
-        "the body broke off before its end: send it again",
+        "the request body was interrupted: send it again",
     )
 }
 

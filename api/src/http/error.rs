@@ -1,7 +1,7 @@
-//! Maps every error to what a client gets.
+//! The table of error codes, and the conversion of lower-level errors into them.
 //!
-//! A code never changes its meaning: clients may store it. [`Code::ALL`] is the table; a test keeps
-//! a copy in `docs/reference/errors.md`.
+//! An [`ApiError`] has no wire format. The middleware passes it to the API that owns the request's path, which
+//! renders it. A code never changes its meaning, because clients may depend on it.
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
@@ -11,201 +11,109 @@ use raft::position;
 use rustix::io::Errno;
 use storage::blob;
 
-use crate::answer::repeats::is_new_cause;
+use crate::http::log_throttle::is_new_cause;
 use crate::seam::GivenUp;
 
-/// A stable error code, by its number on the wire.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u16)]
-pub enum Code {
-    ParameterMissing = 1001,
-    ParameterNotUtf8 = 1002,
-    NumberInvalid = 1003,
-    TextInvalid = 1004,
-    ActionUnknown = 1005,
-    BodyMalformed = 1006,
-    ConsistencyUnknown = 1007,
-    IdempotencyKeyInvalid = 1008,
-    IdempotencyKeyReused = 1009,
-    WordRefused = 1010,
-    TokenMissing = 2001,
-    TokenInvalid = 2002,
-    CredentialsWrong = 2003,
-    NameTaken = 2004,
-    PasswordChanged = 2005,
-    PositionForged = 2006,
-    PositionOldEpoch = 2007,
-    PositionFuture = 2008,
-    UserNotFound = 3001,
-    VideoNotFound = 3002,
-    CommentNotFound = 3003,
-    NotTheAuthor = 3004,
-    CannotFollowSelf = 3005,
-    CannotMessageSelf = 3006,
-    FriendsOnly = 3007,
-    NotAVideo = 3008,
-    BlobRetired = 3009,
-    RequestExpired = 3010,
-    Administration = 3011,
-    PathUnknown = 4001,
-    MethodUnknown = 4002,
-    TooLarge = 4003,
-    TooOften = 4004,
-    TooSlow = 4005,
-    RangeUnsatisfiable = 4006,
-    FileNotFound = 4007,
-    Unavailable = 5001,
-    OutcomeUnknown = 5002,
-    Stopped = 5003,
-    Overloaded = 5004,
-    BlobsUnavailable = 5005,
-    DiskLow = 5006,
-    Internal = 5007,
+/// Defines [`Code`] from one row per error: number, name, HTTP status for `/douyin`, HTTP status for `/v1`, and
+/// default message.
+macro_rules! codes {
+    ($($number:literal $name:ident $douyin:literal $status:literal $message:literal;)*) => {
+        /// A stable error code.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(u16)]
+        pub enum Code {
+            $(#[doc = $message] $name = $number,)*
+        }
+
+        impl Code {
+            /// All codes, in ascending order.
+            pub const ALL: &[Self] = &[$(Self::$name),*];
+
+            const fn row(self) -> (StatusCode, StatusCode, &'static str) {
+                match self {
+                    $(Self::$name => const { (status($douyin), status($status), $message) },)*
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    1001 ParameterMissing      200 400 "a required parameter is missing or empty";
+    1002 ParameterNotUtf8      200 400 "a parameter is not UTF-8";
+    1003 NumberInvalid         200 400 "a parameter is not an integer from 0 to 9007199254740991";
+    1004 TextInvalid           200 400 "a text is too long, is empty or contains control characters";
+    1005 ActionUnknown         200 400 "unknown `action_type`";
+    1006 BodyMalformed         200 400 "the request body is incomplete or does not match its Content-Type";
+    1007 ConsistencyUnknown    200 400 "X-Yin-Consistency must be local, session, linearizable, or bounded;ms=N with N from 0 to 3600000";
+    1008 IdempotencyKeyInvalid 200 400 "Idempotency-Key must have 1 to 255 characters";
+    1009 IdempotencyKeyReused  422 422 "this Idempotency-Key was used for a different request: use a new key for each request";
+    1010 WordRefused           200 400 "a text contains a word that is not allowed";
+    2001 TokenMissing          200 401 "authentication is required: log in and send the token";
+    2002 TokenInvalid          200 401 "the token is not valid: log in again";
+    2003 CredentialsWrong      200 401 "wrong user name or password";
+    2004 NameTaken             200 409 "this user name is taken: choose another";
+    2005 PasswordChanged       200 409 "the password was changed concurrently: log in again";
+    2006 PositionForged        200 400 "X-Yin-Session was not issued by this cluster: retry without it";
+    2007 PositionOldEpoch      200 400 "X-Yin-Session predates a restore or recovery of this cluster: discard it and log in again";
+    2008 PositionFuture        200 400 "X-Yin-Session is ahead of this cluster's log: retry without it";
+    3001 UserNotFound          200 404 "no such user";
+    3002 VideoNotFound         200 404 "no such video";
+    3003 CommentNotFound       200 404 "no such comment on this video";
+    3004 NotTheAuthor          200 403 "only the author of the comment or of the video may delete it";
+    3005 CannotFollowSelf      200 400 "you cannot follow yourself";
+    3006 CannotMessageSelf     200 400 "you cannot send a message to yourself";
+    3007 FriendsOnly           200 403 "messages can only be sent to friends: follow each other first";
+    3008 NotAVideo             200 400 "the file is not a playable video: send MP4, MOV or WebM";
+    3009 BlobRetired           200 409 "the upload took too long and was deleted: upload the video again";
+    3010 RequestExpired        200 409 "the request expired before it was processed: send it again";
+    3011 Administration        200 403 "this operation is reserved for the cluster's administrators";
+    4001 PathUnknown           404 404 "no such path";
+    4002 MethodUnknown         405 405 "this path does not support this method";
+    4003 TooLarge              413 413 "the request body is too large";
+    4004 TooOften              429 429 "too many requests: retry later";
+    4005 TooSlow               408 408 "the request body arrived too slowly";
+    4006 RangeUnsatisfiable    416 416 "the requested range is outside the file";
+    4007 FileNotFound          404 404 "no such file";
+    5001 Unavailable           503 503 "the cluster is temporarily unavailable: retry shortly";
+    5002 OutcomeUnknown        503 503 "the outcome of the write is unknown: check it before you retry";
+    5003 Stopped               503 503 "this node has stopped after a failure: use another node";
+    5004 Overloaded            503 503 "this node is overloaded: retry shortly";
+    5005 BlobsUnavailable      503 503 "video storage is unavailable: retry later";
+    5006 DiskLow               503 503 "this node is low on disk space: use another node or retry later";
+    5007 Internal              500 500 "internal server error: retry, and report it to the operator";
+}
+
+const fn status(number: u16) -> StatusCode {
+    match StatusCode::from_u16(number) {
+        Ok(status) => status,
+        Err(_) => panic!("not an HTTP status"),
+    }
 }
 
 impl Code {
-    /// All codes, in ascending order.
-    pub const ALL: &[Self] = &[
-        Self::ParameterMissing,
-        Self::ParameterNotUtf8,
-        Self::NumberInvalid,
-        Self::TextInvalid,
-        Self::ActionUnknown,
-        Self::BodyMalformed,
-        Self::ConsistencyUnknown,
-        Self::IdempotencyKeyInvalid,
-        Self::IdempotencyKeyReused,
-        Self::WordRefused,
-        Self::TokenMissing,
-        Self::TokenInvalid,
-        Self::CredentialsWrong,
-        Self::NameTaken,
-        Self::PasswordChanged,
-        Self::PositionForged,
-        Self::PositionOldEpoch,
-        Self::PositionFuture,
-        Self::UserNotFound,
-        Self::VideoNotFound,
-        Self::CommentNotFound,
-        Self::NotTheAuthor,
-        Self::CannotFollowSelf,
-        Self::CannotMessageSelf,
-        Self::FriendsOnly,
-        Self::NotAVideo,
-        Self::BlobRetired,
-        Self::RequestExpired,
-        Self::Administration,
-        Self::PathUnknown,
-        Self::MethodUnknown,
-        Self::TooLarge,
-        Self::TooOften,
-        Self::TooSlow,
-        Self::RangeUnsatisfiable,
-        Self::FileNotFound,
-        Self::Unavailable,
-        Self::OutcomeUnknown,
-        Self::Stopped,
-        Self::Overloaded,
-        Self::BlobsUnavailable,
-        Self::DiskLow,
-        Self::Internal,
-    ];
-
-    /// Returns the `status_code` on the wire; never 0.
+    /// Returns the number that clients see; never 0.
     #[must_use]
     pub const fn number(self) -> u16 {
         self as u16
     }
 
-    /// Returns 200 if the request or the stored data is the cause, another status for transport
-    /// problems.
+    /// Returns the HTTP status of the Douyin API: 200 if the request or the stored data caused the error.
     #[must_use]
-    pub const fn status(self) -> StatusCode {
-        match self {
-            Self::PathUnknown | Self::FileNotFound => StatusCode::NOT_FOUND,
-            Self::MethodUnknown => StatusCode::METHOD_NOT_ALLOWED,
-            Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-            // Only clients that send the header get it, and its draft standard asks for this status.
-            Self::IdempotencyKeyReused => StatusCode::UNPROCESSABLE_ENTITY,
-            Self::TooOften => StatusCode::TOO_MANY_REQUESTS,
-            Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
-            Self::RangeUnsatisfiable => StatusCode::RANGE_NOT_SATISFIABLE,
-            Self::Unavailable
-            | Self::OutcomeUnknown
-            | Self::Stopped
-            | Self::Overloaded
-            | Self::BlobsUnavailable
-            | Self::DiskLow => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Internal => StatusCode::INTERNAL_SERVER_ERROR,
-            _ => StatusCode::OK,
-        }
+    pub const fn douyin_status(self) -> StatusCode {
+        self.row().0
     }
 
-    /// Returns what it means and what to do. The message of an [`ApiError`] may be more precise.
+    /// Returns the HTTP status that describes the error.
     #[must_use]
-    pub const fn meaning(self) -> &'static str {
-        match self {
-            Self::ParameterMissing => "a required parameter is missing or empty",
-            Self::ParameterNotUtf8 => "a parameter is not UTF-8",
-            Self::NumberInvalid => "a parameter is no whole number from 0 to 9007199254740991",
-            Self::TextInvalid => "a text is too long, empty or has control characters",
-            Self::ActionUnknown => "this action_type does not exist",
-            Self::BodyMalformed => "the body is not what its Content-Type says, or it broke off",
-            Self::ConsistencyUnknown => {
-                "X-Yin-Consistency must be local, session, linearizable, or bounded;ms=500 with 0 to \
-                 3600000 milliseconds"
-            }
-            Self::IdempotencyKeyInvalid => "Idempotency-Key must have 1 to 255 characters",
-            Self::IdempotencyKeyReused => {
-                "this Idempotency-Key belongs to another request: make a new key for each"
-            }
-            Self::WordRefused => "a text has a word that is not allowed here",
-            Self::TokenMissing => "a token is needed: log in and send it as `token`",
-            Self::TokenInvalid => "the token is not valid: log in again",
-            Self::CredentialsWrong => "wrong user name or password",
-            Self::NameTaken => "this user name is taken: choose another",
-            Self::PasswordChanged => "the password was changed meanwhile: log in again",
-            Self::PositionForged => {
-                "X-Yin-Session is not one of this cluster's: drop it and ask without"
-            }
-            Self::PositionOldEpoch => {
-                "X-Yin-Session is of an earlier life of this cluster: drop it and log in again"
-            }
-            Self::PositionFuture => {
-                "X-Yin-Session is ahead of everything this cluster has: drop it and ask without"
-            }
-            Self::UserNotFound => "no such user",
-            Self::VideoNotFound => "no such video",
-            Self::CommentNotFound => "no such comment under this video",
-            Self::NotTheAuthor => "only the author of the comment or of the video may delete it",
-            Self::CannotFollowSelf => "you cannot follow yourself",
-            Self::CannotMessageSelf => "you cannot send a message to yourself",
-            Self::FriendsOnly => "messages go to friends only here: follow each other first",
-            Self::NotAVideo => "the file is not a video that can be played: send MP4, MOV or WebM",
-            Self::BlobRetired => "this upload took too long and was swept: upload it again",
-            Self::RequestExpired => "this request took too long to be taken up: send it anew",
-            Self::Administration => "this belongs to the cluster's administration",
-            Self::PathUnknown => "there is nothing under this path",
-            Self::MethodUnknown => "this path does not answer to this method",
-            Self::TooLarge => "the body is too large",
-            Self::TooOften => "too many requests: wait a moment",
-            Self::TooSlow => "the body came too slowly",
-            Self::RangeUnsatisfiable => "the range lies outside of the file",
-            Self::FileNotFound => "no such file",
-            Self::Unavailable => "the cluster cannot do this right now: try again in a moment",
-            Self::OutcomeUnknown => {
-                "it is not known whether this was done: look before you repeat it"
-            }
-            Self::Stopped => "this node has stopped working: use another node",
-            Self::Overloaded => "this node has too much to do: try again in a moment",
-            Self::BlobsUnavailable => {
-                "videos cannot be stored or fetched right now: try again later"
-            }
-            Self::DiskLow => {
-                "this node is short of disk space: use another node or try again later"
-            }
-            Self::Internal => "this node made a mistake: try again, and tell its operator",
-        }
+    pub const fn status(self) -> StatusCode {
+        self.row().1
+    }
+
+    /// Returns the default message. A response may contain a more specific one.
+    #[must_use]
+    pub const fn message(self) -> &'static str {
+        self.row().2
     }
 }
 
@@ -214,6 +122,8 @@ impl Code {
 pub(crate) struct ApiError {
     pub(crate) code: Code,
     pub(crate) message: String,
+    /// The input that is invalid, by the name that the client used.
+    pub(crate) field: Option<String>,
     /// For `Retry-After`; every 429 and 503 has one.
     pub(crate) retry_after: Option<Duration>,
     /// The limit that refused the request, if one did. Operators see it, clients do not.
@@ -230,6 +140,7 @@ impl ApiError {
         Self {
             code,
             message: message.into(),
+            field: None,
             retry_after: None,
             limit: None,
         }
@@ -251,11 +162,17 @@ impl ApiError {
         }
     }
 
-    pub(crate) fn missing(parameter: &str) -> Self {
-        Self::new(
-            Code::ParameterMissing,
-            format!("the parameter {parameter} is missing"),
-        )
+    /// Returns an error about one input.
+    pub(crate) fn invalid(code: Code, field: &str, message: impl Into<String>) -> Self {
+        Self {
+            field: Some(field.to_owned()),
+            ..Self::new(code, message)
+        }
+    }
+
+    pub(crate) fn missing(field: &str) -> Self {
+        let message = format!("the parameter {field} is missing");
+        Self::invalid(Code::ParameterMissing, field, message)
     }
 
     /// Whole seconds, rounded up; only where the status needs it.
@@ -273,7 +190,7 @@ impl ApiError {
 
 impl From<Code> for ApiError {
     fn from(code: Code) -> Self {
-        Self::new(code, code.meaning())
+        Self::new(code, code.message())
     }
 }
 
@@ -314,7 +231,7 @@ impl From<raft::interface::Error> for ApiError {
             }
             Error::Unknown { why } => {
                 if is_new_cause("an unknown outcome") {
-                    tracing::info!(why, "the outcome of a write is not known");
+                    tracing::info!(why, "the outcome of a write is unknown");
                 }
                 Code::OutcomeUnknown.into()
             }
@@ -365,7 +282,7 @@ impl From<Fault> for ApiError {
 
 impl From<GivenUp> for ApiError {
     fn from(_: GivenUp) -> Self {
-        tracing::error!("work on the blocking threads was given up");
+        tracing::error!("a blocking task was aborted");
         Code::Internal.into()
     }
 }
@@ -373,7 +290,7 @@ impl From<GivenUp> for ApiError {
 impl From<std::io::Error> for ApiError {
     fn from(error: std::io::Error) -> Self {
         if is_new_cause("own files") {
-            tracing::error!(%error, "this node's own files failed");
+            tracing::error!(%error, "local file I/O failed");
         }
         match Errno::from_io_error(&error) {
             Some(Errno::NOSPC | Errno::DQUOT) => Code::DiskLow.into(),
@@ -384,12 +301,10 @@ impl From<std::io::Error> for ApiError {
 }
 
 impl IntoResponse for ApiError {
-    /// Attaches this error, so that the middleware can add the other fields of the endpoint.
+    /// Returns a response without a body, with this error attached for the middleware to render.
     fn into_response(self) -> Response {
-        let body = crate::answer::wire::error_body(self.code, &self.message, "");
-        let mut response = (self.code.status(), body).into_response();
+        let mut response = self.code.status().into_response();
         let headers = response.headers_mut();
-        headers.insert(header::CONTENT_TYPE, crate::answer::wire::JSON);
         if let Some(seconds) = self.retry_after_s() {
             headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
@@ -407,7 +322,7 @@ mod tests {
     const HEAD: &str = "\
 # Error codes
 
-<!-- Generated from api/src/answer/error.rs by `make reference`. Do not edit. -->
+<!-- Generated from api/src/http/error.rs by `make reference`. Do not edit. -->
 
 A failed request returns one of these numbers in the `status_code` field of its JSON body; 0 means success. A number never changes its meaning. Most errors use HTTP status 200, as [existing clients](douyin-api.md) require.
 
@@ -419,8 +334,8 @@ A failed request returns one of these numbers in the `status_code` field of its 
     fn the_reference_page_is_current() {
         let mut table = String::from(HEAD);
         for code in Code::ALL {
-            let http = code.status().as_u16();
-            let (number, meaning) = (code.number(), code.meaning());
+            let http = code.douyin_status().as_u16();
+            let (number, meaning) = (code.number(), code.message());
             table.push_str(&format!("| {number} | `{code:?}` | {http} | {meaning} |\n"));
         }
         expect_file!["../../../docs/reference/errors.md"].assert_eq(&table);

@@ -1,8 +1,7 @@
-//! What a proxy tells of its client's request: in the headers `X-Forwarded-*`, or else in `Forwarded`
-//! (RFC 7239).
+//! Parses the `X-Forwarded-*` headers and `Forwarded` (RFC 7239).
 //!
-//! Callers first check that the peer is a trusted proxy. Many proxies pass on a `Forwarded` that the client
-//! made up. So it only counts if there is none of the others.
+//! Callers must first check that the peer is a trusted proxy. Many proxies pass on a `Forwarded` header that the
+//! client forged, so it is used only if the others are absent.
 use http::HeaderMap;
 use http::header::{FORWARDED, HeaderName};
 

@@ -1,20 +1,20 @@
-//! Keeps failures that repeat from filling the log. An app that polls with an expired token fails every
-//! second.
+//! Prevents repeated failures from flooding the log, for example from an app that polls with an expired token.
 //!
-//! The first failure of a kind is logged as it comes. Later ones are counted, and one line a minute says
-//! how many there were. After a minute without one, the next counts as the first again.
+//! The first failure of a kind is logged immediately. Later ones are counted and summarized once a minute. After a
+//! minute without one, the next is logged immediately again.
 use std::collections::HashMap;
 use std::mem;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{self, Instant};
 
 const EVERY: Duration = Duration::from_secs(60);
 
 /// The causes that were logged lately. Causes are logged where they are turned into an error, without
 /// access to the state of a node.
-static CAUSES: LazyLock<Repeats> = LazyLock::new(Repeats::default);
+static CAUSES: LazyLock<LogThrottle> = LazyLock::new(LogThrottle::default);
 
 /// Returns whether to log a cause of failures: once a minute. How many requests fail is counted elsewhere.
 pub(crate) fn is_new_cause(what: &'static str) -> bool {
@@ -26,7 +26,7 @@ type FailureKind = (&'static str, u16);
 
 /// The kinds that failed lately: at most each route with each code.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Repeats(Arc<Mutex<HashMap<FailureKind, Repeated>>>);
+pub(crate) struct LogThrottle(Arc<Mutex<HashMap<FailureKind, Repeated>>>);
 
 #[derive(Debug)]
 struct Repeated {
@@ -36,7 +36,7 @@ struct Repeated {
     until: Instant,
 }
 
-impl Repeats {
+impl LogThrottle {
     /// Counts a failure. Returns whether the caller should log it.
     pub(crate) fn is_first(&self, what: &'static str, code: u16) -> bool {
         // The task sums up earlier than that, unless its runtime has ended.
@@ -76,7 +76,7 @@ impl Repeats {
                 what,
                 code,
                 times,
-                "this happened again within the last minute"
+                "repeated within the last minute"
             );
         }
     }
@@ -94,8 +94,7 @@ impl Repeats {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<FailureKind, Repeated>> {
-        // No panic leaves a half-done change here.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -105,7 +104,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_first_is_logged_and_the_others_are_counted() {
-        let repeats = Repeats::default();
+        let repeats = LogThrottle::default();
         let poll = || repeats.is_first("/douyin/message/chat", 2002);
         assert_eq!((0..600).filter(|_| poll()).count(), 1);
         assert!(repeats.is_first("/douyin/message/chat", 3001));

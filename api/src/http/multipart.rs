@@ -1,14 +1,14 @@
-//! Reads a multipart form as a stream: memory stays flat whatever the sender does.
+//! A streaming multipart parser with bounded memory.
 //!
-//! Existing parsers buffer everything that is ready, and headers and preambles without limit. A
-//! hostile upload would fill the memory before any limit is checked.
+//! Existing parsers buffer all available data, and headers and preambles without a limit. A malicious upload could
+//! exhaust memory before any limit is checked.
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use memchr::memmem;
 
-use crate::request::part::{PartHead, parameter};
+use crate::http::part::{PartHead, parameter};
 
 /// Bytes before the first boundary; they mean nothing.
 const PREAMBLE_BYTES_MAX: usize = 8 << 10;
@@ -66,10 +66,7 @@ pub(crate) fn boundary(headers: &HeaderMap) -> Result<Option<String>, &'static s
     parameter(parameters, "boundary")
         .filter(|boundary| !boundary.is_empty() && boundary.len() <= BOUNDARY_BYTES_MAX)
         .map(Some)
-        .ok_or(
-            "the multipart Content-Type names no boundary: do not set this header yourself, your HTTP \
-             library does it",
-        )
+        .ok_or("the multipart Content-Type has no boundary: let your HTTP library set this header")
 }
 
 impl<S, E> Multipart<S>
@@ -101,7 +98,7 @@ where
         let head = PartHead::parse(&self.headers().await?);
         if head.is_transformed {
             return Err(Error::Broken(
-                "a field of the multipart body has a Content-Transfer-Encoding: send its bytes as they are",
+                "a field of the multipart body has a Content-Transfer-Encoding: send it unencoded",
             ));
         }
         self.state = ParserState::Data;
@@ -169,7 +166,7 @@ where
             }
             if self.buffer.len() > HEADER_BYTES_MAX {
                 return Err(Error::Broken(
-                    "a field of the multipart body has endless headers",
+                    "the headers of a multipart field are too large",
                 ));
             }
             self.fill().await?;
@@ -324,7 +321,7 @@ mod tests {
         assert_eq!(of("application/json"), Ok(None));
         // Scripts often set this header by hand.
         let why = of("multipart/form-data").unwrap_err();
-        assert!(why.contains("do not set this header"), "{why}");
+        assert!(why.contains("let your HTTP library set"), "{why}");
         assert!(of("multipart/form-data; boundary=").is_err());
         assert_eq!(boundary(&HeaderMap::new()), Ok(None));
     }

@@ -1,5 +1,4 @@
-//! The head of one part of a multipart body, and what it says of the value. Libraries write both in many
-//! ways.
+//! Parses the headers of a multipart part and decodes its text, in the variants that HTTP libraries produce.
 use bytes::Bytes;
 
 /// What the headers of a part say.

@@ -1,14 +1,14 @@
-//! Tells operators once which setting is missing between a proxy and this node. Without it, links lead
-//! nowhere, or all clients of the proxy share the limits of one.
+//! Warns once about each misconfiguration of a reverse proxy. These cause broken URLs, or make all clients of the
+//! proxy share one client's limits.
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
 
 use http::header::HOST;
 use http::{Extensions, HeaderMap};
+use parking_lot::Mutex;
 
-use crate::request::address::{ConnectionInfo, Origin};
-use crate::request::forwarded;
+use crate::http::address::{ConnectionInfo, Origin};
+use crate::http::forwarded;
 
 /// The most lines. Clients can also send these headers.
 const HINTS_MAX: usize = 16;
@@ -51,7 +51,7 @@ impl ProxyHints {
     }
 
     fn is_new(&self, peer: IpAddr, missing: MissingSetting) -> bool {
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         logged.len() < HINTS_MAX && logged.insert((peer, missing))
     }
 }
@@ -60,20 +60,20 @@ impl MissingSetting {
     fn advice(self) -> &'static str {
         match self {
             Self::Trust => {
-                "this peer sends headers of a proxy, which are ignored: if it is your proxy, add its address \
-                 to api.trusted_proxies, or else links may begin with http:// and its clients share one limit"
+                "ignoring proxy headers from an untrusted peer: if it is your proxy, add its address to \
+                 api.trusted_proxies; otherwise links may begin with http:// and its clients share one limit"
             }
             Self::Scheme => {
-                "this proxy does not say whether clients use https, so links begin with http://: let it send \
+                "this proxy does not forward the client's scheme, so links begin with http://: configure it to send \
                  X-Forwarded-Proto, or set api.public_url"
             }
             Self::Host => {
-                "this proxy sends its own name or address of this node as the host, so links lead there: let \
-                 it send X-Forwarded-Host, or set api.public_url"
+                "this proxy sends this node's internal address as the host, so links point there: configure it \
+                 to send X-Forwarded-Host, or set api.public_url"
             }
             Self::Address => {
-                "this proxy does not send the addresses of its clients, so all of them share the limits of \
-                 one: let it send X-Forwarded-For"
+                "this proxy does not forward client addresses, so all its clients share one limit: configure it \
+                 to send X-Forwarded-For"
             }
         }
     }
@@ -129,7 +129,7 @@ mod tests {
 
     use super::MissingSetting::{Address, Host, Scheme, Trust};
     use super::*;
-    use crate::server::connections::Usage;
+    use crate::limits::connections::Usage;
 
     #[test]
     fn each_missing_setting_is_found() {

@@ -1,13 +1,14 @@
-//! What a request does: noted here for its headers, its log line and its trace.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+//! Records what a request does, for its response headers, its access log line and its trace.
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use model::id::UserId;
+use parking_lot::{Mutex, MutexGuard};
 use raft::position::Position;
 use storage::blob::trace_context;
 
-use crate::request::rate_limit::Allowance;
-use crate::server::routes::HttpRoute;
+use crate::http::route::Route;
+use crate::limits::rate_limit::Allowance;
 use crate::traces::{TimedStep, TraceOrigin};
 
 /// Shorter waits for a read are not noted. Most reads need none.
@@ -59,7 +60,7 @@ pub(crate) struct TracedSteps {
     /// Time that the client asked to wait; it does not count as slowness.
     pub(crate) waited: Duration,
     /// `None` if this node does not serve the path.
-    pub(crate) route: Option<&'static HttpRoute>,
+    pub(crate) route: Option<&'static Route>,
     /// What a limit still allows, if the client should know.
     pub(crate) allowance: Option<Allowance>,
 }
@@ -87,11 +88,7 @@ impl Default for TracedRequest {
 }
 
 impl RequestTrace {
-    pub(crate) fn new(
-        began: Instant,
-        origin: TraceOrigin,
-        route: Option<&'static HttpRoute>,
-    ) -> Self {
+    pub(crate) fn new(began: Instant, origin: TraceOrigin, route: Option<&'static Route>) -> Self {
         let steps = TracedSteps {
             route,
             ..TracedSteps::default()
@@ -232,7 +229,7 @@ impl RequestTrace {
     }
 
     fn noted(&self) -> MutexGuard<'_, Noted> {
-        self.0.noted.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.noted.lock()
     }
 }
 

@@ -1,24 +1,25 @@
-//! The limit of connections, and which one is closed when it is reached.
+//! Limits the number of connections, and chooses which one to close when the limit is reached.
 //!
-//! An address may have as many connections as are still free. If it opens more, or if none is free, another
-//! connection is closed. It is one of the address that has the most, or any if none has many. Those without a
-//! request are closed first, the longest unused one before the others.
+//! An address may hold as many connections as remain free. If it opens more, or if none is free, another connection
+//! is closed: one of the address that holds the most, or any if no address holds many. Idle connections are closed
+//! first, least recently used first.
 //!
-//! Example: one client opens 10,000 connections and sends nothing. It keeps half of all places, and each new
-//! connection replaces an old one of its own. A phone still finds a free place at once.
+//! Example: a client opens 10,000 connections and sends nothing. It keeps half of all slots, and each of its new
+//! connections replaces one of its old ones. Other clients still connect immediately.
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::request::address::{Networks, subnet};
-use crate::request::rate_limit::LimitKey;
-use crate::request::refusals::{CONNECTIONS, Refusals};
+use crate::http::address::{Networks, subnet};
+use crate::limits::rate_limit::LimitKey;
+use crate::limits::refusals::{CONNECTIONS, Refusals};
 
 /// A search for connections to close takes a while. So it closes several at once: one in this many, if they
 /// have no request or their client has many.
@@ -228,8 +229,7 @@ impl ConnectionSlots {
 
 impl SharedConnections {
     fn open(&self) -> MutexGuard<'_, OpenConnections> {
-        // No panic leaves a half-done change here.
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 }
 
@@ -281,8 +281,8 @@ impl OpenConnections {
                 connections_max,
                 from = from.map(|client| client.to_string()),
                 its = most,
-                "connections are closed to make room for new ones, those of the clients that have the \
-                 most first; a proxy in front of this node belongs in api.trusted_proxies"
+                "the connection limit is reached: closing connections of the clients that have the most; if a \
+                 proxy is in front of this node, add it to api.trusted_proxies"
             );
         }
         closed

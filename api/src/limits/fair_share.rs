@@ -1,16 +1,16 @@
-//! Shares what is limited on this node (places for requests and uploads, bytes of bodies) among the clients'
-//! addresses, so that none takes everything.
+//! Shares a limited resource (request slots, upload slots, memory for bodies) among clients, so that none can
+//! exhaust it.
 //!
-//! The rule: an address gets more if it then holds no more than was free. So a client alone gets half of
-//! everything at most. Three that want everything get a quarter each, and the last quarter stays free for the
-//! next. Example: of 4,096 places for requests, a client that begins 10,000 requests at once gets 2,048. The
-//! others find as many free.
+//! A client gets more only if it would then hold no more than was free. A single client therefore gets at most
+//! half. Three greedy clients get a quarter each, and the last quarter remains free. Example: of 4,096 request
+//! slots, a client that sends 10,000 concurrent requests gets 2,048.
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time;
 
@@ -65,13 +65,13 @@ impl<K: Hash + Eq + Clone> Pool<K> {
     }
 
     /// Takes one place, if the client may have another one.
-    pub(crate) fn place(&self, client: Option<K>) -> Option<Share<K>> {
+    pub(crate) fn slot(&self, client: Option<K>) -> Option<Share<K>> {
         let mut share = self.share(client);
         share.grow(1).then_some(share)
     }
 
     /// As [`Pool::place`], but waits until one is free.
-    pub(crate) async fn place_within(&self, client: Option<K>, wait: Duration) -> Option<Share<K>> {
+    pub(crate) async fn slot_within(&self, client: Option<K>, wait: Duration) -> Option<Share<K>> {
         self.amount_within(client, 1, wait).await
     }
 
@@ -110,8 +110,7 @@ impl<K: Hash + Eq + Clone> Pool<K> {
     }
 
     fn held(&self) -> MutexGuard<'_, PoolUsage<K>> {
-        // No panic leaves a half-done change here.
-        self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.held.lock()
     }
 }
 
@@ -143,7 +142,7 @@ impl<K: Hash + Eq> Drop for Share<K> {
             return;
         }
         let inner = &self.pool.0;
-        let mut held = inner.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = inner.held.lock();
         held.all -= self.amount;
         if let Some(client) = self.client.take()
             && let Entry::Occupied(mut its) = held.by.entry(client)
@@ -163,7 +162,7 @@ mod tests {
     use super::*;
 
     fn places(pool: &Pool<u8>, client: u8) -> Vec<Share<u8>> {
-        std::iter::from_fn(|| pool.place(Some(client))).collect()
+        std::iter::from_fn(|| pool.slot(Some(client))).collect()
     }
 
     #[test]
@@ -175,7 +174,7 @@ mod tests {
         assert_eq!(second.len(), 16);
         let third = places(&pool, 3);
         assert_eq!(third.len(), 8);
-        assert!(pool.place(Some(4)).is_some());
+        assert!(pool.slot(Some(4)).is_some());
         drop((first, second, third));
         assert_eq!(places(&pool, 1).len(), 32);
         assert!(pool.held().by.is_empty());
@@ -184,25 +183,25 @@ mod tests {
     #[test]
     fn a_proxy_that_names_no_client_is_bounded_by_the_whole() {
         let pool = Pool::<u8>::new(64);
-        let proxy: Vec<_> = std::iter::from_fn(|| pool.place(None)).collect();
+        let proxy: Vec<_> = std::iter::from_fn(|| pool.slot(None)).collect();
         assert_eq!(proxy.len(), 64);
     }
 
     #[test]
     fn even_a_pool_of_one_serves_a_lone_client() {
         let pool = Pool::new(1);
-        let only = pool.place(Some(1));
-        assert!(only.is_some() && pool.place(Some(2)).is_none());
+        let only = pool.slot(Some(1));
+        assert!(only.is_some() && pool.slot(Some(2)).is_none());
         drop(only);
-        assert!(pool.place(Some(2)).is_some());
+        assert!(pool.slot(Some(2)).is_some());
     }
 
     #[test]
     fn a_limit_that_falls_takes_nothing_away() {
         let pool = Pool::<u8>::new(8);
-        let held: Vec<_> = (0..4).filter_map(|_| pool.place(None)).collect();
+        let held: Vec<_> = (0..4).filter_map(|_| pool.slot(None)).collect();
         pool.resize(2);
-        assert!(pool.place(None).is_none());
+        assert!(pool.slot(None).is_none());
         drop(held);
         assert_eq!(places(&pool, 1).len(), 1);
         pool.resize(64);
@@ -221,10 +220,10 @@ mod tests {
     #[tokio::test]
     async fn a_place_that_is_given_back_is_taken_by_who_waits() {
         let pool = Pool::new(1);
-        let held = pool.place(Some(1)).unwrap();
+        let held = pool.slot(Some(1)).unwrap();
         let soon = Duration::from_millis(5);
-        assert!(pool.place_within(Some(2), soon).await.is_none());
-        let later = pool.place_within(Some(2), Duration::from_secs(30));
+        assert!(pool.slot_within(Some(2), soon).await.is_none());
+        let later = pool.slot_within(Some(2), Duration::from_secs(30));
         let (place, ()) = tokio::join!(later, async { drop(held) });
         assert!(place.is_some());
     }

@@ -1,7 +1,7 @@
-//! How long requests wait for a thread of this node, and which of them it refuses when that takes too long.
+//! Detects overload from the time that tasks wait for a thread, and decides which requests to reject.
 //!
-//! A probe joins the same queue every 100 ms. The shortest wait of the last three counts, since a single long
-//! one is only a burst, or a process that stood still.
+//! A probe enters the run queue every 100 ms. The shortest of its last three waits is used, because a single long
+//! wait indicates only a burst or a paused process.
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Poll;
@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use tokio::time::{self, Instant};
 
-use crate::server::meter::THREADS;
+use crate::limits::queue::THREADS;
 
 const PROBE_EVERY: Duration = Duration::from_millis(100);
 const PROBES: usize = 3;
 
 /// The shortest wait of the last probes, in microseconds. Clones share it. It stays 0 while nothing runs
-/// [`RequestWaits::measure`].
+/// [`OverloadDetector::measure`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RequestWaits(Arc<AtomicU64>);
+pub(crate) struct OverloadDetector(Arc<AtomicU64>);
 
-impl RequestWaits {
+impl OverloadDetector {
     /// Returns whether a request should be refused if others may wait for `wait_max`. Reads are refused at
     /// twice the wait of writes. Zero: none is.
     pub(crate) fn refuses(&self, is_write: bool, wait_max: Duration) -> bool {
@@ -86,7 +86,7 @@ mod tests {
     /// On a runtime with one thread.
     #[tokio::test]
     async fn writes_are_refused_while_tasks_wait_and_then_no_more() {
-        let waits = RequestWaits::default();
+        let waits = OverloadDetector::default();
         let measuring = tokio::spawn(waits.measure());
         assert!(!waits.refuses(true, LONG));
         let is_busy = Arc::new(AtomicBool::new(true));
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn writes_are_refused_before_reads() {
-        let waits = RequestWaits::default();
+        let waits = OverloadDetector::default();
         waits.0.store(30_000, Ordering::Relaxed);
         assert!(waits.refuses(true, LONG) && !waits.refuses(false, LONG));
     }

@@ -1,20 +1,22 @@
-//! Rate limits: for each client address, each user and each route, and for the whole node.
+//! Rate limits per client address, per user, per route and per node.
 //!
-//! Each node counts by itself. With `limits.cluster_wide`, a limit holds for all nodes together, and each node
-//! allows its share: while three nodes live, a request counts three times. So no node asks another one.
+//! Each node counts independently. With `limits.cluster_wide`, each node allows only its share of a limit: with
+//! three live nodes, a request counts three times. Nodes therefore need no coordination.
 use std::fmt;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use governor::clock::{Clock as _, MonotonicClock};
 use governor::middleware::StateInformationMiddleware;
 use governor::state::keyed::DefaultKeyedStateStore;
 use governor::{Quota, RateLimiter};
-use http::{HeaderName, HeaderValue};
+use http::{HeaderName, HeaderValue, Method};
 use model::id::UserId;
+use parking_lot::{Mutex, MutexGuard};
 
+use crate::http::route::Route;
 use crate::options::{Rate, RateLimits};
 
 /// How often the limiter forgets keys that have their full burst again. Otherwise memory would grow
@@ -143,12 +145,38 @@ impl fmt::Display for LimitKey {
     }
 }
 
+/// Parses `limits.per_route`. A limit applies to all methods of its path.
+pub(crate) fn route_limits(
+    limits: &RateLimits,
+    routes: &[Route],
+) -> Result<Vec<(&'static str, Rate)>, String> {
+    let parse = |limit: &str| {
+        let (path, rate) = limit.split_once('=')?;
+        let route = Route::find(routes, &Method::GET, path).filter(|it| it.is_endpoint())?;
+        let (per_second, burst) = rate.split_once('/')?;
+        let rate = Rate {
+            per_second: per_second.parse().ok()?,
+            burst: burst.parse().ok()?,
+        };
+        Some((route.path, rate))
+    };
+    let limits = limits.per_route.split_whitespace().map(|limit| {
+        parse(limit).ok_or_else(|| {
+            format!(
+                "{limit} is not PATH=RATE/BURST with the path of an endpoint, such as \
+                 /douyin/comment/list=50/200"
+            )
+        })
+    });
+    limits.collect()
+}
+
 impl Limiter {
-    pub(crate) fn new(limits: &RateLimits) -> Self {
+    pub(crate) fn new(limits: &RateLimits, routes: &[Route]) -> Self {
         let scopes = LimitScope::ALL.into_iter();
         let scopes = scopes.map(|scope| KeyedLimit::new(scope.name(), scope.rate(limits)));
         // The options were checked before.
-        let routes = limits.routes().unwrap_or_default().into_iter();
+        let routes = route_limits(limits, routes).unwrap_or_default().into_iter();
         Self {
             scopes: scopes.collect(),
             routes: routes
@@ -160,8 +188,8 @@ impl Limiter {
     }
 
     /// Returns the limits of `limits`. Those that did not change keep their counts.
-    pub(crate) fn with(&self, limits: &RateLimits) -> Self {
-        let mut changed = Self::new(limits);
+    pub(crate) fn with(&self, limits: &RateLimits, routes: &[Route]) -> Self {
+        let mut changed = Self::new(limits, routes);
         for limit in changed.scopes.iter_mut().chain(&mut changed.routes) {
             let mut own = self.scopes.iter().chain(&self.routes);
             let same = own.find(|own| own.name == limit.name && own.rate == limit.rate);
@@ -224,7 +252,7 @@ impl Limiter {
 
     fn forget(&self) {
         // If the lock is taken, another request is doing this already.
-        let Ok(mut forgot) = self.forgot.try_lock() else {
+        let Some(mut forgot) = self.forgot.try_lock() else {
             return;
         };
         if forgot.elapsed() < FORGET_EVERY {
@@ -284,8 +312,7 @@ impl KeyedLimit {
     }
 
     fn widened(&self) -> MutexGuard<'_, Option<(NonZeroU32, RateCounts)>> {
-        // The value is replaced as a whole, so a panic leaves no half change.
-        self.widened.lock().unwrap_or_else(PoisonError::into_inner)
+        self.widened.lock()
     }
 }
 
@@ -333,6 +360,12 @@ fn burst(rate: Rate) -> NonZeroU32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::route::RouteClass;
+
+    fn routes() -> [Route; 2] {
+        ["/douyin/comment/list", "/douyin/feed"]
+            .map(|path| Route::new(RouteClass::Read, Method::GET, path))
+    }
 
     const ALONE: NonZeroU32 = NonZeroU32::MIN;
 
@@ -380,7 +413,7 @@ mod tests {
 
     #[test]
     fn a_burst_is_allowed_and_then_no_more() {
-        let limiter = Limiter::new(&tight());
+        let limiter = Limiter::new(&tight(), &routes());
         let left = |allowance: Option<Allowance>| allowance.unwrap().left;
         assert_eq!(left(register(&limiter, "10.0.0.1").unwrap()), 1);
         let last = register(&limiter, "10.0.0.1").unwrap().unwrap();
@@ -395,7 +428,7 @@ mod tests {
 
     #[test]
     fn users_are_counted_apart() {
-        let limiter = Limiter::new(&tight());
+        let limiter = Limiter::new(&tight(), &routes());
         assert_eq!(writes(&limiter, 1), 2);
         assert!(write(&limiter, 2, 1));
     }
@@ -406,19 +439,22 @@ mod tests {
             write_per_user: rate(6),
             ..RateLimits::default()
         };
-        assert_eq!(writes(&Limiter::new(&limits), 3), 6);
+        assert_eq!(writes(&Limiter::new(&limits, &routes()), 3), 6);
         limits.cluster_wide = true;
-        assert_eq!(writes(&Limiter::new(&limits), 3), 2);
-        assert_eq!(writes(&Limiter::new(&limits), 50), 1);
+        assert_eq!(writes(&Limiter::new(&limits, &routes()), 3), 2);
+        assert_eq!(writes(&Limiter::new(&limits, &routes()), 50), 1);
     }
 
     #[test]
     fn a_small_burst_does_not_raise_the_share_of_the_rate() {
-        let limiter = Limiter::new(&RateLimits {
-            write_per_user: rate(1),
-            cluster_wide: true,
-            ..RateLimits::default()
-        });
+        let limiter = Limiter::new(
+            &RateLimits {
+                write_per_user: rate(1),
+                cluster_wide: true,
+                ..RateLimits::default()
+            },
+            &routes(),
+        );
         assert!(write(&limiter, 1, 60));
         let (key, nodes) = (LimitKey::User(UserId(1)), NonZeroU32::new(60).unwrap());
         let refused = limiter.count(LimitScope::WritePerUser, key, nodes);
@@ -431,7 +467,7 @@ mod tests {
             per_route: "/douyin/comment/list=1/2".to_owned(),
             ..RateLimits::default()
         };
-        let limiter = Limiter::new(&limits);
+        let limiter = Limiter::new(&limits, &routes());
         let ask = |path| limiter.count_route(path, ALONE);
         assert!(ask("/douyin/comment/list").is_ok() && ask("/douyin/comment/list").is_ok());
         assert!(ask("/douyin/comment/list").is_err());
@@ -440,7 +476,7 @@ mod tests {
 
     #[test]
     fn a_changed_limit_begins_anew_and_the_others_go_on() {
-        let limiter = Limiter::new(&tight());
+        let limiter = Limiter::new(&tight(), &routes());
         for _ in 0..2 {
             register(&limiter, "1.1.1.1").unwrap();
         }
@@ -449,14 +485,14 @@ mod tests {
             write_per_user: rate(3),
             ..tight()
         };
-        let limiter = limiter.with(&changed);
+        let limiter = limiter.with(&changed, &routes());
         assert!(register(&limiter, "1.1.1.1").is_err());
         assert_eq!(writes(&limiter, 1), 3);
     }
 
     #[test]
     fn zero_means_no_limit() {
-        let limiter = Limiter::new(&tight());
+        let limiter = Limiter::new(&tight(), &routes());
         let key = LimitKey::Address([1, 1, 1, 1].into());
         for _ in 0..5_000 {
             let counted = limiter.count(LimitScope::LoginPerAddress, key, ALONE);

@@ -1,13 +1,14 @@
-//! Counts which clients the limits of this node refuse most, for `yin limits`.
+//! Tracks the clients that this node's limits reject most often, for `yin limits`.
 use std::collections::HashMap;
 use std::mem;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::request::rate_limit::LimitKey;
+use crate::limits::rate_limit::LimitKey;
 
 /// Requests wait too long for this node (`api.overload_wait_ms`).
 pub(crate) const OVERLOAD: &str = "overload";
@@ -51,7 +52,7 @@ struct RefusalWindows {
 
 impl Refusals {
     pub(crate) fn count(&self, limit: &'static str, client: LimitKey) {
-        let mut windows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut windows = self.0.lock();
         windows.move_on();
         let counts = &mut windows.present;
         let entry = (limit, client);
@@ -69,7 +70,7 @@ impl Refusals {
     /// Returns those that were refused most, at most `count`.
     #[must_use]
     pub fn most(&self, count: usize) -> Vec<RefusedClient> {
-        let mut windows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut windows = self.0.lock();
         windows.move_on();
         let mut all = windows.before.clone();
         for (entry, refused) in &windows.present {

@@ -1,18 +1,18 @@
-//! Decides which client comes next where work takes a processor for long: password hashes, and the pages of
-//! long lists.
+//! Schedules CPU-intensive work fairly among clients: password hashes, and pages of long lists.
 //!
-//! A hash takes some 40 ms, on purpose. So the next turn goes to the client address with the fewest turns
-//! lately, and those of its whole network count too. A hundred machines that log in without a pause wait for
-//! each other; a user with one login a week waits only for the running hash.
+//! A hash deliberately takes about 40 ms. The next permit therefore goes to the address with the lowest recent
+//! usage, including that of its network. A hundred machines that log in continuously wait for each other, while an
+//! occasional user waits only for the running hash.
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::{self, Instant};
 
-use crate::request::address::subnet;
+use crate::http::address::subnet;
 
 /// A turn counts half after this time, and a quarter after twice this time.
 const HALF_LIFE: Duration = Duration::from_secs(30);
@@ -21,7 +21,7 @@ const FORGOTTEN: f64 = 0.01;
 
 /// All turns of this node. Clones share them.
 #[derive(Clone)]
-pub(crate) struct TurnScheduler(Arc<SchedulerInner>);
+pub(crate) struct FairScheduler(Arc<SchedulerInner>);
 
 struct SchedulerInner {
     parallel: usize,
@@ -32,7 +32,7 @@ struct SchedulerInner {
 struct Queue {
     at_work: usize,
     waiting: Vec<QueuedCaller>,
-    turns: HashMap<AddressScope, RecentTurns>,
+    turns: HashMap<AddressScope, RecentUsage>,
     forgot: Instant,
 }
 
@@ -40,7 +40,7 @@ struct Queue {
 struct QueuedCaller {
     client: Client,
     /// Dropped without a turn when the request is refused.
-    turn: oneshot::Sender<Turn>,
+    turn: oneshot::Sender<Permit>,
 }
 
 /// Turns are counted by address and by network.
@@ -55,15 +55,24 @@ enum AddressScope {
 }
 
 /// How many turns an address or a network had lately. Older ones count less.
-struct RecentTurns {
+struct RecentUsage {
     count: f64,
     at: Instant,
 }
 
 /// The right to one piece of work. When this is dropped, the next request gets it.
-pub(crate) struct Turn(TurnScheduler);
+pub(crate) struct Permit(FairScheduler);
 
-impl TurnScheduler {
+/// Resolves a concurrency setting: 0 means half of the CPUs, at least one.
+pub(crate) fn parallel(configured: usize) -> usize {
+    if configured > 0 {
+        return configured;
+    }
+    let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    (cpus / 2).max(1)
+}
+
+impl FairScheduler {
     /// `parallel` turns at a time, and `waiting_max` requests that wait.
     pub(crate) fn new(parallel: usize, waiting_max: usize) -> Self {
         Self(Arc::new(SchedulerInner {
@@ -80,7 +89,7 @@ impl TurnScheduler {
 
     /// Waits for a turn; `None` when it does not come in time, or when requests of clients with fewer turns
     /// fill the queue.
-    pub(crate) async fn next(&self, address: IpAddr, wait: Duration) -> Option<Turn> {
+    pub(crate) async fn next(&self, address: IpAddr, wait: Duration) -> Option<Permit> {
         let client = client(address);
         let waiting = {
             let mut queue = self.queue();
@@ -88,7 +97,7 @@ impl TurnScheduler {
                 queue.at_work += 1;
                 queue.count(client);
                 drop(queue);
-                return Some(Turn(self.clone()));
+                return Some(Permit(self.clone()));
             }
             queue.wait(client, self.0.waiting_max)?
         };
@@ -96,12 +105,11 @@ impl TurnScheduler {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        // No panic leaves a half-done change here.
-        self.0.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.queue.lock()
     }
 }
 
-impl Drop for Turn {
+impl Drop for Permit {
     fn drop(&mut self) {
         let mut queue = self.0.queue();
         let next = queue.first();
@@ -111,7 +119,7 @@ impl Drop for Turn {
         drop(queue);
         if let Some(next) = next {
             // If the request no longer waits, the turn comes back and is passed on.
-            drop(next.turn.send(Turn(self.0.clone())));
+            drop(next.turn.send(Permit(self.0.clone())));
         }
     }
 }
@@ -130,7 +138,7 @@ impl Queue {
     }
 
     /// Queues a request. If the queue is full, it must replace one of a client with more turns.
-    fn wait(&mut self, client: Client, waiting_max: usize) -> Option<oneshot::Receiver<Turn>> {
+    fn wait(&mut self, client: Client, waiting_max: usize) -> Option<oneshot::Receiver<Permit>> {
         self.waiting.retain(|waiting| !waiting.turn.is_closed());
         if self.waiting.len() >= waiting_max {
             let now = Instant::now();
@@ -155,7 +163,7 @@ impl Queue {
     fn count(&mut self, client: Client) {
         let now = Instant::now();
         for key in client {
-            let its = self.turns.entry(key).or_insert(RecentTurns {
+            let its = self.turns.entry(key).or_insert(RecentUsage {
                 count: 0.0,
                 at: now,
             });
@@ -169,7 +177,7 @@ impl Queue {
     }
 }
 
-impl RecentTurns {
+impl RecentUsage {
     fn left(&self, now: Instant) -> f64 {
         let age = now.saturating_duration_since(self.at);
         self.count * (-age.div_duration_f64(HALF_LIFE)).exp2()
@@ -201,7 +209,7 @@ mod tests {
     }
 
     /// Lets a request begin to wait.
-    async fn begun(waiting: &mut (impl Future<Output = Option<Turn>> + Unpin)) -> bool {
+    async fn begun(waiting: &mut (impl Future<Output = Option<Permit>> + Unpin)) -> bool {
         std::future::poll_fn(|context| {
             Poll::Ready(std::pin::Pin::new(&mut *waiting).poll(context).is_pending())
         })
@@ -210,7 +218,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_address_with_the_fewest_turns_is_next() {
-        let scheduler = TurnScheduler::new(1, 10);
+        let scheduler = FairScheduler::new(1, 10);
         let busy = address("10.0.0.1");
         for _ in 0..5 {
             drop(scheduler.next(busy, LONG).await.unwrap());
@@ -230,7 +238,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_had_the_most_makes_room() {
-        let scheduler = TurnScheduler::new(1, 1);
+        let scheduler = FairScheduler::new(1, 1);
         let busy = address("10.0.0.1");
         let at_work = scheduler.next(busy, LONG).await.unwrap();
         let mut first = Box::pin(scheduler.next(busy, LONG));
@@ -245,7 +253,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_that_left_passes_its_turn_on() {
-        let scheduler = TurnScheduler::new(1, 10);
+        let scheduler = FairScheduler::new(1, 10);
         let at_work = scheduler.next(address("10.0.0.1"), LONG).await.unwrap();
         let mut leaves = Box::pin(scheduler.next(address("10.0.1.1"), LONG));
         let mut stays = Box::pin(scheduler.next(address("10.0.2.1"), LONG));

@@ -1,8 +1,8 @@
-//! The certificate for HTTPS. When its files change, new connections get the new one, and the others go on.
+//! Loads the HTTPS certificate, and reloads it when its files change. Existing connections are unaffected.
 //!
-//! Programs that renew certificates write the certificate and its key one after the other. So a change counts
-//! only when two looks at the files see the same. If clients could reject the new pair although they accept the
-//! former one, they keep getting the former one. At a start there is none, so defects only cause warnings.
+//! Renewal tools write the certificate and its key one after the other, so a change takes effect only when two
+//! consecutive checks read the same contents. If clients might reject the new pair although they accept the current
+//! one, the current one stays in use. At startup there is no alternative, so defects only cause warnings.
 mod chain;
 #[cfg(test)]
 mod renewals;
@@ -153,7 +153,7 @@ impl UsedCertificate {
         let refused = self.refused.load();
         let refused = refused.as_deref();
         let refused =
-            refused.map(|error| format!("{error}. Until then, clients get the former certificate"));
+            refused.map(|error| format!("{error}. Until then, the previous certificate is served"));
         let used = self.used.load().warnings(&self.files.certificate, now);
         refused.into_iter().chain(used).collect()
     }
@@ -179,7 +179,7 @@ impl UsedCertificate {
                         tracing::warn!("{warning}");
                     }
                     self.used.store(Arc::new(newer));
-                    tracing::info!(days, "clients get the new HTTPS certificate");
+                    tracing::info!(days, "serving the new HTTPS certificate");
                 }
             }
             Err(error) => self.refuse(error),
@@ -226,7 +226,7 @@ impl UsedCertificate {
     /// Keeps the former certificate. Logs each reason once.
     fn refuse(&self, error: UnusableCertificate) {
         if self.refused.load().as_deref() != Some(&error) {
-            tracing::error!(%error, "clients still get the former HTTPS certificate");
+            tracing::error!(%error, "still serving the previous HTTPS certificate");
             self.refused.store(Some(Arc::new(error)));
         }
     }
@@ -257,7 +257,7 @@ impl PemFiles {
     fn parse(&self, texts: &PemTexts) -> Result<Certificate, UnusableCertificate> {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&texts.certificate).collect();
         let chain = chain.map_err(|_| {
-            let why = "it is damaged or not complete: copy it again";
+            let why = "it is corrupt or incomplete: copy it again";
             unusable(&self.certificate, why)
         })?;
         let parsed = Chain::parse(&chain).map_err(|why| unusable(&self.certificate, why))?;
@@ -328,11 +328,11 @@ impl Certificate {
             .map(|why| format!("{why}, or restart this node if the change is intended"));
         let mut warnings: Vec<_> = defects
             .chain(loss)
-            .map(|why| format!("clients may refuse the HTTPS certificate in {file}: {why}"))
+            .map(|why| format!("clients may reject the HTTPS certificate in {file}: {why}"))
             .collect();
         if let Some(why) = self.outdated(now) {
             warnings.push(format!(
-                "clients refuse the HTTPS certificate in {file}: {why}"
+                "clients reject the HTTPS certificate in {file}: {why}"
             ));
             return warnings;
         }
@@ -347,8 +347,8 @@ impl Certificate {
         warnings.extend(first.map(|Validity { of, ends, .. }| {
             let days = ends.saturating_sub(now).as_secs() / DAY.as_secs();
             format!(
-                "in the HTTPS certificate file {file}, {of} ends in {days} days: replace the file, and clients \
-                 get the new one within seconds"
+                "in the HTTPS certificate file {file}, {of} expires in {days} days: replace the file, which is \
+                 reloaded within seconds"
             )
         }));
         warnings
@@ -441,7 +441,7 @@ mod tests {
         let [new, ended] = [&second, &ended].map(|(pem, key)| (pem.as_str(), key.as_str()));
         for (certificate, key, expected) in [
             (new.0, first.1.as_str(), "does not belong"),
-            (&new.0[..new.0.len() / 2], new.1, "not complete"),
+            (&new.0[..new.0.len() / 2], new.1, "incomplete"),
             ("", new.1, "BEGIN CERTIFICATE"),
             (new.0, "", "no private key"),
             (ended.0, ended.1, "has expired"),

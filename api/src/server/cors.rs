@@ -1,6 +1,6 @@
-//! Pages of any origin may use the API: rights depend on the token, never on a cookie.
+//! CORS headers. Any origin may use the API, because authorization depends on a token and never on a cookie.
 //!
-//! So the headers of the Fetch standard (CORS) are the same for all requests.
+//! The headers are therefore the same for all requests.
 use axum::response::Response;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
@@ -24,7 +24,10 @@ pub(crate) fn preflight(method: &Method) -> Option<Response> {
     }
     let mut response = Response::default();
     for (name, value) in [
-        (ACCESS_CONTROL_ALLOW_METHODS, "GET,HEAD,POST,OPTIONS"),
+        (
+            ACCESS_CONTROL_ALLOW_METHODS,
+            "GET,HEAD,POST,PUT,PATCH,DELETE,OPTIONS",
+        ),
         // By the Fetch standard, `*` does not stand for `Authorization`.
         (ACCESS_CONTROL_ALLOW_HEADERS, "*,authorization"),
         // In seconds: a day.
@@ -46,11 +49,11 @@ pub(crate) fn allow_any_origin(headers: &mut HeaderMap) {
 mod tests {
     use super::EXPOSED;
     use crate::edge::hint::NEAREST_HEADER;
-    use crate::request::rate_limit::{ALLOWANCE_HEADER, POLICY_HEADER};
-    use crate::request::session::POSITION_HEADER;
+    use crate::limits::rate_limit::{ALLOWANCE_HEADER, POLICY_HEADER};
     use crate::server::middleware::{
         NODE_HEADER, OUTCOME_HEADER, REQUEST_ID_HEADER, STALENESS_HEADER,
     };
+    use crate::service::session::POSITION_HEADER;
 
     #[test]
     fn scripts_may_read_all_headers_of_a_node() {

@@ -1,7 +1,6 @@
-//! `/media/…` and `/static/…`: videos and covers from the bucket, and default pictures for users.
-//! Every node serves all of them.
+//! `/media/…` and `/static/…`: videos and covers from the bucket, and default user images.
 //!
-//! Paths contain ids, never keys of the bucket, so they lead to no other blob.
+//! Paths contain ids, never bucket keys, so clients cannot reach other blobs.
 use std::net::IpAddr;
 
 use axum::body::Body;
@@ -20,15 +19,15 @@ use model::video::{self, BlobRef};
 use raft::interface::Consistency;
 use storage::blob;
 
-use crate::answer::error::{ApiError, Code, HandlerResult};
-use crate::answer::repeats::is_new_cause;
-use crate::answer::wire;
-use crate::media::outage::RESTART_MAX;
-use crate::media::picture::Cover;
-use crate::media::range::RequestedBytes;
-use crate::request::address::Origin;
-use crate::request::trace::RequestTrace;
-use crate::server::app::{App, RequestPlace};
+use crate::delivery::outage::RESTART_MAX;
+use crate::delivery::range::RequestedBytes;
+use crate::delivery::url;
+use crate::http::address::Origin;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::http::log_throttle::is_new_cause;
+use crate::http::trace::RequestTrace;
+use crate::service::app::{App, RequestSlot};
+use crate::upload::picture::Cover;
 
 /// URLs contain a hash of their content, so it may be kept for ever.
 const FOR_EVER: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
@@ -57,7 +56,7 @@ pub(crate) async fn media(
     let (id, tag) = name(&file).ok_or(Code::FileNotFound)?;
     let (video, cover) = blobs(&app, VideoId(id)).await?;
     let blob = if is_video { video } else { cover };
-    if wire::tag(&blob) != tag {
+    if url::tag(&blob) != tag.as_bytes() {
         return Err(Code::FileNotFound.into());
     }
     serve(&app, &permit, &method, &headers, &blob).await
@@ -86,7 +85,7 @@ pub(crate) async fn picture(
 
 /// A request's place until its answer begins. Sending a body needs none.
 pub(crate) struct RequestPermit {
-    _place: RequestPlace,
+    _slot: RequestSlot,
     client: Option<IpAddr>,
     trace: RequestTrace,
 }
@@ -99,7 +98,7 @@ impl FromRequestParts<App> for RequestPermit {
         let origin = Origin::of(&head.extensions, &head.headers, proxies);
         let trace = RequestTrace::current();
         Ok(Self {
-            _place: app.enter(&origin, trace.steps().route)?,
+            _slot: app.enter(&origin, trace.steps().route)?,
             client: origin.client,
             trace,
         })
@@ -163,7 +162,11 @@ fn log_if_missing(error: &blob::Error, bytes: u64) {
     if let blob::Error::NotFound { key } = error
         && is_new_cause("missing in the bucket")
     {
-        tracing::error!(key, bytes, "a video's bytes are missing in the bucket");
+        tracing::error!(
+            key,
+            bytes,
+            "a video's blob is missing from the bucket or truncated"
+        );
     }
 }
 
@@ -201,7 +204,7 @@ fn head(
 ) -> Result<Response, ApiError> {
     let value = |text: String| {
         HeaderValue::try_from(text).map_err(|error| {
-            tracing::error!(%error, "a stored blob cannot be described in a header");
+            tracing::error!(%error, "a blob's metadata is not a valid header value");
             ApiError::from(Code::Internal)
         })
     };

@@ -1,7 +1,7 @@
-//! HTTPS on the port for clients.
+//! HTTPS on the client port.
 //!
-//! The port speaks HTTP, too: the first byte of a connection tells which one it is. So health checks need no
-//! certificate, and the port stays the same. Other plain requests are sent on to `https://`.
+//! The same port also serves plain HTTP: the first byte of a connection identifies the protocol. Health checks
+//! therefore need no certificate. Other plain requests are redirected to `https://`.
 use std::io;
 use std::sync::Arc;
 
@@ -16,9 +16,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::answer::base_url::BaseUrl;
-use crate::request::address::{ConnectionInfo, Networks, Origin};
-use crate::request::body::Drain;
+use crate::http::address::{ConnectionInfo, Networks, Origin};
+use crate::http::base_url::BaseUrl;
+use crate::http::body::Drain;
 use crate::server::certificate::{HttpsFiles, UnusableCertificate, UsedCertificate};
 
 /// The first byte of each connection with TLS. No request of HTTP begins with it.
@@ -128,7 +128,7 @@ pub(crate) async fn send_on(
             (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, url)]).into_response()
         }
         None => {
-            let why = "this server speaks HTTPS: begin the URL with https://\n";
+            let why = "this server requires HTTPS: begin the URL with https://\n";
             (StatusCode::BAD_REQUEST, why).into_response()
         }
     };
@@ -147,7 +147,7 @@ mod tests {
     use tower::ServiceExt as _;
 
     use super::*;
-    use crate::server::connections::Usage;
+    use crate::limits::connections::Usage;
 
     /// Asks from `peer` without TLS. Returns the status and where the answer leads.
     async fn ask(peer: &str, url: &str, host: Option<&str>) -> (u16, String) {

@@ -1,7 +1,7 @@
-//! The middleware around every handler. It counts and logs requests, adds the `X-Yin-*` and CORS headers, answers
-//! for a handler that panics or takes too long, and gives failures their endpoint's fields.
+//! The middleware around every handler. It counts and logs requests, adds the `X-Yin-*` and CORS headers, turns
+//! panics and timeouts into errors, and has errors rendered.
 //!
-//! It is one layer, because the router copies and boxes each layer for every request.
+//! It is a single layer, because the router clones and boxes each layer for every request.
 use std::any::Any;
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
@@ -14,25 +14,24 @@ use axum::extract::{MatchedPath, Request};
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use http::header::{CACHE_CONTROL, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH};
+use http::header::{CACHE_CONTROL, CONNECTION};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
 use model::id::UserId;
 use tower::Service;
 use tracing::Level;
 
-use crate::answer::error::{ApiError, Code};
-use crate::answer::wire;
 use crate::edge::hint;
-use crate::request::address::{ConnectionInfo, Origin, subnet};
-use crate::request::body::GuardedBody;
-use crate::request::rate_limit::{Allowance, LimitKey};
-use crate::request::session::POSITION_HEADER;
-use crate::request::trace::{RequestTrace, TracedSteps, WriteStatus};
+use crate::http::address::{ConnectionInfo, Origin, subnet};
+use crate::http::body::GuardedBody;
+use crate::http::error::{ApiError, Code};
+use crate::http::route::{Route, Tag, method_label};
+use crate::http::trace::{RequestTrace, TracedSteps, WriteStatus};
+use crate::limits::rate_limit::{Allowance, LimitKey};
 use crate::seam;
-use crate::server::app::App;
-use crate::server::cors;
-use crate::server::routes::HttpRoute;
 use crate::server::streamed::{StreamedBody, StreamedRequest};
+use crate::server::{cors, nearest, routes};
+use crate::service::app::App;
+use crate::service::session::POSITION_HEADER;
 use crate::traces::{self, FinishedRequest};
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");
@@ -48,18 +47,18 @@ const NO_STORE: HeaderValue = HeaderValue::from_static("no-store");
 
 /// The outermost layer.
 #[derive(Clone)]
-pub(crate) struct AroundHandler<S> {
+pub(crate) struct Middleware<S> {
     app: App,
     handler: S,
 }
 
-impl<S> AroundHandler<S> {
+impl<S> Middleware<S> {
     pub(crate) fn new(app: App, handler: S) -> Self {
         Self { app, handler }
     }
 }
 
-impl<S> Service<Request> for AroundHandler<S>
+impl<S> Service<Request> for Middleware<S>
 where
     S: Service<Request, Response: IntoResponse, Error = Infallible, Future: Send + 'static>,
 {
@@ -76,7 +75,7 @@ where
         let in_flight = app.parts.load.enter();
         let info = RequestInfo::of(&app, &request);
         let peer = request.extensions().get::<ConnectionInfo>();
-        let is_media = info.route.is_some_and(HttpRoute::is_media);
+        let is_media = info.route.is_some_and(|route| route.is(Tag::Media));
         let in_use = peer.map(|peer| peer.usage.enter(is_media));
         let early = cors::preflight(&info.method).or_else(|| info.redirect(&app, &request));
         // The router's services begin their work only when the future is polled.
@@ -88,13 +87,13 @@ where
             let mut response = match answer {
                 Ok(answer) => {
                     let answer = pin!(answer.map(IntoResponse::into_response));
-                    let answer = answer_or_error(answer, info.timeout(&app));
+                    let answer = response_or_error(answer, info.timeout(&app));
                     info.trace.within(answer).await
                 }
                 Err(early) => early,
             };
             let steps = info.trace.steps();
-            info.fill_blanks(&mut response);
+            routes::render_error(info.route, &mut response);
             info.add_headers(&app, &mut response, steps);
             // A body of unknown size is still being made, and can fail.
             let is_streamed =
@@ -105,7 +104,7 @@ where
                 let request = StreamedRequest {
                     app,
                     route,
-                    method: method(&info.method),
+                    method: method_label(&info.method),
                     status: response.status().as_u16(),
                     id: info.id,
                 };
@@ -118,7 +117,7 @@ where
 }
 
 /// Returns a handler's answer, or an error if the handler panics or takes longer than `timeout`.
-async fn answer_or_error(
+async fn response_or_error(
     answer: impl Future<Output = Response> + Unpin,
     timeout: Option<Duration>,
 ) -> Response {
@@ -129,9 +128,9 @@ async fn answer_or_error(
     };
     match ended {
         Ok(Ok(response)) => response,
-        Ok(Err(panic)) => panic_answer(&*panic),
+        Ok(Err(panic)) => panic_response(&*panic),
         Err(_) => {
-            let advice = "this took too long here: try again, or another node";
+            let advice = "the request timed out: retry, or use another node";
             ApiError::new(Code::Unavailable, advice).into_response()
         }
     }
@@ -147,23 +146,24 @@ struct RequestInfo {
     version: Version,
     trace: RequestTrace,
     /// `None` if this node does not serve the path.
-    route: Option<&'static HttpRoute>,
+    route: Option<&'static Route>,
 }
 
 impl RequestInfo {
     fn of(app: &App, request: &Request) -> Self {
         let started = Instant::now();
         let matched = request.extensions().get::<MatchedPath>();
-        let route = matched.and_then(|path| HttpRoute::find(path.as_str()));
+        let route =
+            matched.and_then(|path| Route::find(app.routes, request.method(), path.as_str()));
         let origin = Origin::of(request.extensions(), request.headers(), &app.parsed.proxies);
         let traces = &app.parts.traces;
         let traced = traces.origin(request.headers(), origin.is_proxied);
-        if route.is_some_and(HttpRoute::is_endpoint) {
+        if route.is_some_and(Route::is_endpoint) {
             app.look_for_proxies(request, &origin);
         }
         Self {
             id: request_id(app, request.headers()),
-            nearest: hint::nearer_node(app, request, &origin, route),
+            nearest: nearest::nearer_node(app, request, &origin, route),
             origin,
             method: request.method().clone(),
             version: request.version(),
@@ -174,30 +174,18 @@ impl RequestInfo {
 
     /// Returns how long the handler may take until its answer begins.
     fn timeout(&self, app: &App) -> Option<Duration> {
-        let has_timeout = self.route.is_none_or(HttpRoute::has_timeout);
+        let has_timeout = self.route.is_none_or(Route::has_timeout);
         has_timeout.then(|| Duration::from_millis(app.options().request_timeout_ms))
     }
 
     /// The route, if it is an endpoint for clients.
-    fn endpoint(&self) -> Option<&'static HttpRoute> {
+    fn endpoint(&self) -> Option<&'static Route> {
         self.route.filter(|route| route.is_endpoint())
     }
 
     /// Sends the client to a nearer node, if there is one and the operator wants that.
     fn redirect(&self, app: &App, request: &Request) -> Option<Response> {
-        hint::redirect(app, request, self.route, self.nearest.as_ref()?)
-    }
-
-    /// Gives a failure all fields of its endpoint, with empty values. It is too short to be compressed.
-    fn fill_blanks(&self, response: &mut Response) {
-        let error = response.extensions().get::<ApiError>();
-        let (Some(endpoint), Some(error)) = (self.endpoint(), error) else {
-            return;
-        };
-        let body = wire::error_body(error.code, &error.message, endpoint.blank);
-        response.headers_mut().remove(CONTENT_LENGTH);
-        response.headers_mut().remove(CONTENT_ENCODING);
-        *response.body_mut() = Body::from(body);
+        nearest::redirect(app, request, self.route, self.nearest.as_ref()?)
     }
 
     fn add_headers(&self, app: &App, response: &mut Response, steps: TracedSteps) {
@@ -218,7 +206,7 @@ impl RequestInfo {
         if let Some(Ok(position)) = position.map(HeaderValue::try_from) {
             headers.insert(POSITION_HEADER, position);
         }
-        if failed && self.endpoint().is_some_and(HttpRoute::is_write) {
+        if failed && self.endpoint().is_some_and(Route::is_write) {
             let outcome = match steps.write {
                 WriteStatus::None | WriteStatus::NotApplied => "not_applied",
                 // If the write was applied and only the answer failed, the write must not be called failed.
@@ -251,7 +239,7 @@ impl RequestInfo {
             trace: trace.id(),
             parent: trace.origin().parent.map(|parent| parent.span),
             request_id: self.id.to_str().unwrap_or_default().to_owned(),
-            method: method(&self.method),
+            method: method_label(&self.method),
             route: self.route.map_or("unknown", |route| route.path),
             status: answer.0,
             code: answer.1,
@@ -275,7 +263,7 @@ impl RequestInfo {
         let error = response.extensions().get::<ApiError>();
         let code = error.map_or(0, |error| error.code.number());
         let route = self.route.map_or("unknown", |route| route.path);
-        let meter = app.meters.of(route, method(&self.method), status);
+        let meter = app.meters.of(route, method_label(&self.method), status);
         meter.seconds.record(elapsed);
         if !is_streamed {
             meter.requests.increment(1);
@@ -288,7 +276,8 @@ impl RequestInfo {
                 "yin_http_failures_total", "route" => route, "code" => code.to_string()
             )
             .increment(1);
-        } else if self.method == Method::GET && self.route.is_some_and(HttpRoute::is_feed) {
+        } else if self.method == Method::GET && self.route.is_some_and(|route| route.is(Tag::Feed))
+        {
             (app.parts.on_feed)(self.origin.address);
         }
         if let Some(limit) = error.and_then(|error| error.limit) {
@@ -306,8 +295,8 @@ impl RequestInfo {
             return;
         }
         let what = match code {
-            0 if status < 400 && elapsed < SLOW => "a request was answered",
-            0 if status < 400 => "a request took long",
+            0 if status < 400 && elapsed < SLOW => "a request succeeded",
+            0 if status < 400 => "a request was slow",
             _ => "a request failed",
         };
         tracing::info!(
@@ -336,7 +325,7 @@ impl RequestInfo {
                 target: "access",
                 limit,
                 %client,
-                "a limit refuses requests: `yin limits` shows the clients that it refuses most"
+                "a limit is rejecting requests: `yin limits` shows the clients that it rejects most"
             );
         }
     }
@@ -351,17 +340,6 @@ fn staleness(app: &App, complete_until: Option<Duration>) -> HeaderValue {
         }
         // No leader has answered this node since it started.
         None => HeaderValue::from_static("unknown"),
-    }
-}
-
-/// Clients can invent methods: only known ones become labels.
-fn method(method: &Method) -> &'static str {
-    match *method {
-        Method::GET => "GET",
-        Method::HEAD => "HEAD",
-        Method::POST => "POST",
-        Method::OPTIONS => "OPTIONS",
-        _ => "other",
     }
 }
 
@@ -383,7 +361,7 @@ fn request_id(app: &App, headers: &HeaderMap) -> HeaderValue {
 }
 
 /// Answers for a handler that panicked, without the cause.
-fn panic_answer(panic: &(dyn Any + Send)) -> Response {
+fn panic_response(panic: &(dyn Any + Send)) -> Response {
     let why = panic
         .downcast_ref::<String>()
         .map(String::as_str)
@@ -406,7 +384,7 @@ mod tests {
         async fn panics() -> Response {
             panic!("the secret at {}", "src/user.rs")
         }
-        let response = answer_or_error(pin!(panics()), None).await;
+        let response = response_or_error(pin!(panics()), None).await;
         assert_eq!(response.status(), StatusCode::INTERNAL_SERVER_ERROR);
         let body = response.into_body().collect().await.unwrap().to_bytes();
         let body = String::from_utf8(body.to_vec()).unwrap();
@@ -417,7 +395,7 @@ mod tests {
     #[tokio::test]
     async fn a_handler_that_takes_too_long_gets_an_error() {
         let timeout = Some(Duration::from_millis(1));
-        let response = answer_or_error(std::future::pending(), timeout).await;
+        let response = response_or_error(std::future::pending(), timeout).await;
         let error = response.extensions().get::<ApiError>();
         assert_eq!(error.map(|error| error.code), Some(Code::Unavailable));
     }

@@ -1,23 +1,32 @@
-//! `GET /edge/nearest`: the best nodes for the client that asks.
+//! Directs clients to their nearest node: `GET /edge/nearest`, the `X-Yin-Nearest` header, and optional redirects.
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
+use axum::response::{IntoResponse, Response};
+use http::header::{CACHE_CONTROL, LOCATION};
+use http::{HeaderValue, Method, StatusCode};
 use model::id::NodeId;
 use serde::Serialize;
 
-use crate::answer::base_url::BaseUrl;
-use crate::answer::error::{ApiError, Code, HandlerResult};
-use crate::edge::ClientPlace;
+use crate::douyin::call::respond;
+use crate::douyin::params::Params;
+use crate::edge::ClientLocation;
 use crate::edge::estimate::{Estimate, EstimateSource};
-use crate::edge::nodes::ServingNode;
-use crate::request::call::Call;
-use crate::server::app::App;
+use crate::edge::nodes::{Availability, ServingNode};
+use crate::http::address::Origin;
+use crate::http::base_url::BaseUrl;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::http::route::Route;
+use crate::service::app::App;
+use crate::service::call::Call;
 
 /// How many nodes are named, unless the client asks for another number.
 const LIMIT: u64 = 3;
 /// Round trips that differ by less are the same, so a client need not move for them.
 const SAME: Duration = Duration::from_millis(2);
+/// This word in the query marks a client that was redirected, so that it is not sent any further.
+const REDIRECTED: &str = "redirected";
 
 #[derive(Serialize)]
 struct NearestNodes<'a> {
@@ -40,9 +49,9 @@ struct NearestNode<'a> {
 /// `GET /edge/nearest`
 pub(crate) async fn nearest(State(app): State<App>, request: Request) -> HandlerResult {
     let (head, _) = request.into_parts();
-    let call = Call::of_head(&app, &head)?;
-    let _place = app.enter(&call.origin, call.trace.steps().route)?;
-    let limit = match call.params.number("limit")? {
+    let mut call = Call::of_head(&app, &head)?;
+    call.take_slot()?;
+    let limit = match Params::of_query(head.uri.query()).number("limit")? {
         Some(0) => {
             let why = "limit must be at least 1";
             return Err(ApiError::new(Code::NumberInvalid, why));
@@ -50,7 +59,7 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
         limit => usize::try_from(limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX),
     };
     let (edge, me) = (&app.parts.edge, app.parts.node);
-    let place = ClientPlace::of(&head.extensions, &call.origin);
+    let place = ClientLocation::of(&head.extensions, &call.origin);
     let estimates = edge.estimates(me, place);
     let nodes = edge.nodes();
     let own = BaseUrl::of_request(&head.uri, &head.headers, &call.origin);
@@ -80,7 +89,7 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     // Several nodes can share an address, for example that of their zone.
     let mut urls = BTreeSet::new();
     let named = named.filter(|node| urls.insert(node.url)).take(limit);
-    call.answer(&NearestNodes {
+    respond(&NearestNodes {
         nodes: named.collect(),
     })
 }
@@ -100,4 +109,63 @@ fn rank(
 /// One digit behind the point is more than the estimate is worth.
 fn millis(time: Duration) -> f64 {
     (time.as_secs_f64() * 10_000.0).round() / 10.0
+}
+
+/// Returns the address of a clearly nearer node for the client of a request.
+pub(crate) fn nearer_node(
+    app: &App,
+    request: &Request,
+    origin: &Origin,
+    route: Option<&Route>,
+) -> Option<HeaderValue> {
+    // All that a request costs while the nodes are in one place.
+    if !app.parts.edge.is_spread() {
+        return None;
+    }
+    let may_redirect = app.options().redirect_to_nearest;
+    if !route.is_some_and(|route| route.is_endpoint() || may_redirect && route.can_redirect()) {
+        return None;
+    }
+    let place = ClientLocation::of(request.extensions(), origin);
+    let lag_max = app.options().ready_lag_entries_max;
+    let own = || BaseUrl::of_request(request.uri(), request.headers(), origin);
+    let edge = &app.parts.edge;
+    let node = edge.nearer_node(app.parts.node, place, lag_max, own)?;
+    let (own, nodes) = (own()?, edge.nodes());
+    let node = nodes.nodes.get(&node)?;
+    // Since it was chosen, the node may have gone, or the client may have come at another address.
+    let is_usable = node.availability == Availability::Serving
+        && nodes
+            .usable_sources(own.as_str())
+            .contains(&node.url_source);
+    if !is_usable || own.as_str() == node.url {
+        return None;
+    }
+    metrics::counter!("yin_edge_hints_total").increment(1);
+    HeaderValue::try_from(&node.url).ok()
+}
+
+/// Returns the answer that sends a client to a nearer node, if the operator wants that, and the request is
+/// for the first page, a video or a cover. All else stays here: many apps do not repeat a POST elsewhere.
+pub(crate) fn redirect(
+    app: &App,
+    request: &Request,
+    route: Option<&Route>,
+    nearest: &HeaderValue,
+) -> Option<Response> {
+    let can_redirect = app.options().redirect_to_nearest && route.is_some_and(Route::can_redirect);
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    let query = request.uri().query().unwrap_or_default();
+    if !can_redirect || !is_read || query.split('&').any(|part| part == REDIRECTED) {
+        return None;
+    }
+    let nearest = nearest.to_str().ok()?;
+    let path = request.uri().path();
+    let divider = if query.is_empty() { "" } else { "&" };
+    let target = format!("{nearest}{path}?{query}{divider}{REDIRECTED}");
+    let headers = [
+        (LOCATION, HeaderValue::try_from(target).ok()?),
+        (CACHE_CONTROL, HeaderValue::from_static("no-store")),
+    ];
+    Some((StatusCode::TEMPORARY_REDIRECT, headers).into_response())
 }

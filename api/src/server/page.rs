@@ -1,4 +1,4 @@
-//! `/` and `/app/…`: the web app, made only of files in this binary. They lie in `api/web`.
+//! `/` and `/app/…`: the web app, whose files are embedded in the binary from `api/web`.
 use std::sync::LazyLock;
 
 use axum::extract::rejection::PathRejection;
@@ -12,10 +12,10 @@ use http::header::{
 };
 use sha2::{Digest, Sha256};
 
-use crate::answer::base_url::BaseUrl;
-use crate::answer::error::{ApiError, Code, HandlerResult};
-use crate::request::address::Origin;
-use crate::server::app::App;
+use crate::http::address::Origin;
+use crate::http::base_url::BaseUrl;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service::app::App;
 
 const HTML: &str = include_str!("../../web/index.html");
 /// A part of [`HTML`].
@@ -89,7 +89,7 @@ pub(crate) async fn page(State(app): State<App>, request: Request) -> HandlerRes
     };
     let policy = policy(&nodes, &app.media_base(own));
     let policy = HeaderValue::try_from(policy).map_err(|error| {
-        tracing::error!(%error, "a URL of a node cannot be named in a header");
+        tracing::error!(%error, "a node's URL is not a valid header value");
         ApiError::from(Code::Internal)
     })?;
     let html = PAGE.replace("{nodes}", &nodes.join(" "));

@@ -1,4 +1,4 @@
-//! `/edge/probe`: clients measure how far a node is, and say what they have measured.
+//! `/edge/probe`: clients measure their latency to a node, and report their measurements.
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -7,13 +7,14 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::id::NodeId;
 
-use crate::answer::error::{ApiError, Code, HandlerResult};
+use crate::douyin::call::{NoFields, respond};
 use crate::edge::measurements::ROUND_TRIP_MAX;
 use crate::edge::nodes::NodeMap;
-use crate::request::address::Origin;
-use crate::request::call::{Call, NoFields};
-use crate::request::rate_limit::LimitScope;
-use crate::server::app::App;
+use crate::http::address::Origin;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::limits::rate_limit::LimitScope;
+use crate::service::app::App;
+use crate::service::call::Call;
 
 /// Lets scripts of any origin read the exact times of their request.
 const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
@@ -41,13 +42,12 @@ pub(crate) async fn report(State(app): State<App>, request: Request) -> HandlerR
     let call = Call::of_head(&app, &head)?;
     call.limit_address(LimitScope::WritePerAddress)?;
     let Some(client) = origin.client else {
-        let why = "the proxy in front of this node names no client, so nothing can be stored: \
-                   tell its operator";
+        let why = "the proxy in front of this node does not forward the client's address, so the report cannot be stored: tell the operator";
         return Err(ApiError::new(Code::Administration, why));
     };
     let times = times(&body, &app.parts.edge.nodes())?;
     app.parts.edge.report(client, &times);
-    call.answer(&NoFields {})
+    respond(&NoFields {})
 }
 
 /// Reads `{"2": 12.5, "https://tokyo.yin.example": 80}`: round trips in milliseconds, by a node's id or
@@ -70,14 +70,14 @@ fn times(body: &[u8], nodes: &NodeMap) -> Result<BTreeMap<NodeId, Duration>, Api
     for (name, millis) in named {
         if !(0.0..=most).contains(&millis) {
             return Err(malformed(format!(
-                "{millis} is no round trip in ms: it must be between 0 and {most}"
+                "{millis} is not a valid round-trip time in ms: it must be between 0 and {most}"
             )));
         }
         let found = nodes.named(&name);
         if found.is_empty() {
             let name: String = name.chars().take(100).collect();
             return Err(malformed(format!(
-                "there is no node {name}: GET /edge/nearest names ids and addresses"
+                "there is no node {name}: GET /edge/nearest lists ids and URLs"
             )));
         }
         let time = Duration::from_secs_f64(millis / 1_000.0);

@@ -1,210 +1,82 @@
-//! The table of all routes, and the router made of it.
+//! Combines the route tables into one router, and renders errors in the format of the API that was called.
+use std::sync::LazyLock;
+
 use axum::Router;
-use axum::extract::DefaultBodyLimit;
-use axum::response::IntoResponse;
-use axum::routing::{MethodRouter, get, post};
-use http::header::CONTENT_TYPE;
-use http::{Extensions, HeaderMap, StatusCode, Version};
+use axum::response::Response;
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use http::{Extensions, HeaderMap, Method, StatusCode, Version};
 use tower::ServiceBuilder;
 use tower_http::compression::predicate::{Predicate, SizeAbove};
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 
-use self::RouteClass::{File, Health, Login, Read, Upload, Write};
-use crate::answer::error::{ApiError, Code};
-use crate::answer::patient::SentPieceByPiece;
-use crate::contract::{comment, favorite, feed, message, publish, relation, user};
-use crate::edge::{nearest, probe};
-use crate::media::files;
-use crate::server::app::App;
-use crate::server::middleware::AroundHandler;
-use crate::server::{health, page};
+use crate::douyin;
+use crate::http::error::{ApiError, Code};
+use crate::http::response::Unbuffered;
+use crate::http::route::RouteClass::{File, Health, Read};
+use crate::http::route::{self, Route, Row, Tag, row};
+use crate::server::middleware::Middleware;
+use crate::server::{files, health, nearest, page, probe};
+use crate::service::app::App;
 
-/// A path that this node serves, and all that it needs to know of it.
-#[derive(Debug)]
-pub(crate) struct HttpRoute {
-    pub(crate) class: RouteClass,
-    /// Also the template for metrics and logs.
-    pub(crate) path: &'static str,
-    handler: fn() -> MethodRouter<App>,
-    /// The endpoint's fields in a failed answer, empty, each after a comma.
-    pub(crate) blank: &'static str,
-}
-
-/// What a route is for. Its limits depend on this.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum RouteClass {
-    /// An endpoint for clients that writes nothing to the log.
-    Read,
-    /// An endpoint for clients that writes. If it fails, the client is told the outcome.
-    Write,
-    /// As [`RouteClass::Write`], and hashes a password, which takes long.
-    Login,
-    /// As [`RouteClass::Write`], with limits of its own: it may be large and long.
-    Upload,
-    /// A page, a picture or a video.
-    File,
-    /// Must be answered even when the node is full.
-    Health,
-}
-
-const NO_COMMENT: &str = r#","comment":null"#;
-const NO_COMMENTS: &str = r#","comment_list":[]"#;
-const NO_FEED: &str = r#","video_list":[],"next_time":0"#;
-const NO_ID_NO_TOKEN: &str = r#","user_id":0,"token":"""#;
-const NO_MESSAGES: &str = r#","message_list":[]"#;
-const NO_NODES: &str = r#","nodes":[]"#;
-/// Strict decoders throw on `null`.
-const NO_USER: &str = concat!(
-    r#","user":{"id":0,"name":"","follow_count":0,"follower_count":0,"is_follow":false,"avatar":"","#,
-    r#""background_image":"","signature":"","total_favorited":0,"work_count":0,"favorite_count":0}"#
-);
-const NO_USERS: &str = r#","user_list":[]"#;
-const NO_VIDEOS: &str = r#","video_list":[]"#;
-const FEED: &str = "/douyin/feed";
-const REGISTER: &str = "/douyin/user/register";
-/// A video or a cover.
-const MEDIA: &str = "/media/{kind}/{file}";
-
-/// All routes: a new endpoint needs one line here, and nothing else in this file.
+/// The routes that belong to no API.
 #[rustfmt::skip]
-const ROUTES: &[HttpRoute] = &[
-    route(Login,  REGISTER,                         || post(user::register),     NO_ID_NO_TOKEN),
-    route(Login,  "/douyin/user/login",             || post(user::login),        NO_ID_NO_TOKEN),
-    route(Read,   "/douyin/user",                   || get(user::profile),       NO_USER),
-    route(Read,   FEED,                             || get(feed::feed),          NO_FEED),
-    route(Upload, "/douyin/publish/action",         || post(publish::action),    ""),
-    route(Read,   "/douyin/publish/list",           || get(publish::list),       NO_VIDEOS),
-    route(Write,  "/douyin/favorite/action",        || post(favorite::action),   ""),
-    route(Read,   "/douyin/favorite/list",          || get(favorite::list),      NO_VIDEOS),
-    route(Write,  "/douyin/comment/action",         || post(comment::action),    NO_COMMENT),
-    route(Read,   "/douyin/comment/list",           || get(comment::list),       NO_COMMENTS),
-    route(Write,  "/douyin/relation/action",        || post(relation::action),   ""),
-    route(Read,   "/douyin/relation/follow/list",   || get(relation::following), NO_USERS),
-    route(Read,   "/douyin/relation/follower/list", || get(relation::followers), NO_USERS),
-    route(Read,   "/douyin/relation/friend/list",   || get(relation::friends),   NO_USERS),
-    route(Write,  "/douyin/message/action",         || post(message::action),    ""),
-    route(Read,   "/douyin/message/chat",           || get(message::chat),       NO_MESSAGES),
-    route(Read,   "/edge/nearest",                  || get(nearest::nearest),    NO_NODES),
-    route(Read,   "/edge/probe",                    || get(probe::probe).post(probe::report), ""),
-    route(File,   "/",                              || get(page::page),          ""),
-    route(File,   "/app/{version}/{*file}",         || get(page::file),          ""),
-    route(File,   MEDIA,                            || get(files::media),        ""),
-    route(File,   "/static/{kind}/{file}",          || get(files::picture),      ""),
-    route(Health, "/healthz",                       || get(health::healthz),     ""),
-    route(Health, "/readyz",                        || get(health::readyz),      ""),
-    route(Health, "/metrics",                       || get(health::no_metrics),  ""),
-];
+fn own_routes() -> Vec<Row<App>> {
+    vec![
+        row(Read, Method::GET,  "/edge/nearest",          nearest::nearest).on_error(r#","nodes":[]"#),
+        row(Read, Method::GET,  "/edge/probe",            probe::probe),
+        row(Read, Method::POST, "/edge/probe",            probe::report),
+        row(File, Method::GET,  "/",                      page::page).tag(Tag::Page),
+        row(File, Method::GET,  "/app/{version}/{*file}", page::file),
+        row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media),
+        row(File, Method::GET,  "/static/{kind}/{file}",  files::picture),
+    ]
+}
 
-impl HttpRoute {
-    /// All routes.
-    pub(crate) fn all() -> &'static [Self] {
-        ROUTES
-    }
+fn health_routes() -> Vec<Row<App>> {
+    vec![
+        row(Health, Method::GET, "/healthz", health::healthz),
+        row(Health, Method::GET, "/readyz", health::readyz),
+        row(Health, Method::GET, "/metrics", health::no_metrics),
+    ]
+}
 
-    /// Finds the route for a path as the router matched it.
-    pub(crate) fn find(matched: &str) -> Option<&'static Self> {
-        let bare = match matched.strip_suffix('/').unwrap_or(matched) {
-            "" => "/",
-            bare => bare,
-        };
-        ROUTES.iter().find(|route| route.path == bare)
+/// Returns all routes of a node.
+pub(crate) fn all() -> &'static [Route] {
+    fn routes<S>(rows: Vec<Row<S>>) -> impl Iterator<Item = Route> {
+        rows.into_iter().map(|row| row.route)
     }
-
-    /// Is it an endpoint for clients? Its failures have a `status_code`.
-    pub(crate) fn is_endpoint(&self) -> bool {
-        matches!(self.class, Read | Write | Login | Upload)
-    }
-
-    pub(crate) fn is_write(&self) -> bool {
-        matches!(self.class, Write | Login | Upload)
-    }
-
-    /// Can its requests end with an error code? Those for health cannot.
-    pub(crate) fn can_fail(&self) -> bool {
-        self.class != Health
-    }
-
-    /// Must its answer begin within `request_timeout_ms`? Uploads have limits of their own.
-    pub(crate) fn has_timeout(&self) -> bool {
-        !matches!(self.class, Upload | Health)
-    }
-
-    /// A video or a cover, which may take long to send.
-    pub(crate) fn is_media(&self) -> bool {
-        self.path == MEDIA
-    }
-
-    pub(crate) fn is_feed(&self) -> bool {
-        self.path == FEED
-    }
-
-    pub(crate) fn is_registration(&self) -> bool {
-        self.path == REGISTER
-    }
-
-    /// Can a browser or a player get it from another node? The files of the web app must come from where its
-    /// page is.
-    pub(crate) fn can_move(&self) -> bool {
-        self.is_media() || self.path == "/"
-    }
+    static ALL: LazyLock<Vec<Route>> = LazyLock::new(|| {
+        let all = routes(douyin::routes()).chain(routes(own_routes()));
+        all.chain(routes(health_routes())).collect()
+    });
+    &ALL
 }
 
 /// Returns the router for all HTTP requests of this node.
 pub(crate) fn router(app: &App) -> Router {
-    let quick = routes(&[Read, Write, Login, File])
-        .fallback(nothing_here)
-        .method_not_allowed_fallback(not_by_this_method);
-    let upload = routes(&[Upload])
-        .method_not_allowed_fallback(not_by_this_method)
-        .layer(DefaultBodyLimit::disable());
-    // One layer: the router boxes each of its layers, and copies it for every request.
-    let around_all = ServiceBuilder::new()
+    // A single layer, because the router boxes each layer and clones it for every request.
+    let middleware = ServiceBuilder::new()
         .layer_fn({
             let app = app.clone();
-            move |handler| AroundHandler::new(app.clone(), handler)
+            move |handler| Middleware::new(app.clone(), handler)
         })
         .layer(compression());
-    quick
-        .merge(upload)
-        .merge(routes(&[Health]))
-        .layer(around_all)
-        .with_state(app.clone())
+    route::router(douyin::routes(), douyin::state(app.clone()))
+        .merge(route::router(own_routes(), app.clone()))
+        .fallback(async || ApiError::from(Code::PathUnknown))
+        .method_not_allowed_fallback(async || ApiError::from(Code::MethodUnknown))
+        .merge(route::router(health_routes(), app.clone()))
+        .layer(middleware)
+        .with_state(())
 }
 
-fn routes(classes: &[RouteClass]) -> Router<App> {
-    let routes = ROUTES.iter().filter(|route| classes.contains(&route.class));
-    routes.fold(Router::new(), |router, route| {
-        let handler = (route.handler)();
-        if !route.is_endpoint() {
-            return router.route(route.path, handler);
-        }
-        // With and without a slash at the end, without a redirect.
-        router
-            .route(route.path, handler.clone())
-            .route(&format!("{}/", route.path), handler)
-    })
-}
-
-const fn route(
-    class: RouteClass,
-    path: &'static str,
-    handler: fn() -> MethodRouter<App>,
-    blank: &'static str,
-) -> HttpRoute {
-    HttpRoute {
-        class,
-        path,
-        handler,
-        blank,
+/// If `response` carries an [`ApiError`], gives it its status and body. Errors are too short to compress.
+pub(crate) fn render_error(route: Option<&Route>, response: &mut Response) {
+    if let Some(error) = response.extensions_mut().remove::<ApiError>() {
+        response.headers_mut().remove(CONTENT_LENGTH);
+        douyin::render_error(&error, route, response);
+        response.extensions_mut().insert(error);
     }
-}
-
-async fn nothing_here() -> impl IntoResponse {
-    ApiError::from(Code::PathUnknown)
-}
-
-async fn not_by_this_method() -> impl IntoResponse {
-    ApiError::from(Code::MethodUnknown)
 }
 
 /// Videos and pictures are compressed already, and byte ranges must not change.
@@ -215,7 +87,7 @@ fn compression() -> CompressionLayer<impl Predicate> {
             .map_or(&[][..], |it| it.as_bytes());
         let compressed = [&b"video/"[..], b"image/", b"application/octet-stream"];
         !compressed.iter().any(|start| kind.starts_with(start))
-            && extensions.get::<SentPieceByPiece>().is_none()
+            && extensions.get::<Unbuffered>().is_none()
     };
     let worthwhile = SizeAbove::new(1_024).and(is_text);
     CompressionLayer::new()
@@ -228,19 +100,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn matched_paths_lead_to_their_route() {
-        let path = |matched| HttpRoute::find(matched).map(|route| route.path);
-        assert_eq!(path("/douyin/feed/"), Some("/douyin/feed"));
-        assert_eq!(path("/douyin/feed"), Some("/douyin/feed"));
-        assert_eq!(path("/"), Some("/"));
-        assert_eq!(path(MEDIA), Some(MEDIA));
-        assert_eq!(path("/douyin/nothing"), None);
-    }
-
-    #[test]
-    fn blanks_are_json() {
-        for route in ROUTES {
-            let body = format!("{{\"status_code\":1{}}}", route.blank);
+    fn error_members_are_json() {
+        for route in all() {
+            let body = format!("{{\"status_code\":1{}}}", route.error_members);
             serde_json::from_str::<serde_json::Value>(&body).unwrap();
         }
     }

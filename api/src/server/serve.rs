@@ -1,5 +1,4 @@
-//! The HTTP server: HTTP/1.1 and HTTP/2 on one port, with or without TLS. A stop finishes the requests in
-//! flight.
+//! The listener: HTTP/1.1 and HTTP/2 on one port, with or without TLS, and graceful shutdown.
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
@@ -23,15 +22,15 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tower::{Service, ServiceExt, service_fn};
 
-use crate::answer::repeats::is_new_cause;
 use crate::edge::handshake;
+use crate::http::address::{ConnectionInfo, Networks};
+use crate::http::body::{Drain, GuardedBody};
+use crate::http::log_throttle::is_new_cause;
+use crate::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
+use crate::limits::refusals::Refusals;
 use crate::options::{InvalidSetting, Options};
-use crate::request::address::{ConnectionInfo, Networks};
-use crate::request::body::{Drain, GuardedBody};
-use crate::request::refusals::Refusals;
-use crate::server::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
 use crate::server::https::{Https, Opened, PlainRequests, send_on};
-use crate::server::live_options::Tuner;
+use crate::server::tuner::Tuner;
 
 /// How long a new connection may take until the head of its first request has arrived. Trusted proxies may
 /// open connections in advance.
@@ -163,7 +162,7 @@ pub async fn serve(
             let peer = accepted.address;
             let served = serve_connection(&server, accepted, https, router, pauses_max, stop).await;
             if let Err(error) = served {
-                tracing::debug!(%error, %peer, "a connection ended badly");
+                tracing::debug!(%error, %peer, "a connection ended with an error");
             }
         });
     }
@@ -176,7 +175,7 @@ pub async fn serve(
     {
         tracing::warn!(
             grace_ms = bounds.grace.as_millis(),
-            "requests in flight were cut off"
+            "requests in flight were aborted at shutdown"
         );
     }
     Ok(())
@@ -297,7 +296,7 @@ async fn answer(
             () = has_only_videos(&usage) => {}
             () = usage.stalls() => {
                 if is_new_cause("stalled at the stop") {
-                    tracing::info!("stalled connections are closed, because this node stops");
+                    tracing::info!("closing stalled connections at shutdown");
                 }
             }
         }
@@ -361,7 +360,7 @@ async fn accept(listener: &TcpListener, slots: &ConnectionSlots) -> io::Result<A
                     socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES)
                 });
                 if let Err(error) = set {
-                    tracing::debug!(%error, "a socket without its options");
+                    tracing::debug!(%error, "cannot set socket options");
                 }
                 let slot = slots.take(address.ip()).await;
                 return Ok(Accepted {
@@ -373,7 +372,7 @@ async fn accept(listener: &TcpListener, slots: &ConnectionSlots) -> io::Result<A
             Err(error) if is_of_the_peer(&error) => {}
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => return Err(error),
             Err(error) => {
-                tracing::warn!(%error, "no connection can be accepted");
+                tracing::warn!(%error, "cannot accept connections");
                 time::sleep(ACCEPT_PAUSE).await;
             }
         }

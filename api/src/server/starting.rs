@@ -1,17 +1,18 @@
-//! The answers of a node that is still starting: it is alive, but not ready.
+//! The router of a node that is still starting: alive, but not ready.
 use axum::Router;
-use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use http::header::CACHE_CONTROL;
-use http::{HeaderValue, Uri};
+use http::{HeaderValue, Method, Uri};
 
-use crate::answer::error::{ApiError, Code};
-use crate::answer::wire;
-use crate::server::routes::HttpRoute;
-use crate::server::{cors, health, middleware};
+use crate::http::error::{ApiError, Code};
+use crate::http::route::Route;
+use crate::server::cors;
+use crate::server::health;
+use crate::server::middleware;
+use crate::server::routes;
 
 /// Returns the router of a node that is still starting. Only operators learn what the node waits
 /// for.
@@ -27,13 +28,11 @@ pub fn starting() -> Router {
         .layer(from_fn(add_headers))
 }
 
-/// Answers with all fields of the endpoint: strict decoders throw if one is missing.
-async fn unavailable(uri: Uri) -> Response {
-    let error = ApiError::new(Code::Unavailable, "this node is starting: use another");
-    let blank = HttpRoute::find(uri.path()).map_or("", |route| route.blank);
-    let body = wire::error_body(error.code, &error.message, blank);
+async fn unavailable(method: Method, uri: Uri) -> Response {
+    let error = ApiError::new(Code::Unavailable, "this node is starting: use another node");
     let mut response = error.into_response();
-    *response.body_mut() = Body::from(body);
+    let route = Route::find(routes::all(), &method, uri.path());
+    routes::render_error(route, &mut response);
     response
 }
 
@@ -55,6 +54,7 @@ async fn add_headers(request: Request, next: Next) -> Response {
 
 #[cfg(test)]
 mod tests {
+    use axum::body::Body;
     use http_body_util::BodyExt as _;
     use tower::ServiceExt as _;
 

@@ -9,9 +9,9 @@ use http::{HeaderValue, StatusCode};
 use http_body::{Frame, SizeHint};
 use tokio::time::Instant;
 
-use crate::answer::error::Code;
-use crate::server::app::App;
-use crate::server::routes::HttpRoute;
+use crate::http::error::Code;
+use crate::http::route::{Route, Tag};
+use crate::service::app::App;
 
 /// A player that disconnects after it has waited this long for the bucket has given up.
 const STARVED: Duration = Duration::from_secs(3);
@@ -19,7 +19,7 @@ const STARVED: Duration = Duration::from_secs(3);
 /// The request to which a streamed response belongs.
 pub(crate) struct StreamedRequest {
     pub(crate) app: App,
-    pub(crate) route: &'static HttpRoute,
+    pub(crate) route: &'static Route,
     pub(crate) method: &'static str,
     pub(crate) status: u16,
     pub(crate) id: HeaderValue,
@@ -81,7 +81,7 @@ impl Drop for StreamedBody {
             id,
             ..
         } = &self.request;
-        let (route, is_media) = (self.request.route.path, self.request.route.is_media());
+        let (route, is_media) = (self.request.route.path, self.request.route.is(Tag::Media));
         // A chat poll waits on purpose.
         let has_starved = is_media && self.waiting_since.is_some_and(|it| it.elapsed() >= STARVED);
         let starved = has_starved.then_some("the client gave up waiting for the bucket");
@@ -105,7 +105,7 @@ impl Drop for StreamedBody {
             || tracing::enabled!(target: "access", tracing::Level::DEBUG)
         {
             let request_id = id.to_str().unwrap_or_default();
-            tracing::info!(target: "access", method, route, status, code, request_id, why, "a response broke off");
+            tracing::info!(target: "access", method, route, status, code, request_id, why, "a response was interrupted");
         }
     }
 }

@@ -1,11 +1,11 @@
-//! What a request has to pass before this node works for it: the load of the node first, then its rate limits.
-use crate::answer::error::{ApiError, Code};
-use crate::request::address::subnet;
-use crate::request::call::Call;
-use crate::request::rate_limit::{Allowance, LimitKey, LimitScope};
-use crate::request::refusals::OVERLOAD;
-use crate::request::session::Caller;
-use crate::server::routes::{HttpRoute, RouteClass};
+//! Admission control: checks the node's load first, then the rate limits.
+use crate::http::address::subnet;
+use crate::http::error::{ApiError, Code};
+use crate::http::route::{Route, RouteClass, Tag};
+use crate::limits::rate_limit::{Allowance, LimitKey, LimitScope};
+use crate::limits::refusals::OVERLOAD;
+use crate::service::call::Call;
+use crate::service::session::Caller;
 
 impl Call {
     /// Checks what can be checked without the body or the state, so that a refusal costs little.
@@ -78,11 +78,11 @@ impl Call {
 }
 
 /// Returns the limit for requests to this route from one address.
-fn scope_per_address(route: &HttpRoute) -> Option<LimitScope> {
+fn scope_per_address(route: &Route) -> Option<LimitScope> {
     match route.class {
         RouteClass::Read => Some(LimitScope::ReadPerAddress),
         RouteClass::Write => Some(LimitScope::WritePerAddress),
-        RouteClass::Login if route.is_registration() => Some(LimitScope::RegisterPerAddress),
+        RouteClass::Login if route.is(Tag::Registration) => Some(LimitScope::RegisterPerAddress),
         RouteClass::Login => Some(LimitScope::LoginPerAddress),
         RouteClass::Upload => Some(LimitScope::UploadPerAddress),
         RouteClass::File | RouteClass::Health => None,

@@ -1,4 +1,4 @@
-//! The state that all requests share: parts of the node, and the API's own limits.
+//! The state that all requests share: the parts of the node, options, limits and caches.
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -9,43 +9,39 @@ use arc_swap::{ArcSwap, Guard};
 use axum::extract::Request;
 use http::HeaderValue;
 use media::worker::CoverWorker;
-use model::error::Fault;
 use model::id::NodeId;
-use model::time::Timestamp;
 use raft::clock::Clock;
 use raft::replica::Replica;
 use storage::blob::Blobs;
-use storage::state::SharedView;
 use tokio::sync::watch;
 
-use crate::answer::base_url::BaseUrl;
-use crate::answer::error::{ApiError, Code};
-use crate::answer::feed_cache::{FirstPages, NewestVideos};
-use crate::answer::repeats::Repeats;
-use crate::contract::list::LongLists;
-use crate::contract::long_poll::LongPolls;
-use crate::contract::seconds::LeaderTime;
+use crate::delivery::outage::BucketWatch;
+use crate::delivery::player::Players;
 use crate::edge::Edge;
-use crate::media::outage::BucketWatch;
-use crate::media::picture::Pictures;
-use crate::media::player::Players;
-use crate::media::upload::Uploads;
-use crate::options::{InvalidSetting, Options, ParsedOptions, WordAction, WordOptions};
-use crate::request::address::Origin;
-use crate::request::body::{BODIES_BYTES_MAX, Drain};
-use crate::request::fair_share::{Pool, Share};
-use crate::request::logins::Logins;
-use crate::request::password::Hasher;
-use crate::request::proxy_hints::ProxyHints;
-use crate::request::refusals::{REQUESTS_MAX, Refusals};
+use crate::http::address::Origin;
+use crate::http::base_url::BaseUrl;
+use crate::http::body::{BODIES_BYTES_MAX, Drain};
+use crate::http::error::{ApiError, Code};
+use crate::http::log_throttle::LogThrottle;
+use crate::http::meter::Meters;
+use crate::http::proxy_hints::ProxyHints;
+use crate::http::recent_requests::RecentRequests;
+use crate::http::route::{Route, RouteClass};
+use crate::limits::fair_share::{Pool, Share};
+use crate::limits::overload::OverloadDetector;
+use crate::limits::refusals::{REQUESTS_MAX, Refusals};
+use crate::limits::scheduler::{FairScheduler, parallel};
+use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
 use crate::seam::{BlockingExecutor, Random};
-use crate::server::health::Health;
-use crate::server::live_options::LiveOptions;
-use crate::server::meter::Meters;
-use crate::server::recent_requests::RecentRequests;
-use crate::server::routes::{HttpRoute, RouteClass};
-use crate::server::waits::RequestWaits;
+use crate::service::feed::NewestVideos;
+use crate::service::health::Health;
+use crate::service::live_options::{LiveOptions, ParsedOptions};
+use crate::service::logins::Logins;
+use crate::service::long_poll::LongPolls;
+use crate::service::password::Hasher;
 use crate::traces::Traces;
+use crate::upload::picture::Pictures;
+use crate::upload::video::{UploadParts, Uploads};
 
 /// The parts of the node that the API uses.
 #[derive(Clone)]
@@ -115,7 +111,7 @@ impl Drop for InFlight {
 }
 
 /// The place of a request that is being handled.
-pub(crate) struct RequestPlace {
+pub(crate) struct RequestSlot {
     _of_client: Share<IpAddr>,
     _of_kind: Share<RouteClass>,
 }
@@ -126,6 +122,8 @@ pub(crate) struct App(Arc<AppState>);
 
 pub(crate) struct AppState {
     live: ArcSwap<LiveOptions>,
+    /// All routes of this node.
+    pub(crate) routes: &'static [Route],
     pub(crate) parsed: ParsedOptions,
     pub(crate) parts: NodeParts,
     /// The id of this node, for every answer.
@@ -134,41 +132,46 @@ pub(crate) struct AppState {
     /// `connections_max` of the present options.
     pub(crate) connections_max: Arc<AtomicUsize>,
     /// Requests that are being handled, by client.
-    places: Pool<IpAddr>,
+    slots: Pool<IpAddr>,
     /// The same requests by kind: logins that wait for a hash, or writes that wait for a leader, leave places
     /// for reads.
     kinds: Pool<RouteClass>,
     /// How long requests wait for a thread.
-    pub(crate) waits: RequestWaits,
+    pub(crate) waits: OverloadDetector,
     pub(crate) refusals: Refusals,
     pub(crate) recent_requests: RecentRequests,
-    pub(crate) long_lists: LongLists,
+    /// Long lists that are being sent.
+    pub(crate) list_slots: Pool<IpAddr>,
+    /// Limits the pages of long lists that are read concurrently to half of the CPUs.
+    pub(crate) list_scheduler: FairScheduler,
     /// Bytes of bodies in memory, without uploads.
     pub(crate) bodies: Pool<IpAddr>,
     /// Chat polls that wait.
-    pub(crate) poll_places: Pool<IpAddr>,
+    pub(crate) poll_slots: Pool<IpAddr>,
     pub(crate) drain: Drain,
-    pub(crate) pictures: Pictures,
+    pub(crate) pictures: Arc<Pictures>,
     pub(crate) players: Players,
     pub(crate) bucket: BucketWatch,
-    pub(crate) uploads: Uploads,
+    pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
-    pub(crate) first_pages: FirstPages,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
     pub(crate) long_polls: LongPolls,
-    pub(crate) failures: Repeats,
+    pub(crate) failures: LogThrottle,
     proxy_hints: ProxyHints,
-    leader_time: LeaderTime,
 }
 
 impl App {
-    pub(crate) fn new(options: Options, parts: NodeParts) -> Result<Self, InvalidSetting> {
-        let parsed = options.parse()?;
+    pub(crate) fn new(
+        options: Options,
+        parts: NodeParts,
+        routes: &'static [Route],
+    ) -> Result<Self, InvalidSetting> {
+        let parsed = options.parse(routes)?;
         if options.limits.login_per_name.is_some() {
             tracing::warn!(
-                "the setting `api.limits.login_per_name` has no effect any more: take it out of the \
-                 configuration; wrong passwords for a name now make pauses that grow"
+                "the setting `api.limits.login_per_name` is obsolete: remove it from the configuration; wrong \
+                 passwords for a name now cause increasing delays"
             );
         }
         let hasher = Hasher::new(
@@ -177,37 +180,47 @@ impl App {
             &*parts.random,
         )?;
         let cdn = parsed.cdn.clone();
+        let pictures = Arc::new(Pictures::new(
+            parts.cover_worker.clone(),
+            &options.upload,
+            Arc::clone(&parts.blocking),
+        ));
+        let upload_parts = UploadParts {
+            cluster: parts.cluster.clone(),
+            blobs: Arc::clone(&parts.blobs),
+            clock: Arc::clone(&parts.clock),
+            random: Arc::clone(&parts.random),
+            room: Arc::clone(&parts.room),
+            pictures: Arc::clone(&pictures),
+        };
         Ok(Self(Arc::new(AppState {
+            routes,
             parsed,
             node_header: parts.node.0.into(),
             hasher,
             connections_max: Arc::new(options.connections_max.into()),
-            places: Pool::new(options.requests_max as u64),
+            slots: Pool::new(options.requests_max as u64),
             kinds: Pool::new(options.requests_max as u64),
-            waits: RequestWaits::default(),
+            waits: OverloadDetector::default(),
             refusals: Refusals::default(),
             recent_requests: RecentRequests::default(),
-            long_lists: LongLists::new(options.lists_max),
+            list_slots: Pool::new(options.lists_max as u64),
+            // `list_slots` bounds the queue.
+            list_scheduler: FairScheduler::new(parallel(0), usize::MAX),
             bodies: Pool::new(BODIES_BYTES_MAX.max(2 * options.body_bytes_max as u64)),
-            poll_places: Pool::new(options.chat_waiting_max as u64),
+            poll_slots: Pool::new(options.chat_waiting_max as u64),
             drain: Drain::default(),
-            pictures: Pictures::new(
-                parts.cover_worker.clone(),
-                &options.upload,
-                Arc::clone(&parts.blocking),
-            ),
+            pictures,
             players: Players::default(),
             bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
-            uploads: Uploads::new(&options.upload, &parts.spool)?,
+            uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::default(),
-            first_pages: FirstPages::default(),
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             long_polls: LongPolls::default(),
-            failures: Repeats::default(),
+            failures: LogThrottle::default(),
             proxy_hints: ProxyHints::default(),
-            leader_time: LeaderTime::default(),
-            live: ArcSwap::from_pointee(LiveOptions::new(options, cdn)?),
+            live: ArcSwap::from_pointee(LiveOptions::new(options, cdn, routes)?),
             parts,
         })))
     }
@@ -219,15 +232,15 @@ impl App {
 
     /// Replaces the options for all further requests.
     pub(crate) fn set_options(&self, options: Options) -> Result<(), InvalidSetting> {
-        let cdn = options.parse()?.cdn;
+        let cdn = options.parse(self.routes)?.cdn;
         let connections_max = options.connections_max;
         self.connections_max
             .store(connections_max, Ordering::Relaxed);
-        self.places.resize(options.requests_max as u64);
+        self.slots.resize(options.requests_max as u64);
         self.kinds.resize(options.requests_max as u64);
-        self.long_lists.places.resize(options.lists_max as u64);
-        self.poll_places.resize(options.chat_waiting_max as u64);
-        let live = self.options().with(options, cdn);
+        self.list_slots.resize(options.lists_max as u64);
+        self.poll_slots.resize(options.chat_waiting_max as u64);
+        let live = self.options().with(options, cdn, self.routes);
         self.live.store(Arc::new(live));
         Ok(())
     }
@@ -253,9 +266,10 @@ impl App {
             WordAction::Mask => Ok(live.word_filter.masked(&text).unwrap_or(text)),
             WordAction::Refuse => match live.word_filter.find(&text) {
                 None => Ok(text),
-                Some(word) => Err(ApiError::new(
+                Some(word) => Err(ApiError::invalid(
                     Code::WordRefused,
-                    format!("{name} has a word that is not allowed here: {word}"),
+                    name,
+                    format!("{name} contains a word that is not allowed: {word}"),
                 )),
             },
         }
@@ -268,25 +282,17 @@ impl App {
     pub(crate) fn enter(
         &self,
         origin: &Origin,
-        route: Option<&HttpRoute>,
-    ) -> Result<RequestPlace, ApiError> {
-        let of_client = self.places.place(origin.client);
-        let of_kind = self.kinds.place(route.map(|route| route.class));
+        route: Option<&Route>,
+    ) -> Result<RequestSlot, ApiError> {
+        let of_client = self.slots.slot(origin.client);
+        let of_kind = self.kinds.slot(route.map(|route| route.class));
         match (of_client, of_kind) {
-            (Some(of_client), Some(of_kind)) => Ok(RequestPlace {
+            (Some(of_client), Some(of_kind)) => Ok(RequestSlot {
                 _of_client: of_client,
                 _of_kind: of_kind,
             }),
             _ => Err(ApiError::from(Code::Overloaded).by(REQUESTS_MAX)),
         }
-    }
-
-    /// Returns the time of the leader's stamps, as far as this node knows it.
-    pub(crate) fn leader_time(&self, view: &SharedView) -> Result<Timestamp, Fault> {
-        let survey = self.parts.replica.survey();
-        let own = survey.members.get(&self.parts.node);
-        let ahead_ms = own.map_or(0, |clock| clock.off_ms);
-        self.leader_time.now(view, &*self.parts.clock, ahead_ms)
     }
 
     /// Tells operators which setting a proxy in front of this node lacks, if it does.

@@ -1,11 +1,7 @@
-//! One request as its handler sees it, and the three things to do with it: read, write, answer.
+//! A request as all APIs see it: authentication, consistent reads, and writes through the log.
 use std::net::IpAddr;
 use std::time::Instant;
 
-use axum::extract::{FromRequest, Request};
-use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use http::header::CONTENT_TYPE;
 use http::request;
 use model::command::{Operation, Reply, RequestId};
 use model::idempotency::{IdempotencyKey, Idempotent};
@@ -14,54 +10,63 @@ use model::token::TokenHash;
 use raft::interface::Error as ReplicaError;
 use raft::interface::{Consistency, Proposal, Reading, Written};
 use raft::position::Position;
-use serde::Serialize;
 
-use crate::answer::base_url::BaseUrl;
-use crate::answer::error::{ApiError, Code, HandlerResult};
-use crate::answer::json::Json;
-use crate::answer::wire::{self, RenderContext, Shape, Urls};
-use crate::request::address::{ConnectionInfo, Origin};
-use crate::request::fair_share::Share;
-use crate::request::idempotency::idempotency_key;
-use crate::request::params::Params;
-use crate::request::rate_limit::LimitScope;
-use crate::request::session::{
+use crate::http::address::{ConnectionInfo, Origin};
+use crate::http::base_url::BaseUrl;
+use crate::http::error::{ApiError, Code};
+use crate::http::route::RouteClass;
+use crate::http::trace::{RequestTrace, WriteStatus};
+use crate::limits::fair_share::Share;
+use crate::limits::rate_limit::LimitScope;
+use crate::seam;
+use crate::service::app::{App, RequestSlot};
+use crate::service::idempotency::idempotency_key;
+use crate::service::session::{
     self, Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
 };
-use crate::request::trace::{RequestTrace, WriteStatus};
-use crate::seam;
-use crate::server::app::{App, RequestPlace};
-use crate::server::routes::RouteClass;
 use crate::traces::{TimedStep, WrittenEntry};
 
+/// A request that has passed the rate limits for its address.
 pub(crate) struct Call {
     pub(crate) app: App,
-    pub(crate) params: Params,
     pub(crate) origin: Origin,
-    urls: Urls,
-    bearer: Option<String>,
+    /// From the `Authorization` header, unless the API has found a token elsewhere.
+    pub(crate) credential: Credential,
+    base: BaseUrl,
     level: Option<ConsistencyLevel>,
     /// The position that the client sent.
     sent: Option<Position>,
-    /// The client's own key for this request. [`Call::write`] passes it on.
+    /// The client's key for this request, which [`Call::write`] adds to the command.
     pub(crate) idempotency_key: Option<IdempotencyKey>,
     pub(crate) trace: RequestTrace,
-    /// What this request takes of its address's share: memory for the body, then a place.
-    body: Share<IpAddr>,
-    place: Option<RequestPlace>,
+    /// The memory that the body occupies, counted against the client's address.
+    pub(crate) body_memory: Share<IpAddr>,
+    slot: Option<RequestSlot>,
 }
 
-/// The identity that a request claims.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ClaimedIdentity {
-    Missing,
-    /// Not a well-formed token.
+/// The token of a request, not yet verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Credential {
+    /// The request has none. If it needs one, it fails with this error instead of the default.
+    Missing(Option<Box<ApiError>>),
     Malformed,
+    /// The request may have one, but cannot be parsed.
+    Unreadable(Box<ApiError>),
     Token(UnverifiedToken),
 }
 
+impl Credential {
+    pub(crate) fn parse(token: &str) -> Self {
+        UnverifiedToken::parse(token).map_or(Self::Malformed, Self::Token)
+    }
+
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self, Self::Missing(_))
+    }
+}
+
 impl Call {
-    /// A request without its body.
+    /// Parses the headers, and checks the limits that do not depend on the user.
     pub(crate) fn of_head(app: &App, head: &request::Parts) -> Result<Self, ApiError> {
         let origin = Origin::of(&head.extensions, &head.headers, &app.parsed.proxies);
         let own = BaseUrl::of_request(&head.uri, &head.headers, &origin);
@@ -81,42 +86,35 @@ impl Call {
             }
         };
         let call = Self {
-            params: Params::of_query(head.uri.query()),
             origin,
-            urls: Urls(app.media_base(own)),
-            bearer: UnverifiedToken::bearer(&head.headers).map(str::to_owned),
+            base: app.media_base(own),
+            credential: UnverifiedToken::bearer(&head.headers)
+                .map_or(Credential::Missing(None), Credential::parse),
             level: ConsistencyLevel::of(&head.headers)?,
             sent,
             idempotency_key: idempotency_key(&head.headers)?,
             trace: RequestTrace::current(),
-            body: app.bodies.share(origin.client),
-            place: None,
+            body_memory: app.bodies.share(origin.client),
+            slot: None,
             app: app.clone(),
         };
         call.admit()?;
         Ok(call)
     }
 
-    pub(crate) fn claimed_identity(&self) -> Result<ClaimedIdentity, ApiError> {
-        let text = match self.params.text("token") {
-            Ok(text) => text.or(self.bearer.as_deref()),
-            Err(error) if error.code == Code::ParameterNotUtf8 => {
-                return Ok(ClaimedIdentity::Malformed);
-            }
-            // The body cannot be read, but it is not needed if the header has a token.
-            Err(error) => Some(self.bearer.as_deref().ok_or(error)?),
-        };
-        Ok(text.map_or(ClaimedIdentity::Missing, |text| {
-            UnverifiedToken::parse(text).map_or(ClaimedIdentity::Malformed, ClaimedIdentity::Token)
-        }))
+    /// Takes one of the node's request slots. Call it once the body has arrived, so that slow clients hold none.
+    pub(crate) fn take_slot(&mut self) -> Result<(), ApiError> {
+        self.slot = Some(self.app.enter(&self.origin, self.trace.steps().route)?);
+        Ok(())
     }
 
     /// Returns a view as fresh as the client asks for. Without a valid token, the reader is
     /// anonymous.
     pub(crate) async fn read(&self) -> Result<Reader, ApiError> {
-        let reader = match self.claimed_identity()? {
-            ClaimedIdentity::Token(token) => self.read_with(token).await,
-            ClaimedIdentity::Missing | ClaimedIdentity::Malformed => self.read_anonymously().await,
+        let reader = match &self.credential {
+            Credential::Token(token) => self.read_with(*token).await,
+            Credential::Missing(_) | Credential::Malformed => self.read_anonymously().await,
+            Credential::Unreadable(error) => Err(ApiError::clone(error)),
         }?;
         if let Some(caller) = reader.caller {
             self.limit_user(LimitScope::ReadPerUser, caller)?;
@@ -137,7 +135,7 @@ impl Call {
     pub(crate) async fn authenticate(&self) -> Result<Caller, ApiError> {
         let token = self.token()?;
         let reader = self.reader(Consistency::Local).await?;
-        let reader = self.recognise(reader, token).await?;
+        let reader = self.identify(reader, token).await?;
         reader.caller.ok_or_else(|| Code::TokenInvalid.into())
     }
 
@@ -249,76 +247,22 @@ impl Call {
     }
 
     /// Gives the place among the handled requests back, for a request that only waits from now on.
-    pub(crate) fn leave_place(&mut self) {
-        self.place = None;
+    pub(crate) fn release_slot(&mut self) {
+        self.slot = None;
     }
 
     pub(crate) fn write_status(&self) -> WriteStatus {
         self.trace.steps().write
     }
 
-    /// As [`Call::write`], answered with the status alone.
-    pub(crate) async fn write_and_answer(
-        &self,
-        caller: Caller,
-        operation: Operation,
-    ) -> HandlerResult {
-        self.write(Some(caller.token), operation).await?;
-        self.answer(&NoFields {})
-    }
-
-    /// Returns a successful answer.
-    pub(crate) fn answer(&self, fields: &impl Serialize) -> HandlerResult {
-        let body = wire::success(fields).map_err(|error| {
-            tracing::error!(%error, "an answer could not be written");
-            ApiError::from(Code::Internal)
-        })?;
-        Ok(json(body))
-    }
-
-    /// As [`Call::answer`], with one field; `write` writes its value.
-    pub(crate) fn answer_with(
-        &self,
-        name: &str,
-        write: impl FnOnce(&RenderContext, &mut Json),
-    ) -> HandlerResult {
-        let mut text = Json::with_capacity(2 * wire::ITEM_BYTES);
-        wire::start(name, &mut text);
-        write(&self.render_context(), &mut text);
-        text.raw("}");
-        Ok(json(text.into_bytes()))
-    }
-
-    /// As [`Call::answer`], with one list.
-    pub(crate) fn answer_list(&self, name: &str, items: &[impl Shape]) -> HandlerResult {
-        Ok(json(self.list_body(name, items)))
-    }
-
-    /// Returns the body of a successful answer with one list.
-    pub(crate) fn list_body(&self, name: &str, items: &[impl Shape]) -> Bytes {
-        let mut text = Json::with_capacity((items.len() + 1) * wire::ITEM_BYTES);
-        wire::start(name, &mut text);
-        text.raw("[");
-        wire::write_all(items, &self.render_context(), &mut text);
-        text.raw(wire::LIST_END);
-        text.into_bytes()
-    }
-
     /// Returns the start of absolute URLs for this client.
     pub(crate) fn base(&self) -> &BaseUrl {
-        &self.urls.0
-    }
-
-    pub(crate) fn render_context(&self) -> RenderContext {
-        RenderContext {
-            urls: self.urls.clone(),
-            zone: self.app.parsed.zone.clone(),
-        }
+        &self.base
     }
 
     /// For a reply that does not fit its command: this node and the leader run different versions.
     pub(crate) fn unexpected(&self, reply: &Reply) -> ApiError {
-        tracing::error!(?reply, "the log answered something else than was asked");
+        tracing::error!(?reply, "unexpected reply to a command");
         Code::Internal.into()
     }
 
@@ -355,31 +299,32 @@ impl Call {
         let wanted = session::consistency(self.level, self.sent, Some(token.hash));
         if let Consistency::Token(_) = wanted {
             if let Some(reading) = self.app.parts.replica.read_at_once(token.hash)? {
-                return self.recognise(self.see(reading, wanted), token).await;
+                return self.identify(self.see(reading, wanted), token).await;
             }
             // An invented token must not cost a question to the leader, or a place in its table.
             let local = self.reader(Consistency::Local).await?;
-            let local = self.recognise(local, token).await?;
+            let local = self.identify(local, token).await?;
             if local.caller.is_none() {
                 return Ok(local);
             }
         }
         let reader = self.reader(wanted).await?;
-        self.recognise(reader, token).await
+        self.identify(reader, token).await
     }
 
     fn token(&self) -> Result<UnverifiedToken, ApiError> {
-        match self.claimed_identity()? {
-            ClaimedIdentity::Token(token) => Ok(token),
-            ClaimedIdentity::Malformed => Err(Code::TokenInvalid.into()),
-            ClaimedIdentity::Missing => {
-                Err(self.params.explained(Code::TokenMissing.into(), "token"))
+        match &self.credential {
+            Credential::Token(token) => Ok(*token),
+            Credential::Malformed => Err(Code::TokenInvalid.into()),
+            Credential::Missing(None) => Err(Code::TokenMissing.into()),
+            Credential::Missing(Some(error)) | Credential::Unreadable(error) => {
+                Err(ApiError::clone(error))
             }
         }
     }
 
     /// Finds the user of a token. A node that is older than the token catches up first.
-    async fn recognise(
+    async fn identify(
         &self,
         mut reader: Reader,
         token: UnverifiedToken,
@@ -441,43 +386,3 @@ impl Call {
         }
     }
 }
-
-impl FromRequest<App> for Call {
-    type Rejection = ApiError;
-
-    async fn from_request(request: Request, app: &App) -> Result<Self, ApiError> {
-        let (head, body) = request.into_parts();
-        let mut call = match Self::of_head(app, &head) {
-            Ok(call) => call,
-            Err(error) => {
-                app.drain.leave(&head.headers, body);
-                return Err(error);
-            }
-        };
-        let bytes_max = app.options().body_bytes_max;
-        let Self {
-            params,
-            body: share,
-            ..
-        } = &mut call;
-        params
-            .read_body(&head.headers, body, &app.drain, bytes_max, share)
-            .await?;
-        call.place = Some(app.enter(&call.origin, call.trace.steps().route)?);
-        Ok(call)
-    }
-}
-
-/// About how many headers an answer has in the end.
-const HEADERS: usize = 13;
-
-pub(crate) fn json(body: impl Into<axum::body::Body>) -> Response {
-    let mut response = body.into().into_response();
-    // Room for the headers that the layers add.
-    response.headers_mut().reserve(HEADERS);
-    response.headers_mut().insert(CONTENT_TYPE, wire::JSON);
-    response
-}
-
-#[derive(Serialize)]
-pub(crate) struct NoFields {}

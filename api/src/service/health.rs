@@ -1,11 +1,7 @@
-//! `/healthz` and `/readyz`: yes or no for clients, and the reasons for operators.
+//! Determines whether this node is ready to serve clients, and why not.
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Query, State};
-use axum::response::{IntoResponse, Response};
-use http::header::CACHE_CONTROL;
-use http::{HeaderValue, StatusCode};
 use model::id::NodeId;
 use model::setting;
 use raft::interface::{Consistency, Error, Reading, Role, Status};
@@ -15,18 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use crate::options::Options;
-use crate::request::call::json;
-use crate::server::app::{App, NodeParts};
-
-/// `GET /healthz`: this process answers.
-pub(crate) async fn healthz() -> Response {
-    (StatusCode::OK, [(CACHE_CONTROL, "no-store")], "ok\n").into_response()
-}
-
-/// `GET /readyz`: may clients be sent here?
-pub(crate) async fn readyz(State(app): State<App>, asked: Query<ReadyFor>) -> Response {
-    ready_or_not(app.health.check_for(*asked).await.ready)
-}
+use crate::service::app::NodeParts;
 
 /// The query of `/readyz`. Balancers ask `/readyz?for=reads` where only reads go.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -43,28 +28,6 @@ enum Requests {
     All,
     /// Only those that do not need the latest data, such as the feed of a client without a login.
     Reads,
-}
-
-/// Answers only yes or no: load, failures and the leader's id would help attackers.
-pub(crate) fn ready_or_not(is_ready: bool) -> Response {
-    let (status, body) = if is_ready {
-        (StatusCode::OK, r#"{"ready":true}"#)
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, r#"{"ready":false}"#)
-    };
-    let mut response = json(body);
-    *response.status_mut() = status;
-    response
-        .headers_mut()
-        .insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response
-}
-
-/// `GET /metrics`: earlier builds had them here, and a Prometheus may still ask.
-pub(crate) async fn no_metrics() -> Response {
-    let words =
-        "the metrics are on this node's admin port: set admin.listen in its configuration\n";
-    (StatusCode::NOT_FOUND, [(CACHE_CONTROL, "no-store")], words).into_response()
 }
 
 /// Checks whether a node is ready, and why not.
@@ -161,14 +124,14 @@ impl Health {
             reasons.push(format!("the replica has stopped: {why}"));
         }
         if let Some(what) = &status.refused {
-            reasons.push(format!("this node's disk refuses reads: {what}"));
+            reasons.push(format!("this node's disk is failing reads: {what}"));
         }
         if status.role == Role::Outside {
             reasons.push("this node is not (or no longer) a member of the cluster".to_owned());
         }
         if is_for_all && let Some(voter) = self.replaced(&status) {
             reasons.push(format!(
-                "this node takes the place of node {voter}, which is gone, and does not vote yet"
+                "this node replaces node {voter}, and is not a voter yet"
             ));
         }
         if let Err(why) = answered {

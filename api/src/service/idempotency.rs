@@ -1,11 +1,11 @@
-//! The header `Idempotency-Key`: a write that a client sends again with the same key happens once.
+//! The `Idempotency-Key` header: a write that is retried with the same key takes effect once.
 //!
-//! The log remembers the keys, so it does not matter which node gets the repeat.
+//! Keys are stored in the replicated state, so the retry may go to any node.
 use http::{HeaderMap, HeaderName};
 use model::idempotency::IdempotencyKey;
 use sha2::{Digest, Sha256};
 
-use crate::answer::error::{ApiError, Code};
+use crate::http::error::{ApiError, Code};
 
 const IDEMPOTENCY_HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 

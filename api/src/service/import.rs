@@ -1,4 +1,4 @@
-//! Takes passwords and videos of another system over. `yin import` asks for it through the admin socket.
+//! Imports passwords and videos from another system, on behalf of `yin import`.
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -6,11 +6,12 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use model::video::BlobRef;
 
-use crate::answer::error::ApiError;
-use crate::media::upload::Tee;
-use crate::request::password::{self, imported};
-use crate::request::trace::RequestTrace;
-use crate::server::app::App;
+use crate::http::error::ApiError;
+use crate::http::trace::RequestTrace;
+use crate::limits::scheduler::parallel;
+use crate::service::app::App;
+use crate::service::password::imported;
+use crate::upload::video::Tee;
 
 /// Hashes take turns by the address of their client. All imports count as one client.
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -53,7 +54,7 @@ impl Importer {
     ) -> Result<Vec<String>, ImportError> {
         let app = &self.0;
         let random = &*app.parts.random;
-        let parallel = password::parallel(app.options().password.parallel_max);
+        let parallel = parallel(app.options().password.parallel_max);
         let hashes = stream::iter(digests)
             .map(|digest| async move { app.hasher.hash(HERE, &digest, random).await })
             .buffered(parallel);
@@ -71,12 +72,12 @@ impl Importer {
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<(BlobRef, BlobRef), ImportError> {
         let app = &self.0;
-        let mut tee = Tee::new(app, None, true)?;
+        let mut tee = Tee::new(&app.uploads, &app.options().upload, None, true)?;
         while let Some(chunk) = file.next().await {
             let written = match chunk {
                 Ok(chunk) => tee.write(chunk).await.map_err(ImportError::from),
                 Err(error) => Err(ImportError::Unavailable(format!(
-                    "the video broke off: {error}"
+                    "the video was interrupted: {error}"
                 ))),
             };
             if let Err(error) = written {
@@ -87,7 +88,7 @@ impl Importer {
         let stored = tee
             .end()
             .await?
-            .store(app, &RequestTrace::default())
+            .store(&app.uploads, &RequestTrace::default())
             .await?;
         Ok((stored.video, stored.cover))
     }

@@ -1,17 +1,17 @@
-//! The options as each request reads them. They can be replaced while the API runs.
+//! Validated options, which can be replaced at run time.
 //!
-//! A request reads them without a lock, and allocates nothing for that.
+//! Requests read them without locking or allocating.
 use std::ops::Deref;
 use std::sync::Arc;
 
-use crate::answer::base_url::BaseUrl;
-use crate::import::Importer;
-use crate::options::{InvalidSetting, Options};
-use crate::request::rate_limit::Limiter;
-use crate::request::refusals::Refusals;
-use crate::server::app::App;
-use crate::server::health::Health;
-use crate::server::recent_requests::RecentRequests;
+use jiff::tz::TimeZone;
+
+use crate::http::address::Networks;
+use crate::http::base_url::BaseUrl;
+use crate::http::route::Route;
+use crate::limits::rate_limit::{Limiter, route_limits};
+use crate::options::{InvalidSetting, Options, WordAction};
+use crate::service::password::Hasher;
 use crate::words::WordFilter;
 
 /// The present options, and what is derived from them.
@@ -27,13 +27,17 @@ impl LiveOptions {
     ///
     /// # Errors
     /// [`InvalidSetting`] when it cannot be used.
-    pub(crate) fn new(options: Options, cdn: Option<BaseUrl>) -> Result<Self, InvalidSetting> {
+    pub(crate) fn new(
+        options: Options,
+        cdn: Option<BaseUrl>,
+        routes: &[Route],
+    ) -> Result<Self, InvalidSetting> {
         let word_filter = WordFilter::load(&options.words).map_err(|why| InvalidSetting {
             name: "words.file",
             why,
         })?;
         Ok(Self {
-            limiter: Limiter::new(&options.limits),
+            limiter: Limiter::new(&options.limits, routes),
             word_filter: Arc::new(word_filter),
             options,
             cdn,
@@ -42,17 +46,17 @@ impl LiveOptions {
 
     /// Returns the same with other options. Limits that did not change keep their counts. A list of sensitive
     /// words that cannot be read leaves the one before in force.
-    pub(crate) fn with(&self, options: Options, cdn: Option<BaseUrl>) -> Self {
+    pub(crate) fn with(&self, options: Options, cdn: Option<BaseUrl>, routes: &[Route]) -> Self {
         let (old, new) = (&self.options.words, &options.words);
         let mut word_filter = Arc::clone(&self.word_filter);
         if (&old.list, &old.file) != (&new.list, &new.file) {
             match WordFilter::load(new) {
                 Ok(filter) => word_filter = Arc::new(filter),
-                Err(why) => tracing::error!(why, "the sensitive words before stay in force"),
+                Err(why) => tracing::error!(why, "keeping the previous list of sensitive words"),
             }
         }
         Self {
-            limiter: self.limiter.with(&options.limits),
+            limiter: self.limiter.with(&options.limits, routes),
             word_filter,
             options,
             cdn,
@@ -68,56 +72,67 @@ impl Deref for LiveOptions {
     }
 }
 
-/// Replaces the options of a running API. Clones belong to the same API.
-#[derive(Clone)]
-pub struct Tuner(pub(crate) App);
+/// The settings that are not plain numbers, parsed.
+#[derive(Clone, Debug)]
+pub(crate) struct ParsedOptions {
+    pub(crate) public: Option<BaseUrl>,
+    pub(crate) cdn: Option<BaseUrl>,
+    pub(crate) zone: TimeZone,
+    pub(crate) proxies: Networks,
+}
 
-impl Tuner {
-    /// Lets all further requests use `options`. What the API made of its first options when it started stays:
-    /// `request_timeout_ms`, `idle_timeout_ms`, `trusted_proxies`, `time_zone`, `public_url`, `password`, the
-    /// readiness checks, and the numbers of parallel uploads and covers.
-    ///
-    /// A new list of sensitive words blocks the thread until it is read.
-    ///
-    /// # Errors
-    /// [`InvalidSetting`] when one is not valid. Then the old ones stay.
-    pub fn set(&self, options: Options) -> Result<(), InvalidSetting> {
-        self.0.set_options(options)
+impl Options {
+    /// Validates the settings. `routes` are all routes of the node.
+    pub(crate) fn parse(&self, routes: &[Route]) -> Result<ParsedOptions, InvalidSetting> {
+        for (name, is_set) in [
+            ("requests_max", self.requests_max > 0),
+            ("lists_max", self.lists_max > 0),
+            ("idle_timeout_ms", self.idle_timeout_ms > 0),
+            ("body_bytes_max", self.body_bytes_max > 0),
+            ("list_items_max", self.list_items_max > 0),
+            ("friends_max", self.friends_max > 0),
+            ("chat_messages_max", self.chat_messages_max > 0),
+            ("upload.parallel_max", self.upload.parallel_max > 0),
+        ] {
+            if !is_set {
+                return Err(InvalidSetting {
+                    name,
+                    why: "must be at least 1".to_owned(),
+                });
+            }
+        }
+        Hasher::check(&self.password)?;
+        route_limits(&self.limits, routes).map_err(|why| InvalidSetting {
+            name: "limits.per_route",
+            why,
+        })?;
+        if self.words.names == WordAction::Mask {
+            return Err(InvalidSetting {
+                name: "words.names",
+                why: "must be pass or refuse: a user with a masked name could not log in"
+                    .to_owned(),
+            });
+        }
+        Ok(ParsedOptions {
+            public: base("public_url", self.public_url.as_deref())?,
+            cdn: base("cdn_url", self.cdn_url.as_deref())?,
+            zone: TimeZone::get(&self.time_zone).map_err(|error| InvalidSetting {
+                name: "time_zone",
+                why: error.to_string(),
+            })?,
+            proxies: self.proxies()?,
+        })
     }
 
-    /// Returns the health checks of this API.
-    #[must_use]
-    pub fn health(&self) -> Health {
-        self.0.health.clone()
+    pub(crate) fn proxies(&self) -> Result<Networks, InvalidSetting> {
+        Networks::parse(&self.trusted_proxies).map_err(|why| InvalidSetting {
+            name: "trusted_proxies",
+            why,
+        })
     }
+}
 
-    /// Returns the count of the requests that limits refused.
-    #[must_use]
-    pub fn refusals(&self) -> Refusals {
-        self.0.refusals.clone()
-    }
-
-    /// Returns the counts of all requests.
-    #[must_use]
-    pub fn recent_requests(&self) -> RecentRequests {
-        self.0.recent_requests.clone()
-    }
-
-    /// Returns what takes over the data of another system.
-    #[must_use]
-    pub fn importer(&self) -> Importer {
-        Importer::new(self.0.clone())
-    }
-
-    /// Measures how long requests wait for a thread, until the API is gone. Without it, no request is refused
-    /// for that.
-    pub fn measure_waits(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.0.waits.measure()
-    }
-
-    /// Probes the bucket every few seconds, until the API is gone. Without it, requests wait for the bucket
-    /// however long it has been down.
-    pub fn watch_bucket(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.0.bucket.clone().run()
-    }
+fn base(name: &'static str, url: Option<&str>) -> Result<Option<BaseUrl>, InvalidSetting> {
+    url.map(|url| BaseUrl::parse(url).map_err(|why| InvalidSetting { name, why }))
+        .transpose()
 }

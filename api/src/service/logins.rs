@@ -1,26 +1,27 @@
-//! Limits how often a password may be tried, so that guessing takes long.
+//! Throttles login attempts, to slow down password guessing.
 //!
-//! A [`Tally`] counts on one node, by the rule in `throttle`. In a cluster each node asks the leader's, so a
-//! name has one count wherever it is tried.
+//! A [`Tally`] counts attempts on one node, using the policy in `throttle`. In a cluster, every node consults the
+//! leader's tally, so a name has a single count.
 mod throttle;
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use model::user::fold_spaced_name;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use self::throttle::LoginThrottle;
-use crate::answer::error::{ApiError, Code};
-use crate::request::address::subnet;
-use crate::request::fair_share::Pool;
-use crate::request::refusals::WRONG_PASSWORDS;
-use crate::server::app::App;
+use crate::http::address::subnet;
+use crate::http::error::{ApiError, Code};
+use crate::limits::fair_share::Pool;
+use crate::limits::refusals::WRONG_PASSWORDS;
+use crate::service::app::App;
 
 /// How long a try waits for others to end before the answer is [`Verdict::Later`].
 const WAIT: Duration = Duration::from_millis(200);
@@ -96,8 +97,7 @@ impl Tally {
     }
 
     fn throttle(&self) -> MutexGuard<'_, LoginThrottle> {
-        // No panic leaves a half-done change here.
-        self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.throttle.lock()
     }
 }
 
@@ -113,7 +113,7 @@ impl Logins for Tally {
                 if verdict != Verdict::Later {
                     return verdict;
                 }
-                place = place.or_else(|| self.waiting.place(Some(attempt.address)));
+                place = place.or_else(|| self.waiting.slot(Some(attempt.address)));
                 if place.is_none() {
                     return Verdict::Refused { after: AGAIN };
                 }
@@ -205,7 +205,7 @@ impl PendingLogin {
                 name,
                 address = %self.attempt.address,
                 pause_s = self.pause.as_secs_f64().round(),
-                "many wrong passwords for one name: the next one has to wait"
+                "many wrong passwords for one name: delaying the next attempt"
             );
         }
     }

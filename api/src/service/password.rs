@@ -1,19 +1,19 @@
-//! Password hashes with argon2id, away from the async threads: a few at a time, and with a limit for those
-//! that wait.
+//! Hashes and verifies passwords with argon2id on separate threads, with a concurrency limit and a bounded queue.
 pub(crate) mod imported;
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use argon2::password_hash::phc::{Output, PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Block, Params, Version, password_hash};
+use parking_lot::Mutex;
 
-use crate::answer::error::{ApiError, Code};
+use crate::http::error::{ApiError, Code};
+use crate::limits::queue::{PASSWORDS, QueueTimer};
+use crate::limits::scheduler::{FairScheduler, parallel};
 use crate::options::{InvalidSetting, PasswordOptions};
-use crate::request::turns::TurnScheduler;
 use crate::seam::{self, BlockingExecutor, Random};
-use crate::server::meter::{PASSWORDS, QueueTimer};
 
 const SALT_BYTES: usize = 16;
 const OUTPUT_BYTES: usize = 32;
@@ -24,7 +24,7 @@ pub(crate) struct Hasher {
     /// A random hash that no password has, with today's parameters. It makes unknown users take as long as
     /// known ones.
     dummy: Arc<str>,
-    scheduler: TurnScheduler,
+    scheduler: FairScheduler,
     wait: Duration,
     blocking: Arc<dyn BlockingExecutor>,
 }
@@ -51,7 +51,7 @@ impl Hasher {
         Ok(Self {
             dummy: argon.dummy(random).map_err(|why| invalid(&why))?.into(),
             argon: Arc::new(argon),
-            scheduler: TurnScheduler::new(parallel(options.parallel_max), options.waiting_max),
+            scheduler: FairScheduler::new(parallel(options.parallel_max), options.waiting_max),
             wait: Duration::from_millis(options.wait_ms),
             blocking,
         })
@@ -112,15 +112,6 @@ impl Hasher {
     }
 }
 
-/// 0 means half of the processors, at least one.
-pub(crate) fn parallel(configured: usize) -> usize {
-    if configured > 0 {
-        return configured;
-    }
-    let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    (processors / 2).max(1)
-}
-
 fn argon2(options: &PasswordOptions) -> Result<Argon2<'static>, InvalidSetting> {
     Params::new(
         options.memory_kib,
@@ -165,7 +156,7 @@ impl Argon {
     ) -> password_hash::Result<Output> {
         let blocks = argon2.params().block_count();
         let is_todays = blocks == self.today.params().block_count();
-        let free = || self.free.lock().unwrap_or_else(PoisonError::into_inner);
+        let free = || self.free.lock();
         let used = if is_todays { free().pop() } else { None };
         let mut memory = used.unwrap_or_else(|| vec![Block::new(); blocks]);
         let mut buffer = [0; Output::MAX_LENGTH];
@@ -354,7 +345,7 @@ mod tests {
             let check = hasher.verify(HERE, "geheim", Some(&stored), &SystemRandom);
             assert!(check.await.unwrap().is_right, "in memory that was used");
         }
-        assert_eq!(hasher.argon.free.lock().unwrap().len(), 1);
+        assert_eq!(hasher.argon.free.lock().len(), 1);
     }
 
     #[tokio::test]

@@ -1,5 +1,4 @@
-//! A request's token, the log position that its client has seen, and the consistency that it asks
-//! for.
+//! Session tokens, the log position that a client has seen, and the consistency level that it requests.
 use std::time::Duration;
 
 use base64::Engine;
@@ -13,7 +12,7 @@ use raft::position::Position;
 use sha2::{Digest, Sha256};
 use storage::state::SharedView;
 
-use crate::answer::error::{ApiError, Code};
+use crate::http::error::{ApiError, Code};
 use crate::seam::{self, Random};
 
 /// Carries a position, both ways.

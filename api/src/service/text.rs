@@ -1,7 +1,14 @@
-//! Checks the texts that users write: names, passwords, titles, comments and messages.
+//! Validates user-supplied text: names, passwords, titles, comments and messages.
 use model::text::is_visible;
 
-use crate::answer::error::{ApiError, Code};
+use crate::http::error::{ApiError, Code};
+
+/// An unvalidated text, with the name of its field for error messages. The APIs use different names.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Input<'a> {
+    pub(crate) field: &'static str,
+    pub(crate) value: &'a str,
+}
 
 /// Checks a text of one line. It must show something, and have no control characters.
 pub(crate) fn check_line(name: &str, text: &str, characters_max: usize) -> Result<(), ApiError> {
@@ -13,9 +20,10 @@ pub(crate) fn check_line(name: &str, text: &str, characters_max: usize) -> Resul
 /// `berta`.
 pub(crate) fn check_direction(name: &str, text: &str) -> Result<(), ApiError> {
     if text.contains(['\u{202d}', '\u{202e}']) {
-        return invalid(format!(
-            "{name} has a character that turns the direction of reading: leave it out"
-        ));
+        return invalid(
+            name,
+            format!("{name} contains a text direction override: remove it"),
+        );
     }
     Ok(())
 }
@@ -45,15 +53,18 @@ fn check_characters(
     allowed: &[char],
 ) -> Result<(), ApiError> {
     if text.is_empty() {
-        return invalid(format!("{name} is empty"));
+        return invalid(name, format!("{name} is empty"));
     }
     // A character has at most four bytes: far too long texts need no counting.
     if text.len() > characters_max * 4 || text.chars().count() > characters_max {
-        return invalid(format!("{name} is longer than {characters_max} characters"));
+        return invalid(
+            name,
+            format!("{name} is longer than {characters_max} characters"),
+        );
     }
     let is_refused = |letter: char| letter.is_control() && !allowed.contains(&letter);
     if text.chars().any(is_refused) {
-        return invalid(format!("{name} has control characters"));
+        return invalid(name, format!("{name} contains control characters"));
     }
     Ok(())
 }
@@ -62,13 +73,11 @@ fn check_visible(name: &str, text: &str) -> Result<(), ApiError> {
     if is_visible(text) {
         return Ok(());
     }
-    invalid(format!(
-        "{name} shows nothing: it needs a visible character"
-    ))
+    invalid(name, format!("{name} must contain a visible character"))
 }
 
-fn invalid(why: String) -> Result<(), ApiError> {
-    Err(ApiError::new(Code::TextInvalid, why))
+fn invalid(name: &str, why: String) -> Result<(), ApiError> {
+    Err(ApiError::invalid(Code::TextInvalid, name, why))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Names of blobs in the bucket.
+//! The keys of blobs in the bucket.
 //!
 //! ```text
 //! 3f0c…9a/v/20231231/kZx…Q.mp4      a video: the cluster's id, the day of the upload, a secret
@@ -7,7 +7,7 @@
 //! v/20231231/kZx…Q.mp4              a video of a build before feature level 1, of any cluster
 //! ```
 //!
-//! So clusters that share a bucket never meet. A video's record names its full key, old or new.
+//! Clusters that share a bucket therefore never collide. A video's record contains its full key, in either form.
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::time::Timestamp;

@@ -1,4 +1,4 @@
-//! The body of an upload, with limits for its size, speed and pauses.
+//! The body of an upload, with limits on its size, minimum speed and idle time.
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use futures_util::Stream;
 use http::HeaderMap;
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::request::body::{Drain, is_waiting};
+use crate::http::body::{Drain, is_waiting};
 
 /// Why the body cannot be read on.
 #[derive(Debug, PartialEq, Eq)]
@@ -115,7 +115,7 @@ impl Stream for UploadBody {
                 None => Poll::Ready(Some(Err(UploadBodyError::TooLarge))),
             },
             Some(Err(error)) => {
-                tracing::debug!(%error, "an upload broke off");
+                tracing::debug!(%error, "an upload was interrupted");
                 self.give_up(UploadBodyError::Cut)
             }
             None => {

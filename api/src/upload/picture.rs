@@ -1,5 +1,5 @@
-//! Checks uploaded videos, makes their covers, and draws default pictures for users. All calls of
-//! `media` are here.
+//! Validates uploaded videos, extracts their covers, and generates default user images. All calls to the `media`
+//! crate are here.
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,12 +12,12 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::{fs, time};
 
-use crate::answer::error::{ApiError, Code};
-use crate::answer::repeats::is_new_cause;
+use crate::http::error::{ApiError, Code};
+use crate::http::log_throttle::is_new_cause;
+use crate::limits::queue::{COVERS, QueueTimer};
+use crate::limits::scheduler::parallel;
 use crate::options::UploadOptions;
-use crate::request::password::parallel;
 use crate::seam::{self, BlockingExecutor};
-use crate::server::meter::{COVERS, QueueTimer};
 
 pub(crate) use media::{Container, SNIFF_BYTES, wants_remux};
 
@@ -117,7 +117,7 @@ impl Pictures {
                     clip,
                     cover: CoverOutcome::None(why),
                 }) => {
-                    tracing::debug!(%why, "a video has no picture to show");
+                    tracing::debug!(%why, "a video has no frame for a cover");
                     return self.poster(seed, &clip).await;
                 }
                 Err(failure) if is_new_cause("covers") => {
@@ -142,7 +142,7 @@ impl Pictures {
             .expect("this semaphore has more, and is never closed");
         let path = video.to_owned();
         let Ok(remuxed) = seam::run(&self.blocking, move || media::remux(&path)).await else {
-            tracing::error!("moving an index to the front failed: the video is stored as it came");
+            tracing::error!("moving an index to the front failed: the video is stored unchanged");
             return Ok(None);
         };
         let remuxed = remuxed.map_err(|why| refused(&why))?;

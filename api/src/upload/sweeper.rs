@@ -1,11 +1,10 @@
-//! Deletes blobs that no video names. Interrupted uploads can leave them.
+//! Deletes orphaned blobs, which interrupted uploads can leave behind. It runs periodically on the leader.
 //!
-//! A log entry first retires the key, so that a late `Publish` of it is refused; only then it is
-//! deleted. The leader sweeps now and then.
+//! A log entry retires each key before the blob is deleted, so that a late `Publish` of that key is rejected.
 //!
-//! Only blobs that are certainly this cluster's are deleted: those under its own id, as long as no
-//! other cluster with the same id left a mark there ([`marks`]). Blobs without a cluster's id are
-//! deleted once an operator has claimed them.
+//! Only blobs that certainly belong to this cluster are deleted: those under its id, provided that no other cluster
+//! with the same id has left a mark there ([`marks`]). Blobs without a cluster id are deleted only after an
+//! operator has claimed them.
 mod audit;
 mod marks;
 
@@ -21,8 +20,8 @@ use raft::replica::Replica;
 use storage::blob::{self, Blobs};
 
 pub use self::audit::BlobAudit;
-use crate::media::blob_key::{self, BlobKind, OLD_FOLDERS};
 use crate::seam::{self, Random};
+use crate::upload::blob_key::{self, BlobKind, OLD_FOLDERS};
 
 /// The time limit of one read or write of the replica.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -56,7 +55,7 @@ pub enum Error {
     Replica(#[from] interface::Error),
     #[error(transparent)]
     Fault(#[from] model::error::Fault),
-    #[error("the log refused it: {0}")]
+    #[error("the command was rejected: {0}")]
     Rejected(#[from] model::error::Rejection),
     #[error(
         "a cluster that was started from a copy of this one's data uses the same bucket, so nothing in \

@@ -1,16 +1,17 @@
-//! Takes a video in: to this disk, to the bucket, and only then into the log.
+//! Stores an uploaded video: first in the spool directory, then in the bucket.
 //!
-//! The fields of the form come in any order. If a valid token comes before the video, the bytes go to this
-//! disk and to the bucket at the same time. Otherwise they go to this disk only, count against a budget, and
-//! follow to the bucket later. The command comes when video and cover are safe in the bucket, so metadata
-//! never points at missing bytes.
+//! If a valid token precedes the video in the form, the bytes are written to both concurrently. Otherwise they are
+//! only spooled, count against a disk budget, and are copied to the bucket later. The `Publish` command is proposed
+//! only when video and cover are durable in the bucket, so metadata never refers to missing objects.
 //!
-//! A video with its index at the end would start late. It is reordered, and goes to the bucket when all of it
-//! is on this disk. So does one during which the bucket failed: a bucket that restarts costs no upload.
+//! A video whose index is at the end would start playing late. It is remuxed, and copied to the bucket once it is
+//! completely spooled. The same copy is the fallback when the bucket fails during an upload, so a restart of the
+//! bucket loses no upload.
 use std::io::SeekFrom;
 use std::net::IpAddr;
 use std::path::Path;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -18,6 +19,7 @@ use futures_util::future::FusedFuture;
 use futures_util::{FutureExt, StreamExt};
 use model::id::UserId;
 use model::video::BlobRef;
+use raft::clock::Clock;
 use sha2::{Digest, Sha256};
 use storage::blob::{self, Blobs, Writer};
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
@@ -25,17 +27,19 @@ use tokio::time::{self, Instant};
 use tokio_util::io::ReaderStream;
 use tokio_util::sync::CancellationToken;
 
-use crate::answer::error::{ApiError, Code};
-use crate::answer::repeats::is_new_cause;
-use crate::media::blob_key;
-use crate::media::picture::{Container, Cover, SNIFF_BYTES, VideoLayout, sniff, wants_remux};
-use crate::media::spool::{Spool, SpoolWriter, SpooledFile};
+use crate::http::body::too_large;
+use crate::http::error::{ApiError, Code};
+use crate::http::log_throttle::is_new_cause;
+use crate::http::trace::RequestTrace;
+use crate::limits::fair_share::{Pool, Share};
+use crate::limits::queue::{QueueTimer, UPLOADS};
 use crate::options::{InvalidSetting, UploadOptions};
-use crate::request::body::too_large;
-use crate::request::fair_share::{Pool, Share};
-use crate::request::trace::RequestTrace;
-use crate::server::app::App;
-use crate::server::meter::{QueueTimer, UPLOADS};
+use crate::seam::Random;
+use crate::upload::blob_key;
+use crate::upload::picture::{
+    Container, Cover, Pictures, SNIFF_BYTES, VideoLayout, sniff, wants_remux,
+};
+use crate::upload::spool::{Spool, SpoolWriter, SpooledFile};
 
 const COPY_BYTES: usize = 1 << 20;
 /// The pause before the bucket is asked again.
@@ -43,7 +47,21 @@ const RETRY_EVERY: Duration = Duration::from_millis(500);
 /// How often an upload checks that the disk has room.
 const ROOM_BYTES: u64 = 16 << 20;
 
+/// The parts of the node that uploads need.
+pub(crate) struct UploadParts {
+    /// The cluster's id, with which its blob keys begin.
+    pub(crate) cluster: String,
+    pub(crate) blobs: Arc<dyn Blobs>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) random: Arc<dyn Random>,
+    /// Returns whether the spool's disk has enough free space.
+    pub(crate) room: Arc<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) pictures: Arc<Pictures>,
+}
+
+/// The state that all uploads share.
 pub(crate) struct Uploads {
+    parts: UploadParts,
     pub(crate) spool: Spool,
     by_client: Pool<IpAddr>,
     by_user: Pool<UserId>,
@@ -53,8 +71,13 @@ pub(crate) struct Uploads {
 }
 
 impl Uploads {
-    pub(crate) fn new(options: &UploadOptions, spool: &Path) -> Result<Self, InvalidSetting> {
+    pub(crate) fn new(
+        options: &UploadOptions,
+        spool: &Path,
+        parts: UploadParts,
+    ) -> Result<Self, InvalidSetting> {
         Ok(Self {
+            parts,
             spool: Spool::open(spool).map_err(|error| InvalidSetting {
                 name: "spool",
                 why: format!("{}: {error}", spool.display()),
@@ -69,14 +92,14 @@ impl Uploads {
     /// Waits until this client may upload.
     pub(crate) async fn enter(&self, client: Option<IpAddr>) -> Result<Share<IpAddr>, ApiError> {
         let _waiting = QueueTimer::start(UPLOADS);
-        let place = self.by_client.place_within(client, self.wait).await;
+        let place = self.by_client.slot_within(client, self.wait).await;
         place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
     }
 
     /// Waits until this user may upload, from any address.
     pub(crate) async fn enter_as(&self, user: UserId) -> Result<Share<UserId>, ApiError> {
         let _waiting = QueueTimer::start(UPLOADS);
-        let place = self.by_user.place_within(Some(user), self.wait).await;
+        let place = self.by_user.slot_within(Some(user), self.wait).await;
         place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
     }
 }
@@ -85,7 +108,8 @@ impl Uploads {
 pub(crate) struct Tee {
     /// The limit when the upload began. A later change of the setting does not abort it.
     bytes_max: u64,
-    app: App,
+    bucket_wait: Duration,
+    uploads: Arc<Uploads>,
     file: SpoolWriter,
     /// Disk space of an unknown sender.
     share: Share<IpAddr>,
@@ -104,19 +128,21 @@ struct UnfinishedBlob {
 
 impl Tee {
     pub(crate) fn new(
-        app: &App,
+        uploads: &Arc<Uploads>,
+        options: &UploadOptions,
         client: Option<IpAddr>,
         is_proven: bool,
     ) -> Result<Self, ApiError> {
         Ok(Self {
-            file: app.uploads.spool.create()?,
-            share: app.uploads.unproven.share(client),
+            file: uploads.spool.create()?,
+            share: uploads.unproven.share(client),
             head: BytesMut::new(),
             kind: None,
-            bytes_max: app.options().upload.bytes_max,
+            bytes_max: options.bytes_max,
+            bucket_wait: Duration::from_millis(options.bucket_wait_ms),
             is_proven,
             unfinished: None,
-            app: app.clone(),
+            uploads: Arc::clone(uploads),
         })
     }
 
@@ -130,7 +156,7 @@ impl Tee {
             return Err(ApiError::from(Code::Overloaded).by(UPLOADS));
         }
         let before = self.file.bytes();
-        if before / ROOM_BYTES < (before + size) / ROOM_BYTES && !(self.app.parts.room)() {
+        if before / ROOM_BYTES < (before + size) / ROOM_BYTES && !(self.uploads.parts.room)() {
             return Err(Code::DiskLow.into());
         }
         self.file.write(&chunk).await?;
@@ -156,6 +182,7 @@ impl Tee {
             video: SpooledVideo {
                 file: self.file.finish().await?,
                 kind,
+                bucket_wait: self.bucket_wait,
                 _share: self.share,
             },
             unfinished: self.unfinished,
@@ -173,7 +200,7 @@ impl Tee {
         self.kind = Some(kind);
         let head = std::mem::take(&mut self.head).freeze();
         if self.is_proven && !wants_remux(&head) {
-            let unfinished = UnfinishedBlob::open(&self.app, kind).await?;
+            let unfinished = UnfinishedBlob::open(&self.uploads, kind).await?;
             self.unfinished = unfinished.write(head).await?;
         }
         Ok(())
@@ -181,13 +208,13 @@ impl Tee {
 }
 
 impl UnfinishedBlob {
-    async fn open(app: &App, kind: Container) -> Result<Self, ApiError> {
-        let key = key(app, blob_key::BlobKind::Video, kind.extension);
-        Self::create(app, key, kind).await
+    async fn open(uploads: &Uploads, kind: Container) -> Result<Self, ApiError> {
+        let key = key(uploads, blob_key::BlobKind::Video, kind.extension);
+        Self::create(uploads, key, kind).await
     }
 
-    async fn create(app: &App, key: String, kind: Container) -> Result<Self, ApiError> {
-        let writer = app.parts.blobs.create(&key, kind.content_type).await?;
+    async fn create(uploads: &Uploads, key: String, kind: Container) -> Result<Self, ApiError> {
+        let writer = uploads.parts.blobs.create(&key, kind.content_type).await?;
         Ok(Self { key, writer })
     }
 
@@ -207,14 +234,14 @@ impl UnfinishedBlob {
 /// Why a blob is not in the bucket.
 enum StoreError {
     /// The bucket does not answer. Perhaps it only restarts.
-    Unanswered(ApiError),
+    Unavailable(ApiError),
     Final(ApiError),
 }
 
 impl From<blob::Error> for StoreError {
     fn from(error: blob::Error) -> Self {
         match error {
-            blob::Error::Unavailable { .. } => Self::Unanswered(error.into()),
+            blob::Error::Unavailable { .. } => Self::Unavailable(error.into()),
             other => Self::Final(other.into()),
         }
     }
@@ -229,7 +256,7 @@ impl From<std::io::Error> for StoreError {
 impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
         match error {
-            StoreError::Unanswered(error) | StoreError::Final(error) => error,
+            StoreError::Unavailable(error) | StoreError::Final(error) => error,
         }
     }
 }
@@ -252,6 +279,8 @@ pub(crate) struct ReceivedVideo {
 struct SpooledVideo {
     file: SpooledFile,
     kind: Container,
+    /// How long to retry while the bucket is unavailable.
+    bucket_wait: Duration,
     /// Held until the file is deleted.
     _share: Share<IpAddr>,
 }
@@ -276,11 +305,11 @@ impl ReceivedVideo {
     /// Stores the video and its cover in the bucket, or leaves nothing there.
     pub(crate) async fn store(
         self,
-        app: &App,
+        uploads: &Uploads,
         trace: &RequestTrace,
     ) -> Result<StoredVideo, ApiError> {
         let Self { video, unfinished } = self;
-        let layout = match app.pictures.remux(&video.file.path).await {
+        let layout = match uploads.parts.pictures.remux(&video.file.path).await {
             Ok(layout) => layout,
             Err(error) => {
                 abort(unfinished).await;
@@ -292,13 +321,16 @@ impl ReceivedVideo {
             (begun, layout) => {
                 abort(begun).await;
                 let layout = layout.unwrap_or_else(|| VideoLayout::of_all(video.file.bytes));
-                (UnfinishedBlob::open(app, video.kind).await?, Some(layout))
+                (
+                    UnfinishedBlob::open(uploads, video.kind).await?,
+                    Some(layout),
+                )
             }
         };
         let key = unfinished.key.clone();
-        let stored = video.finish(app, trace, unfinished, layout).await;
+        let stored = video.finish(uploads, trace, unfinished, layout).await;
         if stored.is_err() {
-            remove(&*app.parts.blobs, &key).await;
+            remove(&*uploads.parts.blobs, &key).await;
         }
         stored
     }
@@ -308,17 +340,20 @@ impl SpooledVideo {
     /// Inspects the video while it is sent to the bucket, then stores the cover.
     async fn finish(
         &self,
-        app: &App,
+        uploads: &Uploads,
         trace: &RequestTrace,
         unfinished: UnfinishedBlob,
         layout: Option<VideoLayout>,
     ) -> Result<StoredVideo, ApiError> {
-        let scratch = app.uploads.spool.scratch()?;
+        let scratch = uploads.spool.scratch()?;
         let [a, b, c, d, e, f, g, h, ..] = self.file.sha256;
         let seed = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
         let refused = CancellationToken::new();
         let looked = async {
-            let cover = app.pictures.make_cover(&self.file.path, &scratch, seed);
+            let cover = uploads
+                .parts
+                .pictures
+                .make_cover(&self.file.path, &scratch, seed);
             let cover = trace.time("cover", cover).await;
             if cover.is_err() {
                 refused.cancel();
@@ -326,7 +361,7 @@ impl SpooledVideo {
             cover
         };
         let key = unfinished.key.clone();
-        let sent = self.send_patiently(app, unfinished, layout, &refused);
+        let sent = self.send_with_retries(uploads, unfinished, layout, &refused);
         let mut safe = pin!(trace.time_bucket("bucket write", sent).fuse());
         let both = async { tokio::try_join!(looked, &mut safe) }.await;
         if both.is_err() && !safe.is_terminated() {
@@ -340,15 +375,17 @@ impl SpooledVideo {
             sha256: content.sha256,
             content_type: self.kind.content_type.to_owned(),
         };
-        let cover = trace.time_bucket("bucket write", put(app, &cover)).await?;
+        let cover = trace
+            .time_bucket("bucket write", put(uploads, &cover, self.bucket_wait))
+            .await?;
         Ok(StoredVideo { video, cover })
     }
 
     /// As [`SpooledVideo::send`]. If the bucket does not answer, tries again for a while, under the same key:
     /// the bytes are the same too.
-    async fn send_patiently(
+    async fn send_with_retries(
         &self,
-        app: &App,
+        uploads: &Uploads,
         mut unfinished: UnfinishedBlob,
         mut layout: Option<VideoLayout>,
         refused: &CancellationToken,
@@ -356,16 +393,17 @@ impl SpooledVideo {
         let key = unfinished.key.clone();
         // Counted from the first failure, since a large video may take minutes to send.
         let mut until = None;
-        let mut is_patient = || Instant::now() < *until.get_or_insert_with(|| patience_end(app));
+        let mut may_retry =
+            || Instant::now() < *until.get_or_insert_with(|| Instant::now() + self.bucket_wait);
         loop {
             match self.send(unfinished, layout.as_ref(), refused).await {
-                Err(StoreError::Unanswered(_)) if is_patient() && !refused.is_cancelled() => {}
+                Err(StoreError::Unavailable(_)) if may_retry() && !refused.is_cancelled() => {}
                 sent => return sent.map_err(ApiError::from),
             }
             time::sleep(RETRY_EVERY).await;
             // From now on everything comes from this disk.
             layout.get_or_insert_with(|| VideoLayout::of_all(self.file.bytes));
-            unfinished = UnfinishedBlob::create(app, key.clone(), self.kind).await?;
+            unfinished = UnfinishedBlob::create(uploads, key.clone(), self.kind).await?;
         }
     }
 
@@ -430,29 +468,29 @@ impl SpooledVideo {
 
 impl StoredVideo {
     /// Removes both from the bucket, when certainly no video will ever name them.
-    pub(crate) async fn remove(self, app: &App) {
+    pub(crate) async fn remove(self, uploads: &Uploads) {
         for key in [&self.video.key, &self.cover.key] {
-            remove(&*app.parts.blobs, key).await;
+            remove(&*uploads.parts.blobs, key).await;
         }
     }
 }
 
-fn key(app: &App, kind: blob_key::BlobKind, extension: &str) -> String {
-    let parts = &app.parts;
+fn key(uploads: &Uploads, kind: blob_key::BlobKind, extension: &str) -> String {
+    let parts = &uploads.parts;
     let now = parts.clock.now();
     blob_key::new(&parts.cluster, kind, now, &*parts.random, extension)
 }
 
-async fn put(app: &App, cover: &Cover) -> Result<BlobRef, ApiError> {
-    let parts = &app.parts;
-    let key = key(app, blob_key::BlobKind::Cover, cover.extension);
+async fn put(uploads: &Uploads, cover: &Cover, bucket_wait: Duration) -> Result<BlobRef, ApiError> {
+    let parts = &uploads.parts;
+    let key = key(uploads, blob_key::BlobKind::Cover, cover.extension);
     let blob = BlobRef {
         bytes: cover.bytes.len() as u64,
         sha256: Sha256::digest(&cover.bytes).into(),
         content_type: cover.content_type.to_owned(),
         key,
     };
-    let until = patience_end(app);
+    let until = Instant::now() + bucket_wait;
     loop {
         let bytes = cover.bytes.clone();
         let put = parts.blobs.put(&blob.key, cover.content_type, bytes).await;
@@ -470,16 +508,11 @@ async fn put(app: &App, cover: &Cover) -> Result<BlobRef, ApiError> {
     }
 }
 
-/// Returns until when a bucket that does not answer is asked again.
-fn patience_end(app: &App) -> Instant {
-    Instant::now() + Duration::from_millis(app.options().upload.bucket_wait_ms)
-}
-
 /// What cannot be deleted now is swept later.
 async fn remove(blobs: &dyn Blobs, key: &str) {
     if let Err(error) = blobs.delete(key).await
         && is_new_cause("blobs that are not needed")
     {
-        tracing::warn!(%error, key, "a blob that is not needed is left to the sweeper");
+        tracing::warn!(%error, key, "cannot delete an unused blob: leaving it to the sweeper");
     }
 }

@@ -1,14 +1,14 @@
-//! A text as the filter compares it: small letters of usual width, without hidden characters, and with its
-//! accents kept apart. Composed and decomposed input (NFC, NFD) give the same result.
+//! Normalizes text for matching: lower case, normal width, without invisible characters, and with accents
+//! separated. NFC and NFD input give the same result.
 //!
 //! An accent is a mark that writers may omit. Marks that make another letter stay in the text: `й`, `が`, and
 //! the vowel and tone signs of Indic scripts and Thai.
 //!
-//! Each of its letters knows its place in the original, because their lengths differ: `ﬁ` becomes `fi`.
+//! Each character records its offset in the original, because lengths can differ: `ﬁ` becomes `fi`.
 //!
-//! Punctuation and spaces between words become one space. Between single letters they are left out, so that
-//! `s p a m` is found. They stay between longer words, where the end of one and the start of the next are
-//! often a third word. Chinese has no spaces around a word, so there one single letter beside the gap is enough, as in
+//! Punctuation and spaces between words become one space. Between single letters they are removed, so that `s p a
+//! m` matches. They remain between longer words, because the end of one word and the start of the next often form a
+//! third. Chinese has no spaces between words, so there a single character on one side of the gap is enough, as in
 //! `这是敏 感 词吗`, unless the gap ends a clause.
 use std::ops::Range;
 

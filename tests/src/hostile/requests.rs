@@ -438,7 +438,7 @@ mod tests {
 
     #[test]
     fn every_endpoint_of_the_contract_is_asked() {
-        let routes = concat!(env!("CARGO_MANIFEST_DIR"), "/../api/src/server/routes.rs");
+        let routes = concat!(env!("CARGO_MANIFEST_DIR"), "/../api/src/douyin.rs");
         let routes = std::fs::read_to_string(routes).expect("the router can be read");
         let endpoints: BTreeSet<&str> = (routes.split("#[cfg(test)]").next())
             .expect("the router has text")

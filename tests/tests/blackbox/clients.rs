@@ -78,8 +78,7 @@ async fn after_a_minute_a_connection_is_still_open_and_failures_are_one_count() 
     let closed = tokio::time::timeout(LONGER_THAN_BALANCERS, connection.read(&mut byte)).await;
     assert!(closed.is_err(), "it was closed: {closed:?}");
     ask(&mut connection).await;
-    node.says("this happened again within the last minute")
-        .await;
+    node.says("repeated within the last minute").await;
     let log = node.log();
     assert!(log.contains("\"times\":49"), "{log}");
 }
@@ -134,7 +133,7 @@ async fn links_begin_with_the_address_that_clients_of_a_proxy_use() {
         links_begin(node, &[], &own).await;
     }
     for header in ["X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-For"] {
-        node.says(&format!("let it send {header}")).await;
+        node.says(&format!("configure it to send {header}")).await;
         let log = node.log();
         let named = log.lines().filter(|line| line.contains(header));
         assert_eq!(named.count(), 1, "{header}: {log}");
@@ -260,7 +259,7 @@ async fn an_outage_fails_requests_at_once(cluster: &mut Cluster, author: &Login,
     assert!(broken.bytes().await.is_err());
     assert_eq!(count(node, failures).await, "1");
     assert_eq!(count(node, successes).await, "2");
-    node.says("a response broke off").await;
+    node.says("a response was interrupted").await;
 
     let began = Instant::now();
     let rejected = get().await;

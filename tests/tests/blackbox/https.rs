@@ -132,7 +132,7 @@ async fn clients_use_https_and_a_new_certificate_needs_no_restart() {
     assert_eq!(shown(&early, &base).await, former);
     let other = rcgen::generate_simple_self_signed(["mail.example".to_owned()]);
     files.write_pair(&other.expect("a certificate"));
-    node.says("clients still get the former HTTPS certificate")
+    node.says("still serving the previous HTTPS certificate")
         .await;
     let late = connect(usual);
     assert_eq!(shown(&late, &base).await, former);

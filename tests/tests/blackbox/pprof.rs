@@ -12,7 +12,7 @@ use tests::cluster::Cluster;
 use tests::turns;
 
 /// Where passwords are hashed, which takes most of the time of a registration.
-const BUSY: &str = "api::request::password";
+const BUSY: &str = "api::service::password";
 
 /// Asks for a profile and returns the status and the file.
 async fn get(client: &Client, profile: &str, token: &str) -> (u16, Vec<u8>) {

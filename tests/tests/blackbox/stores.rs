@@ -181,7 +181,7 @@ async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported()
     }
     let answer = reqwest::get(&url).await.expect("an answer");
     assert_eq!(answer.status(), StatusCode::NOT_FOUND);
-    let why = "bytes are missing in the bucket";
+    let why = "blob is missing from the bucket";
     cluster.nodes[0].says(why).await;
 }
 
@@ -203,7 +203,7 @@ async fn an_unknown_key_is_no_missing_video_and_fills_no_log() {
     node.client().get("/douyin/publish/list/", &[]).await;
     node.says("/douyin/publish/list").await;
     let log = node.log();
-    assert!(!log.contains("bytes are missing"), "{log}");
+    assert!(!log.contains("blob is missing"), "{log}");
     let about_it = |line: &&str| line.contains("XAdminUserNotFound") || line.contains("/media");
     let lines = log.lines().filter(about_it).count();
     assert!((1..=5).contains(&lines), "{log}");

@@ -7,6 +7,7 @@
 //! here. These tests link no crate of the workspace, so they run in a moment.
 mod architecture;
 mod events;
+mod folders;
 mod links;
 mod metrics;
 mod monitoring;

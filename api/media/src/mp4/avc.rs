@@ -1,5 +1,4 @@
-//! H.264 as MP4 keeps it (units behind their lengths) turned into what decoders read (units behind
-//! start codes).
+//! Converts H.264 from length-prefixed NAL units, as in MP4, to the start codes (Annex B) that decoders read.
 
 use super::boxes::ByteReader;
 use crate::InvalidVideo;

@@ -34,7 +34,7 @@ impl<'a> Iterator for ChildBoxes<'a> {
         else {
             let name = String::from_utf8_lossy(&name).into_owned();
             return Some(Err(InvalidVideo::damaged(format!(
-                "its part {name:?} is larger than the part around it"
+                "its box {name:?} is larger than the enclosing box"
             ))));
         };
         self.rest = &rest[size..];
@@ -72,7 +72,7 @@ pub(super) fn child<'a>(body: &'a [u8], name: &FourCc) -> Result<Option<&'a [u8]
 pub(super) fn needed<'a>(body: &'a [u8], name: &FourCc) -> Result<&'a [u8], InvalidVideo> {
     child(body, name)?.ok_or_else(|| {
         InvalidVideo::damaged(format!(
-            "its part {:?} is missing",
+            "its box {:?} is missing",
             String::from_utf8_lossy(name)
         ))
     })
@@ -90,7 +90,7 @@ impl<'a> ByteReader<'a> {
 
     pub(super) fn take(&mut self, bytes: usize) -> Result<&'a [u8], InvalidVideo> {
         let Some((taken, rest)) = self.rest.split_at_checked(bytes) else {
-            return Err(InvalidVideo::damaged("one of its parts is too short"));
+            return Err(InvalidVideo::damaged("one of its boxes is too short"));
         };
         self.rest = rest;
         Ok(taken)
@@ -164,7 +164,7 @@ pub(super) fn list<'a>(
     match bytes {
         Some(bytes) => reader.take(bytes),
         None => Err(InvalidVideo::damaged(format!(
-            "one of its lists claims {count} entries that are not there"
+            "one of its tables claims {count} entries that are not there"
         ))),
     }
 }

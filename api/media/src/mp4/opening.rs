@@ -1,4 +1,4 @@
-//! Chooses the pictures that a decoder needs for the first shown picture, and some after it.
+//! Selects the frames that a decoder needs for the first displayed frame and a few following ones.
 
 use super::sample_table::Sample;
 use crate::movie::CodedPicture;

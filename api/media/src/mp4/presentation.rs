@@ -1,5 +1,4 @@
-//! Where and when players show a track: the matrices that turn it, and the edit list that selects a part of
-//! it.
+//! How players present a track: the matrices that rotate it, and the edit list that selects a part of it.
 
 use super::boxes::{ByteReader, child, list};
 use crate::InvalidVideo;

@@ -54,7 +54,7 @@ pub(crate) fn remux(
         Ok(remuxed) => Ok(remuxed),
         Err(RemuxError::Invalid(error)) => Err(error),
         Err(why) => {
-            tracing::debug!(%why, "a video is stored as it came");
+            tracing::debug!(%why, "a video is stored unchanged");
             Ok(None)
         }
     }

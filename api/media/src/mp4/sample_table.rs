@@ -216,7 +216,7 @@ fn sizes(stbl: &[u8]) -> Result<(u32, SampleSizes<'_>), InvalidVideo> {
     let list = stz2.rest();
     if needs > list.len() as u64 {
         return Err(InvalidVideo::damaged(format!(
-            "one of its lists claims {samples} entries that are not there"
+            "one of its tables claims {samples} entries that are not there"
         )));
     }
     Ok((samples, SampleSizes::Packed { bits, list }))

@@ -99,9 +99,7 @@ impl<'a> Track<'a> {
     /// Returns the codec in the form of RFC 6381, or why it is refused.
     pub(super) fn codec(&self) -> Result<String, InvalidVideo> {
         let Some(description) = &self.description else {
-            return Err(InvalidVideo::damaged(
-                "it does not say how its pictures are coded",
-            ));
+            return Err(InvalidVideo::damaged("it does not specify its codec"));
         };
         let name = String::from_utf8_lossy(&description.codec).into_owned();
         match &description.codec {

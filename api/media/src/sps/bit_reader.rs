@@ -1,4 +1,4 @@
-//! Reads and writes the numbers of H.264: bit by bit, and escaped so that no unit contains a start code.
+//! Reads and writes H.264 bit streams, with emulation prevention so that no NAL unit contains a start code.
 
 /// Reads bits from the front.
 pub(super) struct BitReader<'a> {

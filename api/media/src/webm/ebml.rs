@@ -42,8 +42,8 @@ impl<'f> Elements<'f> {
         )?;
         let id = self.vint(4, false)?;
         let size = self.vint(8, true)?;
-        let id =
-            u32::try_from(id).map_err(|_| InvalidVideo::damaged("it has a part without a name"))?;
+        let id = u32::try_from(id)
+            .map_err(|_| InvalidVideo::damaged("it has an element without an id"))?;
         Ok(Some((id, (size != u64::MAX).then_some(size))))
     }
 
@@ -90,7 +90,7 @@ impl<'f> Elements<'f> {
 
     /// Returns where the element that was just opened ends.
     pub(super) fn end(&self, size: Option<u64>) -> Result<u64, InvalidVideo> {
-        let size = size.ok_or_else(|| InvalidVideo::damaged("one of its parts has no size"))?;
+        let size = size.ok_or_else(|| InvalidVideo::damaged("one of its elements has no size"))?;
         self.check(size)
     }
 
@@ -132,7 +132,7 @@ impl<'f> Elements<'f> {
 
     fn skip_to(&mut self, end: u64) -> Result<(), InvalidVideo> {
         let bytes = i64::try_from(end - self.at)
-            .map_err(|_| InvalidVideo::damaged("one of its parts has an absurd size"))?;
+            .map_err(|_| InvalidVideo::damaged("one of its elements has an invalid size"))?;
         self.file.seek_relative(bytes)?;
         self.at = end;
         Ok(())
@@ -187,7 +187,7 @@ pub(super) fn parts(mut rest: &[u8]) -> impl Iterator<Item = Result<(u32, &[u8])
         Some(match part {
             Some((id, body, _)) => Ok((id, body)),
             None => Err(InvalidVideo::damaged(
-                "one of its parts is larger than the part around it",
+                "one of its elements is larger than the enclosing element",
             )),
         })
     })

@@ -113,7 +113,7 @@ impl LiveRecording {
                 && recording.is_next(time)
             {
                 InvalidVideo::at_most(
-                    "the number of places to jump to",
+                    "the number of seek points",
                     recording.cues.len() as u64 + 1,
                     CUES_MAX as u64,
                 )?;

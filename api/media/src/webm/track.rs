@@ -1,7 +1,7 @@
-//! Reads a video track: its codec and how players show its pictures.
+//! Reads a video track's codec and presentation.
 //!
-//! Sizes, turns and colours are read as in Chromium (which uses ffmpeg), so that the cover looks like the
-//! player's next picture.
+//! Size, rotation and colours are interpreted as in Chromium (which uses ffmpeg), so that the cover matches the
+//! player's first frame.
 
 use super::ebml::{float, letters, number, parts};
 use crate::InvalidVideo;

@@ -1,6 +1,7 @@
 //! The same shapes, declared for serde. A test checks that the handwritten JSON has the same bytes.
-use model::id::{CommentId, MessageId, UserId};
+use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::time::Timestamp;
+use model::video::BlobRef;
 use proptest::prelude::*;
 use serde::Serialize;
 
@@ -59,14 +60,15 @@ struct MessageShape<'a> {
     create_time: Timestamp,
 }
 
-const KINDS: [&str; 7] = [
-    "video/mp4",
-    "video/quicktime",
-    "video/webm",
-    "video/x-matroska",
-    "image/png",
-    "image/jpeg",
-    "what",
+/// Content types and their extensions.
+const KINDS: [(&str, &str); 7] = [
+    ("video/mp4", "mp4"),
+    ("video/quicktime", "mov"),
+    ("video/webm", "webm"),
+    ("video/x-matroska", "mkv"),
+    ("image/png", "png"),
+    ("image/jpeg", "jpg"),
+    ("what", "bin"),
 ];
 const BASE: &str = "https://host.example:8443/prefix";
 
@@ -90,7 +92,7 @@ fn user(profile: &Profile) -> UserShape<'_> {
 fn blob_url(kind: &str, id: VideoId, blob: &BlobRef) -> String {
     let [a, b, c, d, e, f, ..] = blob.sha256;
     let tag = format!("{a:02x}{b:02x}{c:02x}{d:02x}{e:02x}{f:02x}");
-    let extension = extension(&blob.content_type);
+    let (_, extension) = KINDS.iter().find(|it| it.0 == blob.content_type).unwrap();
     format!("{BASE}/media/{kind}/{id}-{tag}.{extension}")
 }
 
@@ -125,7 +127,7 @@ fn any_profile() -> impl Strategy<Value = Profile> {
 
 fn any_blob() -> impl Strategy<Value = BlobRef> {
     let kind = prop::sample::select(KINDS.as_slice());
-    (any::<[u8; 32]>(), kind).prop_map(|(sha256, kind)| BlobRef {
+    (any::<[u8; 32]>(), kind).prop_map(|(sha256, (kind, _))| BlobRef {
         key: "key".to_owned(),
         bytes: 1,
         sha256,
@@ -157,7 +159,7 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
 
 fn written(item: &impl Shape) -> Vec<u8> {
     let context = RenderContext {
-        urls: Urls(BaseUrl::parse(BASE).unwrap()),
+        base: BaseUrl::parse(BASE).unwrap(),
         zone: TimeZone::UTC,
     };
     let mut json = Json::default();

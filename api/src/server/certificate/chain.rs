@@ -81,7 +81,7 @@ impl<'a> Chain<'a> {
         let parsed = encoded.iter().zip(1..).map(|(encoded, number)| {
             let parsed = X509Certificate::from_der(encoded).map(|(_, parsed)| parsed);
             parsed.map_err(|error| {
-                format!("certificate {number} in it is damaged ({error}): copy the file again")
+                format!("certificate {number} in it is corrupt ({error}): copy the file again")
             })
         });
         let parsed = parsed.collect::<Result<_, _>>()?;
@@ -117,7 +117,7 @@ impl<'a> Chain<'a> {
         if !lost.is_empty() {
             let lost = lost[..lost.len().min(NAMES_SHOWN)].join(", ");
             return Some(format!(
-                "it is not valid for {lost}, unlike the former certificate: install the certificate for this \
+                "it is not valid for {lost}, unlike the previous certificate: install the certificate for this \
                  node's names"
             ));
         }
@@ -130,13 +130,13 @@ impl<'a> Chain<'a> {
         let issuer = top.issuer();
         Some(if is_self_signed(self.leaf()) {
             format!(
-                "it is self-signed, but the former chain led to \"{before}\": install one from that authority"
+                "it is self-signed, but the previous chain led to \"{before}\": install one from that authority"
             )
         } else {
             format!(
-                "its chain ends at \"{issuer}\", which this machine does not trust and which is not the former \
+                "its chain ends at \"{issuer}\", which this machine does not trust and which is not the previous \
                  authority (\"{before}\"): add the missing intermediate certificates (certbot: fullchain.pem), \
-                 or install a certificate from the former authority"
+                 or install a certificate from the previous authority"
             )
         })
     }

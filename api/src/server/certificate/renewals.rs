@@ -1,4 +1,4 @@
-//! Tests of renewals with chains: which are taken, and what operators are told of the others.
+//! Tests which renewed chains are accepted, and the warnings about the others.
 use std::sync::LazyLock;
 
 use rcgen::{
@@ -155,10 +155,10 @@ fn a_renewal_with_a_broken_chain_or_from_another_authority_is_rejected() {
             (under(&no_authority), "may not sign"),
             (under(&constrained), "chain is not valid"),
             (from("Other", "Middle"), "ends at \"CN=Other\""),
-            (from("Private", "Middle"), "not the former authority"),
+            (from("Private", "Middle"), "not the previous authority"),
             (from("Test", "(STAGING) Ersatz"), "staging"),
             ((self_signed.pem(), key.serialize_pem()), "self-signed"),
-            (cut, "not complete"),
+            (cut, "incomplete"),
         ];
         assert_all_rejected(&under(&middle), &cases);
         assert_all_rejected(&issue(&NAMES, &middle, &[&middle, root], SAME), &cases);
@@ -236,5 +236,8 @@ fn a_start_warns_of_defects_and_of_the_first_expiry_in_the_chain() {
         Ok(date_time_ymd(2090, 1, 1).unix_timestamp())
     );
     let warnings = used.warnings_at(ends - 2 * DAY).concat();
-    assert!(warnings.contains("Middle\") ends in 2 days"), "{warnings}");
+    assert!(
+        warnings.contains("Middle\") expires in 2 days"),
+        "{warnings}"
+    );
 }

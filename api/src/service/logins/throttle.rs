@@ -1,10 +1,9 @@
-//! Counts wrong passwords for each name, and decides when the next try may begin: the rule alone, without
-//! clock or network.
+//! The login throttling policy, without clock or network: counts wrong passwords per name, and decides when the
+//! next attempt may begin.
 //!
-//! A try counts as wrong from its beginning, until the password proves right. So a thousand at once get no
-//! further than a thousand one after the other. Ten are free, and each further one doubles the pause before
-//! the next. An address from which the name logged in before has ten of its own, which other addresses cannot
-//! use up.
+//! An attempt counts as failed until its password is verified, so concurrent attempts gain nothing over sequential
+//! ones. The first ten failures cause no delay; each further one doubles it. An address from which the name has
+//! logged in before gets ten attempts of its own, which other addresses cannot consume.
 use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};

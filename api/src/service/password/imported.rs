@@ -1,12 +1,12 @@
-//! Passwords of users that came from GoYin. It stored the MD5 of a password and a salt, the same for all.
+//! Passwords imported from GoYin, which stored the MD5 of the password and a global salt.
 //!
-//! The state has only an argon2id hash of that MD5, and the salts that GoYin may have used:
+//! The state contains only an argon2id hash of that MD5, and the salts that GoYin may have used:
 //!
 //! ```text
 //! goyin:SALT,SALT:$argon2id$v=19$…      the salts in base64
 //! ```
 //!
-//! So a stolen copy is as hard to guess as for other users. After the next login, the user has a normal hash.
+//! A stolen copy is therefore as hard to crack as any other hash. The next login replaces it with a regular hash.
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use md5::{Digest as _, Md5};

@@ -1,4 +1,4 @@
-//! Compares the blobs that videos name with the blobs in the bucket.
+//! Compares the blobs that videos refer to with the blobs in the bucket.
 use futures_util::{StreamExt, TryStreamExt, stream};
 use model::bucket;
 use model::id::VideoId;

@@ -22,8 +22,8 @@ use model::command::Operation;
 use raft::interface::Consistency;
 
 use super::{Error, Sweeper};
-use crate::media::blob_key::{self, BlobKind};
 use crate::seam;
+use crate::upload::blob_key::{self, BlobKind};
 
 impl Sweeper {
     /// Leaves a new mark.

@@ -115,7 +115,7 @@ impl JoinedTrack {
     fn begin(&mut self, scale: u32) -> Result<(), RemuxError> {
         let Ok(first) = u64::try_from(self.table.shown.start) else {
             return Err(RemuxError::Unsupported(
-                "it shows a picture before it decodes any",
+                "it presents a frame before decoding any",
             ));
         };
         let (from, begins) = (self.edit.from, self.table.begins);
@@ -174,7 +174,7 @@ impl SampleCollector<'_> {
         };
         if track.timescale == 0 || self.tracks.insert(id, track).is_some() {
             return Err(RemuxError::Unsupported(
-                "its tracks have no time, or one number",
+                "its tracks have no timescale, or duplicate ids",
             ));
         }
         InvalidVideo::at_most("the number of tracks", self.tracks.len() as u64, TRACKS_MAX)?;

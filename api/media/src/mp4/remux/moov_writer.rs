@@ -73,7 +73,7 @@ impl<'a> MoovWriter<'a> {
                 (b"mvex" | b"free" | b"skip", _) => {}
                 (b"cmov" | b"rmra" | b"pssh", _) => {
                     return Err(RemuxError::Unsupported(
-                        "it is encrypted, or its index is packed",
+                        "it is encrypted, or its index is compressed",
                     ));
                 }
                 (b"mvhd", Some(joined)) => {

@@ -74,7 +74,9 @@ impl SampleTableBuilder {
             // the same.
             let lasts = at.checked_sub(self.last.start).map(u32::try_from);
             let Some(Ok(lasts)) = lasts else {
-                return Err(InvalidVideo::damaged("the time of its fragments leaps"));
+                return Err(InvalidVideo::damaged(
+                    "its fragments' timestamps are discontinuous",
+                ));
             };
             self.durations.push(lasts, budget)?;
         }

@@ -1,0 +1,22 @@
+//! Helpers for building responses.
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use http::HeaderValue;
+use http::header::CONTENT_TYPE;
+
+pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json; charset=utf-8");
+
+/// The approximate number of headers in a response, including those that the middleware adds.
+const HEADERS: usize = 13;
+
+/// Marks a response whose chunks must reach the client immediately. Compression would buffer them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Unbuffered;
+
+/// Returns a 200 response with a JSON body.
+pub(crate) fn json(body: impl Into<Body>) -> Response {
+    let mut response = body.into().into_response();
+    response.headers_mut().reserve(HEADERS);
+    response.headers_mut().insert(CONTENT_TYPE, JSON);
+    response
+}

@@ -1,0 +1,8 @@
+//! Rate limits, concurrency limits and overload protection.
+pub(crate) mod connections;
+pub(crate) mod fair_share;
+pub(crate) mod overload;
+pub(crate) mod queue;
+pub(crate) mod rate_limit;
+pub(crate) mod refusals;
+pub(crate) mod scheduler;

@@ -1,0 +1,72 @@
+//! Validates options, and gives the node access to a running API.
+use crate::http::recent_requests::RecentRequests;
+use crate::limits::refusals::Refusals;
+use crate::options::{InvalidSetting, Options};
+use crate::server::routes;
+use crate::service::app::App;
+use crate::service::health::Health;
+use crate::service::import::Importer;
+
+impl Options {
+    /// Validates the settings.
+    ///
+    /// # Errors
+    /// [`InvalidSetting`] names the first invalid setting.
+    pub fn check(&self) -> Result<(), InvalidSetting> {
+        self.parse(routes::all()).map(drop)
+    }
+}
+
+/// Replaces the options of a running API. Clones belong to the same API.
+#[derive(Clone)]
+pub struct Tuner(pub(crate) App);
+
+impl Tuner {
+    /// Lets all further requests use `options`. What the API made of its first options when it started stays:
+    /// `request_timeout_ms`, `idle_timeout_ms`, `trusted_proxies`, `time_zone`, `public_url`, `password`, the
+    /// readiness checks, and the numbers of parallel uploads and covers.
+    ///
+    /// A new list of sensitive words blocks the thread until it is read.
+    ///
+    /// # Errors
+    /// [`InvalidSetting`] when one is not valid. Then the old ones stay.
+    pub fn set(&self, options: Options) -> Result<(), InvalidSetting> {
+        self.0.set_options(options)
+    }
+
+    /// Returns the health checks of this API.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        self.0.health.clone()
+    }
+
+    /// Returns the count of the requests that limits refused.
+    #[must_use]
+    pub fn refusals(&self) -> Refusals {
+        self.0.refusals.clone()
+    }
+
+    /// Returns the counts of all requests.
+    #[must_use]
+    pub fn recent_requests(&self) -> RecentRequests {
+        self.0.recent_requests.clone()
+    }
+
+    /// Returns what takes over the data of another system.
+    #[must_use]
+    pub fn importer(&self) -> Importer {
+        Importer::new(self.0.clone())
+    }
+
+    /// Measures how long requests wait for a thread, until the API is gone. Without it, no request is refused
+    /// for that.
+    pub fn measure_waits(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.0.waits.measure()
+    }
+
+    /// Probes the bucket every few seconds, until the API is gone. Without it, requests wait for the bucket
+    /// however long it has been down.
+    pub fn watch_bucket(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.0.bucket.clone().run()
+    }
+}

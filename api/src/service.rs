@@ -1,0 +1,22 @@
+//! What the APIs have in common: shared state, authentication, consistent reads, writes and use cases.
+//!
+//! A use case, such as [`user::login`], takes typed arguments and returns model types or an error. It knows
+//! neither parameters nor JSON. Rules that depend on stored state belong in the model, and a handler calls model
+//! queries directly.
+pub(crate) mod admission;
+pub(crate) mod app;
+pub(crate) mod call;
+pub(crate) mod comment;
+pub(crate) mod feed;
+pub(crate) mod health;
+pub(crate) mod idempotency;
+pub mod import;
+pub(crate) mod live_options;
+pub mod logins;
+pub(crate) mod long_poll;
+pub(crate) mod message;
+pub(crate) mod password;
+pub(crate) mod session;
+pub(crate) mod text;
+pub(crate) mod user;
+pub(crate) mod video;

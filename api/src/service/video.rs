@@ -1,0 +1,277 @@
+//! Publishing a video: receives a multipart form, stores the video, and writes the command.
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::extract::Request;
+use bytes::{Bytes, BytesMut};
+use http::{HeaderMap, request};
+use model::command::{Operation, Reply};
+use model::id::UserId;
+use model::video::{self, Publish};
+use raft::interface::Written;
+use tokio::time;
+
+use crate::delivery::outage::RESTART_MAX;
+use crate::http::address::ConnectionInfo;
+use crate::http::body::{compression, declared, describe_body, too_large};
+use crate::http::error::{ApiError, Code};
+use crate::http::multipart::{self, Multipart};
+use crate::http::part::PartHead;
+use crate::http::trace::WriteStatus;
+use crate::limits::fair_share::Share;
+use crate::limits::rate_limit::LimitScope;
+use crate::service::app::App;
+use crate::service::call::Call;
+use crate::service::session::Caller;
+use crate::service::text::check_line;
+use crate::upload::body::{MinimumSpeed, UploadBody, UploadBodyError};
+use crate::upload::video::{ReceivedVideo, StoredVideo, Tee};
+
+const TITLE_CHARACTERS_MAX: usize = 100;
+/// The maximum size of a text field.
+const FIELD_BYTES_MAX: usize = 4 << 10;
+/// The maximum size of a form, excluding its video.
+const FORM_BYTES_MAX: u64 = 1 << 20;
+const REPORT_EVERY: Duration = Duration::from_millis(500);
+
+/// An API's upload form. Its fields may arrive in any order, and unknown fields are ignored.
+pub(crate) trait UploadForm: Send + Sync + 'static {
+    /// The name of the field with the video.
+    const FILE: &'static str;
+    /// The names of the fields that are passed to [`UploadForm::add`].
+    const TEXTS: &'static [&'static str];
+
+    fn call(&self) -> &Call;
+    /// Records a text field. If it is a token, this sets the call's credential.
+    fn add(&mut self, head: PartHead, value: Bytes);
+    fn title(&self) -> Result<&str, ApiError>;
+}
+
+/// Validates a title, and returns it as it is stored.
+pub(crate) fn checked_title(app: &App, title: &str) -> Result<String, ApiError> {
+    let title = title.trim();
+    check_line("title", title, TITLE_CHARACTERS_MAX)?;
+    app.filtered("title", title.to_owned(), |words| words.titles)
+}
+
+/// Publishes the video in `request`. `begin` creates the form from the request's head. After an error, nothing
+/// remains in the bucket unless the outcome is unknown.
+pub(crate) async fn publish<F: UploadForm>(
+    app: &App,
+    request: Request,
+    begin: impl FnOnce(&request::Parts) -> Result<F, ApiError>,
+) -> Result<(F, Written), ApiError> {
+    let (head, body) = request.into_parts();
+    let options = app.options().upload.clone();
+    let bytes_max = options.bytes_max.saturating_add(FORM_BYTES_MAX);
+    let minimum_speed = MinimumSpeed {
+        silence_max: Duration::from_millis(options.stall_ms),
+        bytes_per_second_min: options.bytes_per_second_min,
+    };
+    let drain = app.drain.clone();
+    let body = UploadBody::new(&head.headers, body, bytes_max, minimum_speed, drain);
+    let mut upload = Upload {
+        form: begin(&head)?,
+        caller: None,
+        user_slot: None,
+        video: None,
+    };
+    if declared(&head.headers).is_some_and(|size| size > bytes_max) {
+        return Err(too_large(options.bytes_max));
+    }
+    if !(app.parts.room)() {
+        return Err(Code::DiskLow.into());
+    }
+    let boundary = multipart::boundary(&head.headers)
+        .map_err(|why| ApiError::new(Code::BodyMalformed, why))?
+        .filter(|_| compression(&head.headers).is_none())
+        .ok_or_else(|| not_a_form::<F>(&head.headers))?;
+    upload.authenticate().await?;
+    let bucket_wait = Duration::from_millis(options.bucket_wait_ms);
+    app.bucket.check(bucket_wait.max(RESTART_MAX)).await?;
+    let slot = app.uploads.enter(upload.form.call().origin.client).await?;
+    let received = upload.receive(Multipart::new(body, &boundary));
+    let received = time::timeout(Duration::from_millis(options.timeout_ms), received)
+        .await
+        .unwrap_or_else(|_| Err(Code::TooSlow.into()));
+    if let Err(error) = received {
+        upload.abort().await;
+        return Err(error);
+    }
+    // In a separate task, so that a client that disconnects leaves either a video or nothing.
+    let finished = tokio::spawn(async move {
+        let written = upload.finish().await;
+        drop(slot);
+        written.map(|written| (upload.form, written))
+    });
+    let finished = tokio::select! {
+        biased;
+        finished = finished => finished,
+        never = report_work(app, head.extensions.get()) => match never {},
+    };
+    finished.unwrap_or_else(|error| {
+        tracing::error!(%error, "an upload task was aborted");
+        Err(Code::Internal.into())
+    })
+}
+
+/// Reports progress while a video is stored, so that a shutdown does not close the connection as stalled. Reports
+/// nothing while the bucket hangs.
+async fn report_work(app: &App, connection: Option<&ConnectionInfo>) -> Infallible {
+    loop {
+        time::sleep(REPORT_EVERY).await;
+        if let Some(connection) = connection
+            && app.bucket.silence() < REPORT_EVERY
+        {
+            connection.usage.note_work();
+        }
+    }
+}
+
+/// An upload in progress.
+struct Upload<F> {
+    form: F,
+    caller: Option<Caller>,
+    user_slot: Option<Share<UserId>>,
+    video: Option<ReceivedVideo>,
+}
+
+impl<F: UploadForm> Upload<F> {
+    async fn receive(&mut self, mut multipart: Multipart<UploadBody>) -> Result<(), ApiError> {
+        let bytes_max = self.form.call().app.options().upload.bytes_max;
+        let failed = |error| body_error(error, bytes_max);
+        while let Some(head) = multipart.next_field().await.map_err(failed)? {
+            let name = head.name.as_str();
+            if name == F::FILE && self.video.is_none() {
+                self.video = Some(self.receive_video(&mut multipart).await?);
+            } else if F::TEXTS.contains(&name) {
+                let mut value = BytesMut::new();
+                while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
+                    if value.len() + chunk.len() > FIELD_BYTES_MAX {
+                        let message = format!("{name} is too long");
+                        return Err(ApiError::invalid(Code::TextInvalid, name, message));
+                    }
+                    value.extend_from_slice(&chunk);
+                }
+                self.form.add(head, value.freeze());
+                self.authenticate().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn receive_video(
+        &mut self,
+        multipart: &mut Multipart<UploadBody>,
+    ) -> Result<ReceivedVideo, ApiError> {
+        let Call { app, origin, .. } = self.form.call();
+        let options = app.options().upload.clone();
+        let mut tee = Tee::new(&app.uploads, &options, origin.client, self.caller.is_some())?;
+        let received = async {
+            let failed = |error| body_error(error, options.bytes_max);
+            while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
+                tee.write(chunk).await?;
+            }
+            Ok(())
+        };
+        match received.await {
+            Ok(()) => tee.end().await,
+            Err(error) => {
+                tee.abort().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Verifies the token as soon as it has arrived, so that an invalid one ends the upload early.
+    async fn authenticate(&mut self) -> Result<(), ApiError> {
+        let call = self.form.call();
+        if self.caller.is_none() && !call.credential.is_missing() {
+            let caller = call.authenticate().await?;
+            call.limit_user(LimitScope::UploadPerUser, caller)?;
+            self.user_slot = Some(call.app.uploads.enter_as(caller.user).await?);
+            self.caller = Some(caller);
+        }
+        Ok(())
+    }
+
+    async fn abort(&mut self) {
+        if let Some(video) = self.video.take() {
+            video.abort().await;
+        }
+    }
+
+    async fn finish(&mut self) -> Result<Written, ApiError> {
+        let (caller, title) = match self.check() {
+            Ok(checked) => checked,
+            Err(error) => {
+                self.abort().await;
+                return Err(error);
+            }
+        };
+        let video = self
+            .video
+            .take()
+            .ok_or_else(|| ApiError::missing(F::FILE))?;
+        let call = self.form.call();
+        let stored = video.store(&call.app.uploads, &call.trace).await?;
+        let operation = Operation::Publish(Publish {
+            title,
+            video: stored.video.clone(),
+            cover: stored.cover.clone(),
+        });
+        let written = call.write(Some(caller.token), operation).await;
+        let is_unused = match &written {
+            // If this check fails, the sweeper decides later.
+            Ok(written) => is_repeat(call, written, &stored).await == Ok(true),
+            // After an unknown outcome, a video may refer to the blobs.
+            Err(_) => call.write_status() != WriteStatus::Unknown,
+        };
+        if is_unused {
+            stored.remove(&call.app.uploads).await;
+        }
+        written
+    }
+
+    fn check(&self) -> Result<(Caller, String), ApiError> {
+        let caller = self.caller.ok_or(Code::TokenMissing)?;
+        let title = checked_title(&self.form.call().app, self.form.title()?)?;
+        Ok((caller, title))
+    }
+}
+
+/// Returns whether the reply names an earlier video with the same idempotency key. If so, no video will ever refer
+/// to the blobs that this request stored.
+async fn is_repeat(call: &Call, written: &Written, stored: &StoredVideo) -> Result<bool, ApiError> {
+    let Reply::Published { video, .. } = written.reply else {
+        return Ok(false);
+    };
+    if call.idempotency_key.is_none() {
+        return Ok(false);
+    }
+    let reader = call.read_after(written).await?;
+    let named = video::blobs(&reader.view, video)?;
+    Ok(named.is_some_and(|(video, _)| video.key != stored.video.key))
+}
+
+fn not_a_form<F: UploadForm>(headers: &HeaderMap) -> ApiError {
+    let (body, file, texts) = (describe_body(headers), F::FILE, F::TEXTS.join(" and "));
+    let message = format!(
+        "{body} is not supported: send {file}, {texts} as uncompressed multipart/form-data"
+    );
+    ApiError::invalid(Code::ParameterMissing, file, message)
+}
+
+fn body_error(error: multipart::Error<UploadBodyError>, bytes_max: u64) -> ApiError {
+    match error {
+        multipart::Error::Broken(why) => ApiError::new(Code::BodyMalformed, why),
+        multipart::Error::Stream(UploadBodyError::TooLarge) => too_large(bytes_max),
+        multipart::Error::Stream(UploadBodyError::Stalled | UploadBodyError::Trickled) => {
+            Code::TooSlow.into()
+        }
+        multipart::Error::Stream(UploadBodyError::Cut) => ApiError::new(
+            Code::BodyMalformed,
+            "the upload was interrupted: send it again",
+        ),
+    }
+}
