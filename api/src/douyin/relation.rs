@@ -1,0 +1,112 @@
+//! `/douyin/relation/…`: follows, followers and friends.
+use model::command::Operation;
+use model::error::Fault;
+use model::id::UserId;
+use model::relation::{self, Follow, Unfollow};
+use model::user::{self, Profile};
+use storage::state::SharedView;
+
+use crate::douyin::call::DouyinCall;
+use crate::douyin::list::{self, Listing, Page};
+use crate::http::error::{Code, HandlerResult};
+use crate::http::response::json;
+use crate::seam;
+
+/// `POST /douyin/relation/action/`: 1 follows, 2 unfollows; either may be repeated.
+pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let user = call.params.id("to_user_id", UserId)?;
+    let operation = if call.params.is_first_action()? {
+        Operation::Follow(Follow { user })
+    } else {
+        Operation::Unfollow(Unfollow { user })
+    };
+    call.write_and_respond(caller, operation).await
+}
+
+/// `GET /douyin/relation/follow/list/`: the users that a user follows, latest first.
+pub(crate) async fn following(call: DouyinCall) -> HandlerResult {
+    related(call, Side::Following).await
+}
+
+/// `GET /douyin/relation/follower/list/`: the followers of a user, latest first.
+pub(crate) async fn followers(call: DouyinCall) -> HandlerResult {
+    related(call, Side::Followers).await
+}
+
+async fn related(call: DouyinCall, side: Side) -> HandlerResult {
+    let user = call.params.id("user_id", UserId)?;
+    let reader = call.read().await?;
+    let viewer = reader.viewer();
+    list::respond(&call, reader.view, Related { side, user, viewer }).await
+}
+
+/// `GET /douyin/relation/friend/list/`: mutual follows; the caller's own with the latest messages.
+pub(crate) async fn friends(call: DouyinCall) -> HandlerResult {
+    let user = call.params.id("user_id", UserId)?;
+    let (reader, caller) = call.read_as_caller().await?;
+    let limit = list::limit(&call, call.app.options().friends_max)?;
+    let after = list::cursor(&call)?.map(UserId);
+    if let Some(friend) = after
+        && relation::friendship_place(&reader.view, user, friend)?.is_none()
+    {
+        return Err(list::unknown_cursor());
+    }
+    // All are read to sort them, however few are asked for.
+    let permit = list::permit(&call).await?;
+    let found = seam::run(&call.app.parts.blocking, move || {
+        let found = relation::friends_after(&reader.view, caller.user, user, after, limit);
+        drop(permit);
+        found
+    })
+    .await??;
+    let items = found.ok_or(Code::UserNotFound)?;
+    Ok(json(call.list_body("user_list", &items)))
+}
+
+#[derive(Clone, Copy)]
+enum Side {
+    Following,
+    Followers,
+}
+
+struct Related {
+    side: Side,
+    user: UserId,
+    viewer: Option<UserId>,
+}
+
+impl Listing for Related {
+    type Item = Profile;
+    const NAME: &'static str = "user_list";
+    const MISSING: Code = Code::UserNotFound;
+
+    fn page(&self, view: &SharedView, page: Page) -> Result<Option<Vec<Profile>>, Fault> {
+        let after = page.after.map(UserId);
+        match self.side {
+            Side::Following => relation::following(view, self.viewer, self.user, after, page.limit),
+            Side::Followers => relation::followers(view, self.viewer, self.user, after, page.limit),
+        }
+    }
+
+    fn id(item: &Profile) -> u64 {
+        item.id.0
+    }
+
+    fn size(&self, view: &SharedView) -> Result<u64, Fault> {
+        let user = user::profile(view, None, self.user)?;
+        Ok(user.map_or(0, |user| match self.side {
+            Side::Following => user.follow_count,
+            Side::Followers => user.follower_count,
+        }))
+    }
+
+    fn has_position(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {
+        let other = UserId(element);
+        let place = match self.side {
+            Side::Following => relation::place(view, self.user, other)?,
+            Side::Followers => relation::place(view, other, self.user)?,
+        };
+        Ok(place.is_some())
+    }
+}

@@ -1,0 +1,171 @@
+//! Directs clients to their nearest node: `GET /edge/nearest`, the `X-Yin-Nearest` header, and optional redirects.
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use axum::extract::{Request, State};
+use axum::response::{IntoResponse, Response};
+use http::header::{CACHE_CONTROL, LOCATION};
+use http::{HeaderValue, Method, StatusCode};
+use model::id::NodeId;
+use serde::Serialize;
+
+use crate::douyin::call::respond;
+use crate::douyin::params::Params;
+use crate::edge::ClientLocation;
+use crate::edge::estimate::{Estimate, EstimateSource};
+use crate::edge::nodes::{Availability, ServingNode};
+use crate::http::address::Origin;
+use crate::http::base_url::BaseUrl;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::http::route::Route;
+use crate::service::app::App;
+use crate::service::call::Call;
+
+/// How many nodes are named, unless the client asks for another number.
+const LIMIT: u64 = 3;
+/// Round trips that differ by less are the same, so a client need not move for them.
+const SAME: Duration = Duration::from_millis(2);
+/// This word in the query marks a client that was redirected, so that it is not sent any further.
+const REDIRECTED: &str = "redirected";
+
+#[derive(Serialize)]
+struct NearestNodes<'a> {
+    nodes: Vec<NearestNode<'a>>,
+}
+
+/// One node in the answer.
+#[derive(Serialize)]
+struct NearestNode<'a> {
+    node: NodeId,
+    url: &'a str,
+    zone: &'a str,
+    /// `None` if nothing is known.
+    round_trip_ms: Option<f64>,
+    source: Option<EstimateSource>,
+    lag_entries: u64,
+    load: u32,
+}
+
+/// `GET /edge/nearest`
+pub(crate) async fn nearest(State(app): State<App>, request: Request) -> HandlerResult {
+    let (head, _) = request.into_parts();
+    let mut call = Call::of_head(&app, &head)?;
+    call.take_slot()?;
+    let limit = match Params::of_query(head.uri.query()).number("limit")? {
+        Some(0) => {
+            let why = "limit must be at least 1";
+            return Err(ApiError::new(Code::NumberInvalid, why));
+        }
+        limit => usize::try_from(limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX),
+    };
+    let (edge, me) = (&app.parts.edge, app.parts.node);
+    let place = ClientLocation::of(&head.extensions, &call.origin);
+    let estimates = edge.estimates(me, place);
+    let nodes = edge.nodes();
+    let own = BaseUrl::of_request(&head.uri, &head.headers, &call.origin);
+    let own = own.unwrap_or_else(BaseUrl::localhost);
+    let sources = nodes.usable_sources(own.as_str());
+    let is_usable = |found: &ServingNode<'_>| sources.contains(&found.node.url_source);
+    let serving = nodes.serving(app.options().ready_lag_entries_max);
+    // A client that cannot use the address of this node learns that it is right where it is.
+    let usable = serving.filter(|found| is_usable(found) || found.id == me);
+    let mut ranked: Vec<(ServingNode<'_>, Option<Estimate>)> = usable
+        .map(|found| (found, estimates.get(&found.id).copied()))
+        .collect();
+    ranked.sort_by_key(|(found, estimate)| rank(*found, *estimate, me));
+    let named = ranked.into_iter().map(|(found, estimate)| NearestNode {
+        node: found.id,
+        url: if is_usable(&found) {
+            &found.node.url
+        } else {
+            own.as_str()
+        },
+        zone: &found.node.zone,
+        round_trip_ms: estimate.map(|estimate| millis(estimate.probable)),
+        source: estimate.map(|estimate| estimate.source),
+        lag_entries: found.lag,
+        load: found.node.load,
+    });
+    // Several nodes can share an address, for example that of their zone.
+    let mut urls = BTreeSet::new();
+    let named = named.filter(|node| urls.insert(node.url)).take(limit);
+    respond(&NearestNodes {
+        nodes: named.collect(),
+    })
+}
+
+/// Returns a key to sort by: nearest nodes first, of equally near ones this node, then the one with the
+/// fewest requests.
+fn rank(
+    found: ServingNode<'_>,
+    estimate: Option<Estimate>,
+    me: NodeId,
+) -> (u128, bool, u32, NodeId) {
+    let steps = estimate.map(|estimate| estimate.probable.as_micros() / SAME.as_micros());
+    let distance = steps.unwrap_or(u128::MAX);
+    (distance, found.id != me, found.node.load, found.id)
+}
+
+/// One digit behind the point is more than the estimate is worth.
+fn millis(time: Duration) -> f64 {
+    (time.as_secs_f64() * 10_000.0).round() / 10.0
+}
+
+/// Returns the address of a clearly nearer node for the client of a request.
+pub(crate) fn nearer_node(
+    app: &App,
+    request: &Request,
+    origin: &Origin,
+    route: Option<&Route>,
+) -> Option<HeaderValue> {
+    // All that a request costs while the nodes are in one place.
+    if !app.parts.edge.is_spread() {
+        return None;
+    }
+    let may_redirect = app.options().redirect_to_nearest;
+    if !route.is_some_and(|route| route.is_endpoint() || may_redirect && route.can_redirect()) {
+        return None;
+    }
+    let place = ClientLocation::of(request.extensions(), origin);
+    let lag_max = app.options().ready_lag_entries_max;
+    let own = || BaseUrl::of_request(request.uri(), request.headers(), origin);
+    let edge = &app.parts.edge;
+    let node = edge.nearer_node(app.parts.node, place, lag_max, own)?;
+    let (own, nodes) = (own()?, edge.nodes());
+    let node = nodes.nodes.get(&node)?;
+    // Since it was chosen, the node may have gone, or the client may have come at another address.
+    let is_usable = node.availability == Availability::Serving
+        && nodes
+            .usable_sources(own.as_str())
+            .contains(&node.url_source);
+    if !is_usable || own.as_str() == node.url {
+        return None;
+    }
+    metrics::counter!("yin_edge_hints_total").increment(1);
+    HeaderValue::try_from(&node.url).ok()
+}
+
+/// Returns the answer that sends a client to a nearer node, if the operator wants that, and the request is
+/// for the first page, a video or a cover. All else stays here: many apps do not repeat a POST elsewhere.
+pub(crate) fn redirect(
+    app: &App,
+    request: &Request,
+    route: Option<&Route>,
+    nearest: &HeaderValue,
+) -> Option<Response> {
+    let can_redirect = app.options().redirect_to_nearest && route.is_some_and(Route::can_redirect);
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    let query = request.uri().query().unwrap_or_default();
+    if !can_redirect || !is_read || query.split('&').any(|part| part == REDIRECTED) {
+        return None;
+    }
+    let nearest = nearest.to_str().ok()?;
+    let path = request.uri().path();
+    let divider = if query.is_empty() { "" } else { "&" };
+    let target = format!("{nearest}{path}?{query}{divider}{REDIRECTED}");
+    let headers = [
+        (LOCATION, HeaderValue::try_from(target).ok()?),
+        (CACHE_CONTROL, HeaderValue::from_static("no-store")),
+    ];
+    Some((StatusCode::TEMPORARY_REDIRECT, headers).into_response())
+}
