@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use transport::network::PeerId;
 
 use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
+use crate::backup::create::{BackupOrder, BackupProgress};
 use crate::backup::listing::{self, ListedBackup};
-use crate::backup::make::{BackupOrder, BackupProgress};
 use crate::backup::peer;
 use crate::backup::retention::Retention;
 use crate::config::backup_location::BackupLocation;
@@ -29,25 +29,25 @@ pub(crate) struct BackupRequest {
 /// Starts a backup, and returns its number.
 pub(crate) async fn make(
     ReadyNode(admin): ReadyNode,
-    Json(asked): Json<BackupRequest>,
+    Json(request): Json<BackupRequest>,
 ) -> Result<Json<u64>, Response> {
-    let refuse = |why: String| failure(StatusCode::CONFLICT, why);
+    let reject = |why: String| failure(StatusCode::CONFLICT, why);
     let mut options = admin.settings.used().backup.clone();
-    options.to = asked.to.or(options.to);
-    let Some(to) = options.location().map_err(refuse)? else {
+    options.to = request.to.or(options.to);
+    let Some(to) = options.location().map_err(reject)? else {
         let why = "specify a location with --to, or set one for the cluster: `yin config set backup.to LOCATION`";
-        return Err(refuse(why.to_owned()));
+        return Err(reject(why.to_owned()));
     };
     let order = BackupOrder {
         to,
         is_scheduled: false,
-        is_claim: asked.is_claim,
-        retention: asked.keep.map(Retention::Latest),
-        with_blobs: asked.with_blobs || options.with_blobs,
+        is_claim: request.is_claim,
+        retention: request.keep.map(Retention::Latest),
+        with_blobs: request.with_blobs || options.with_blobs,
         mib_per_s: options.mib_per_s,
     };
     let number = admin.backups.order(order);
-    let number = number.map_err(|error| refuse(format!("{error:#}")))?;
+    let number = number.map_err(|error| reject(format!("{error:#}")))?;
     Ok(Json(number))
 }
 
@@ -58,11 +58,11 @@ pub(crate) async fn progress(ReadyNode(admin): ReadyNode) -> Json<BackupProgress
 
 /// Lists the backups in the cluster's backup location.
 pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<Vec<ListedBackup>>, Response> {
-    let refuse = |why: String| failure(StatusCode::CONFLICT, why);
+    let reject = |why: String| failure(StatusCode::CONFLICT, why);
     let options = admin.settings.used().backup.clone();
-    let Some(location) = options.location().map_err(refuse)? else {
+    let Some(location) = options.location().map_err(reject)? else {
         let why = "this cluster has no backup location: specify one with --from";
-        return Err(refuse(why.to_owned()));
+        return Err(reject(why.to_owned()));
     };
     let listed = async { listing::of_location(&admin.backups.access.open(&location)?).await };
     let listed: anyhow::Result<_> = listed.await;

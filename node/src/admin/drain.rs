@@ -23,7 +23,7 @@ pub(crate) struct Departure {
     /// How long load balancers have to react.
     pub(crate) wait: Duration,
     /// The node retires itself after its last request.
-    pub(crate) is_for_good: bool,
+    pub(crate) is_permanent: bool,
 }
 
 /// These are query parameters, so that the body stays compatible with older builds.
@@ -58,7 +58,7 @@ pub(crate) async fn begin(
     }
     admin.leave.send_replace(Some(Departure {
         wait: Duration::from_secs(wait_s),
-        is_for_good: retire,
+        is_permanent: retire,
     }));
     Ok(Json(()))
 }
@@ -87,7 +87,7 @@ fn check(members: &Availability, me: NodeId, retire: bool) -> Result<(), String>
 /// Retires this node if the `departure` is permanent. Call it after the last client request.
 pub(crate) async fn finish(departure: Option<Departure>, replica: &Replica, me: NodeId) {
     // It may have become a voter in the meantime.
-    if !departure.is_some_and(|it| it.is_for_good) || replica.status().voters.contains(&me) {
+    if !departure.is_some_and(|it| it.is_permanent) || replica.status().voters.contains(&me) {
         return;
     }
     match server::write(replica, Operation::RetireNode(RetireNode { node: me })).await {

@@ -19,16 +19,16 @@ pub(crate) async fn readyz(
     match state.serving() {
         Some(health) => {
             let readiness = health.check_for(asked).await;
-            answer(readiness.ready, readiness)
+            respond(readiness.ready, readiness)
         }
-        None => answer(
+        None => respond(
             false,
             json!({ "ready": false, "reasons": [state.startup_progress()] }),
         ),
     }
 }
 
-fn answer(is_ready: bool, body: impl Serialize) -> Response {
+fn respond(is_ready: bool, body: impl Serialize) -> Response {
     let status = if is_ready {
         StatusCode::OK
     } else {

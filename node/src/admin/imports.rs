@@ -37,7 +37,7 @@ pub(crate) struct DigestsRequest {
 
 /// The result of uploading a video file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum VideoAnswer {
+pub(crate) enum VideoResponse {
     Stored { video: BlobRef, cover: BlobRef },
     Refused(String),
 }
@@ -85,7 +85,10 @@ async fn digests(
     hashes.map(Json).map_err(unavailable)
 }
 
-async fn video(State(state): State<AdminState>, body: Body) -> Result<Json<VideoAnswer>, Response> {
+async fn video(
+    State(state): State<AdminState>,
+    body: Body,
+) -> Result<Json<VideoResponse>, Response> {
     let importer = importer(&state).map_err(unavailable)?;
     let mut file = body.into_data_stream();
     let stored = importer.store_video(&mut file).await;
@@ -94,8 +97,8 @@ async fn video(State(state): State<AdminState>, body: Body) -> Result<Json<Video
         while let Some(Ok(_)) = file.next().await {}
     }
     match stored {
-        Ok((video, cover)) => Ok(Json(VideoAnswer::Stored { video, cover })),
-        Err(ImportError::Refused(why)) => Ok(Json(VideoAnswer::Refused(why))),
+        Ok((video, cover)) => Ok(Json(VideoResponse::Stored { video, cover })),
+        Err(ImportError::Refused(why)) => Ok(Json(VideoResponse::Refused(why))),
         Err(ImportError::Unavailable(why)) => Err(unavailable(why)),
     }
 }

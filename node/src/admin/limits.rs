@@ -27,9 +27,9 @@ pub(crate) async fn show(
 /// Tightens or resets this node's limits. Returns the limits now in effect.
 pub(crate) async fn tighten(
     ReadyNode(admin): ReadyNode,
-    Json(asked): Json<OwnLimits>,
+    Json(request): Json<OwnLimits>,
 ) -> Result<Json<OwnLimits>, Response> {
-    let limits = cluster_options::check_own_limits(asked);
+    let limits = cluster_options::check_own_limits(request);
     let limits = limits.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
     let limited = admin.settings.limit_this_node(&limits).await;
     limited.map_err(|error| unavailable(format!("{error:#}")))?;

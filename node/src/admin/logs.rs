@@ -43,11 +43,11 @@ pub(crate) struct LogHandler {
 impl Handler for LogHandler {
     fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
-            let refuse = |error: serde_json::Error| HandlerError(error.to_string());
-            let query = serde_json::from_slice(&body).map_err(refuse)?;
+            let reject = |error: serde_json::Error| HandlerError(error.to_string());
+            let query = serde_json::from_slice(&body).map_err(reject)?;
             let page = read(self.folder.clone(), query).await;
             let page = serde_json::to_vec(&page.map_err(HandlerError)?);
-            Ok(page.map_err(refuse)?.into())
+            Ok(page.map_err(reject)?.into())
         })
     }
 }
@@ -102,8 +102,8 @@ pub(crate) async fn set_level(
     {
         filter = admin.settings.used().log_filter.clone().unwrap_or_default();
     }
-    let refuse = |error: anyhow::Error| failure(StatusCode::BAD_REQUEST, format!("{error:#}"));
-    telemetry::set_filter(&filter).map_err(refuse)?;
+    let reject = |error: anyhow::Error| failure(StatusCode::BAD_REQUEST, format!("{error:#}"));
+    telemetry::set_filter(&filter).map_err(reject)?;
     Ok(Json(telemetry::filter_in_use()))
 }
 
@@ -119,11 +119,11 @@ async fn ask(
         return Err("it is down; run `yin logs` on its machine".to_owned());
     }
     let body = serde_json::to_vec(&query).map_err(|error| error.to_string())?;
-    let answer = admin
+    let response = admin
         .network
         .request(member.peer, LOGS, body.into(), 2 * WITHIN);
-    let answer = answer.await.map_err(|error| error.to_string())?;
-    serde_json::from_slice(&answer).map_err(|error| error.to_string())
+    let response = response.await.map_err(|error| error.to_string())?;
+    serde_json::from_slice(&response).map_err(|error| error.to_string())
 }
 
 /// Reads a page from this disk.

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_that_can_be_guessed_is_refused() {
+    fn a_token_that_can_be_guessed_is_rejected() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for (text, is_one) in [
             ("", false),

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_stop_all_writes_is_refused() {
+    fn what_would_stop_all_writes_is_rejected() {
         let dead = without(standing(&[1, 2, 3], &[], &[1, 2]), NodeId(2)).unwrap_err();
         assert!(dead.contains("restart node 3"), "{dead}");
         let last = without(standing(&[1], &[], &[1]), NodeId(1)).unwrap_err();

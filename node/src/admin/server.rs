@@ -88,7 +88,7 @@ impl AdminContext {
         bucket.chain([self.replica.breaker()])
     }
 
-    /// Writes an operator's command to the log. The error response gives the reason of a refusal.
+    /// Writes an operator's command to the log. The error response gives the reason for a rejection.
     pub(crate) async fn propose(&self, operation: Operation) -> Result<(), Response> {
         self.write(operation).await.map(drop)
     }
@@ -105,7 +105,7 @@ impl AdminContext {
 /// Writes an operator's command to the log, and returns its reply.
 ///
 /// # Errors
-/// When the cluster does not answer in time.
+/// When the cluster does not respond in time.
 pub(crate) async fn write(replica: &Replica, operation: Operation) -> anyhow::Result<Reply> {
     Ok(replica.propose(operation, WITHIN).await?)
 }
@@ -150,7 +150,7 @@ async fn end_with_node(
         tokio::time::sleep(GRACE).await;
     };
     tokio::select! {
-        answer = next.run(request) => answer,
+        response = next.run(request) => response,
         () = over => unavailable("this node is stopping"),
     }
 }

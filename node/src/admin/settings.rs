@@ -260,7 +260,7 @@ pub(crate) async fn change(
         settings = names.join(" "),
         "cluster settings were changed"
     );
-    spread(&state, &admin, Some(changes)).await
+    rollout(&state, &admin, Some(changes)).await
 }
 
 /// Validates the requested edits. A value for all nodes removes the setting's canary values.
@@ -323,11 +323,11 @@ pub(crate) async fn status(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
 ) -> Result<Json<RolloutResponse>, Response> {
-    spread(&state, &admin, None).await
+    rollout(&state, &admin, None).await
 }
 
 /// Queries which revision each member uses, allowing a few seconds for the latest one to take effect.
-async fn spread(
+async fn rollout(
     state: &AdminState,
     admin: &AdminContext,
     changes: Option<Differences>,
@@ -338,24 +338,26 @@ async fn spread(
     let nodes = admin.replica.status().addresses.into_keys();
     let (alive, silent): (Vec<NodeId>, Vec<NodeId>) =
         nodes.partition(|node| admin.is_alive(*node, &members));
-    let answers = admin.settings.used_by(alive, revision).await;
-    let answers = answers.into_iter().map(|(node, answer)| match answer {
-        Ok(UsedSettings {
-            revision: used,
-            problems,
-        }) => NodeSettingsInfo {
-            node: node.0,
-            is_current: used >= Some(revision),
-            revision: used,
-            problems,
-            error: None,
-        },
-        Err(error) => without_answer(node, format!("{error:#}")),
-    });
+    let responses = admin.settings.used_by(alive, revision).await;
+    let responses = responses
+        .into_iter()
+        .map(|(node, response)| match response {
+            Ok(UsedSettings {
+                revision: used,
+                problems,
+            }) => NodeSettingsInfo {
+                node: node.0,
+                is_current: used >= Some(revision),
+                revision: used,
+                problems,
+                error: None,
+            },
+            Err(error) => without_response(node, format!("{error:#}")),
+        });
     let why = "it is down, and receives the settings when it returns";
     let silent = silent.into_iter();
-    let silent = silent.map(|node| without_answer(node, why.to_owned()));
-    let mut nodes: Vec<NodeSettingsInfo> = answers.chain(silent).collect();
+    let silent = silent.map(|node| without_response(node, why.to_owned()));
+    let mut nodes: Vec<NodeSettingsInfo> = responses.chain(silent).collect();
     nodes.sort_by_key(|shape| shape.node);
     let warnings = if_readable(setting_warnings::warnings(state, admin)).await;
     Ok(Json(RolloutResponse {
@@ -366,7 +368,7 @@ async fn spread(
     }))
 }
 
-fn without_answer(node: NodeId, error: String) -> NodeSettingsInfo {
+fn without_response(node: NodeId, error: String) -> NodeSettingsInfo {
     NodeSettingsInfo {
         node: node.0,
         is_current: false,

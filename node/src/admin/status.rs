@@ -183,7 +183,7 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     warnings.extend(
         refused.map(|what| format!("this node's disk has read errors: {what}. Check `sudo dmesg`")),
     );
-    warnings.extend(warnings_of_damage(admin));
+    warnings.extend(warnings_of_corruption(admin));
     warnings.extend(blobs::warnings(admin));
     warnings.extend(super::jobs::warnings(&admin.jobs.statuses()));
     warnings.extend(admin.https.iter().flat_map(api::Https::warnings));
@@ -191,7 +191,7 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
 }
 
 /// Warns about corrupt data that was set aside. It uses disk space until an operator deletes it.
-fn warnings_of_damage(admin: &AdminContext) -> Vec<String> {
+fn warnings_of_corruption(admin: &AdminContext) -> Vec<String> {
     match admin.directory.kept_damage() {
         Ok(kept) => kept
             .iter()

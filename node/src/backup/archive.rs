@@ -15,10 +15,10 @@ use storage::log::LogStore as _;
 
 use crate::backup::catalog::LOG;
 use crate::backup::ownership::OwnedLocation;
-use crate::backup::pace::Pace;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupStore;
 use crate::backup::stored_file::Checksum;
+use crate::backup::throttle::Throttle;
 
 /// A segment has about this many bytes at most, unless a single entry is longer.
 const SEGMENT_BYTES: usize = 8 << 20;
@@ -122,7 +122,7 @@ pub(crate) async fn extend(
     source: &BackupSource,
     owned: &mut OwnedLocation,
     last: u64,
-    pace: &Pace,
+    throttle: &Throttle,
 ) -> Result<()> {
     // After an upgrade, the legacy segments continue up to the first backup that has a timeline.
     let legacy = Timeline {
@@ -136,7 +136,7 @@ pub(crate) async fn extend(
     }
     for (timeline, last) in ranges {
         if let Some(first) = first_missing(source, owned, &timeline)? {
-            copy(source, owned, timeline.id, first..last, pace).await?;
+            copy(source, owned, timeline.id, first..last, throttle).await?;
         }
     }
     Ok(())
@@ -148,7 +148,7 @@ async fn copy(
     owned: &mut OwnedLocation,
     timeline: TimelineId,
     range: Range<u64>,
-    pace: &Pace,
+    throttle: &Throttle,
 ) -> Result<()> {
     let (mut first, last) = (range.start, range.end);
     while first < last {
@@ -165,7 +165,7 @@ async fn copy(
             break;
         };
         source.check_room(&owned.store, bytes.len() as u64)?;
-        pace.pass(bytes.len()).await;
+        throttle.pass(bytes.len()).await;
         owned.store.write_whole(&segment.path(), bytes).await?;
         first = segment.last;
         owned.catalog.segments.push(segment);

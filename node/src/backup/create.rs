@@ -20,11 +20,11 @@ use tokio::sync::watch;
 use crate::backup::catalog::{BACKUPS, BEGUN, BackupName};
 use crate::backup::manifest::{self, BackupManifest};
 use crate::backup::ownership::{self, OwnedLocation};
-use crate::backup::pace::Pace;
 use crate::backup::retention::{self, Retention};
 use crate::backup::source::BackupSource;
 use crate::backup::store::{self, BackupStore};
 use crate::backup::stored_file::{Checksum, FILES, FileStream, StoredFile};
+use crate::backup::throttle::Throttle;
 use crate::backup::{archive, videos};
 use crate::config::backup_location::BackupLocation;
 use crate::random;
@@ -70,10 +70,10 @@ pub(crate) struct BackupProgress {
 }
 
 /// One backup that is being made.
-struct Making<'a> {
+struct BackupWriter<'a> {
     source: &'a BackupSource,
     store: BackupStore,
-    pace: Pace,
+    throttle: Throttle,
     progress: &'a watch::Sender<BackupProgress>,
     /// The names of the files that the store has.
     known: BTreeSet<String>,
@@ -150,18 +150,18 @@ pub(crate) async fn make(
     let state_bytes: u64 = files.iter().map(|(_, bytes)| bytes).sum();
     let blob_bytes: u64 = blobs.iter().flatten().map(|blob| blob.bytes).sum();
     progress.send_modify(|it| it.all_bytes = state_bytes + blob_bytes);
-    let mut making = Making {
+    let mut writer = BackupWriter {
         source,
         known: owned.store.folder(FILES).names().await?,
         store: owned.store,
-        pace: Pace::new(order.mib_per_s),
+        throttle: Throttle::new(order.mib_per_s),
         progress,
     };
     if let Some(blobs) = blobs {
-        manifest.blob_lists = Some(making.copy_blobs(&blobs).await?);
+        manifest.blob_lists = Some(writer.copy_blobs(&blobs).await?);
     }
-    manifest.files = making.copy_state(&copy, files).await?;
-    making.finish(order, &name, &manifest).await?;
+    manifest.files = writer.copy_state(&copy, files).await?;
+    writer.finish(order, &name, &manifest).await?;
     Ok(name)
 }
 
@@ -240,7 +240,7 @@ async fn checkpoint(
     Ok((manifest, blobs))
 }
 
-impl Making<'_> {
+impl BackupWriter<'_> {
     /// Writes the manifest, if this cluster still owns the location and all files are still there.
     async fn finish(
         &self,
@@ -268,7 +268,7 @@ impl Making<'_> {
             store.discard(&format!("{BEGUN}/{begun}")).await;
         }
 
-        let archived = archive::extend(source, &mut owned, name.index, &self.pace).await;
+        let archived = archive::extend(source, &mut owned, name.index, &self.throttle).await;
         self.warn(
             "point-in-time recovery is not possible between the previous backup and this one",
             archived.err(),
@@ -314,7 +314,7 @@ impl Making<'_> {
         let mut stored = Vec::new();
         for (path, bytes) in files {
             let local = copy.join(&path);
-            let file = StoredFile::measure(&path, open(&local).await?, &self.pace).await?;
+            let file = StoredFile::measure(&path, open(&local).await?, &self.throttle).await?;
             if !self.has(&file).await {
                 let copied = self.copy(&file, open(&local).await?).await?;
                 ensure!(
@@ -331,7 +331,7 @@ impl Making<'_> {
     /// Returns whether an earlier backup has the same file intact. A corrupt one would spoil all later backups,
     /// so it is copied again.
     async fn has(&self, file: &StoredFile) -> bool {
-        self.known.contains(&file.sha256) && self.store.check(file, &self.pace).await.is_ok()
+        self.known.contains(&file.sha256) && self.store.check(file, &self.throttle).await.is_ok()
     }
 
     /// Copies `chunks` under the name of `file`, and reads them back. Returns what was copied: if it is
@@ -339,7 +339,7 @@ impl Making<'_> {
     async fn copy(&mut self, file: &StoredFile, chunks: FileStream) -> Result<StoredFile> {
         self.source.check_room(&self.store, file.bytes)?;
         let mut sum = Checksum::default();
-        let chunks = self.pace.slow(chunks);
+        let chunks = self.throttle.slow(chunks);
         let chunks = chunks.inspect_ok(|chunk| sum.update(chunk));
         let name = file.name();
         self.store.write(&name, chunks.boxed()).await?;
@@ -348,7 +348,7 @@ impl Making<'_> {
             self.store.discard(&name).await;
             return Ok(copied);
         }
-        if let Err(error) = self.store.check(file, &self.pace).await {
+        if let Err(error) = self.store.check(file, &self.throttle).await {
             self.store.discard(&name).await;
             return Err(error.context("reading a file back"));
         }

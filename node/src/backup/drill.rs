@@ -9,7 +9,7 @@ use serde::Deserialize;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
-use crate::backup::founder::Restored;
+use crate::backup::new_cluster::Restored;
 use crate::backup::plan::Selection;
 use crate::backup::restore::{self, RestoreOrder, RestoreSource, Videos};
 use crate::backup::source::BackupSource;
@@ -64,7 +64,7 @@ impl Drop for DrillFolder {
 /// started it is gone, even if that was killed.
 ///
 /// # Errors
-/// When the system refuses a thread.
+/// When a thread cannot be started.
 pub(crate) fn is_drilled() -> std::io::Result<bool> {
     if std::env::var_os(DRILL).is_none() {
         return Ok(false);
@@ -83,7 +83,7 @@ pub(crate) fn is_drilled() -> std::io::Result<bool> {
 /// Removes what a drill left behind whose node was killed.
 ///
 /// # Errors
-/// When the disk refuses.
+/// When the files cannot be deleted.
 pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
     remove(&data.join(SCHEDULED))
 }

@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use transport::memory::{Hub, address_of};
 use transport::network::PeerId;
 
-use crate::backup::make::{self, BackupOrder};
+use crate::backup::create::{self, BackupOrder};
 use crate::backup::ownership::NotOwner;
 use crate::backup::plan::Selection;
 use crate::backup::restore::{self, RestoreOrder, RestoreSource, Videos};
@@ -230,7 +230,7 @@ impl World {
             .due(&source.read().await.unwrap().0.view, &options)
             .unwrap();
         if let Some(order) = due {
-            make::make(&source, &order, &watch::Sender::default())
+            create::make(&source, &order, &watch::Sender::default())
                 .await
                 .unwrap();
         }
@@ -247,7 +247,7 @@ impl World {
             mib_per_s: 1_000,
         };
         let progress = watch::Sender::default();
-        let result = make::make(&source, &order, &progress).await;
+        let result = create::make(&source, &order, &progress).await;
         assert_eq!(progress.borrow().warnings, [""; 0]);
         assert!(result.is_ok() || !is_claim, "{result:?}");
         self.note(site, result, is_claim);

@@ -18,8 +18,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use transport::network::PeerId;
 
+use crate::backup::create::{self, BackupOrder, BackupProgress};
 use crate::backup::health::BackupHealth;
-use crate::backup::make::{self, BackupOrder, BackupProgress};
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupAccess;
 use crate::backup::tasks::{self, Depth, Survey};
@@ -201,7 +201,7 @@ impl Backups {
         }
         let data = job.source.directory.path();
         if let Err(error) =
-            make::remove_leftovers(data).and_then(|()| drill::remove_leftovers(data))
+            create::remove_leftovers(data).and_then(|()| drill::remove_leftovers(data))
         {
             tracing::warn!(
                 error = format!("{error:#}"),
@@ -338,7 +338,7 @@ impl Backups {
         progress: &watch::Sender<BackupProgress>,
     ) -> bool {
         let (source, options) = (&job.source, job.options());
-        let made = make::make(source, order, progress).await;
+        let made = create::make(source, order, progress).await;
         let made = made.map_err(|error| failed("the backup failed", &error));
         if let Ok(name) = &made {
             tracing::info!(%name, location = %order.to, "a backup is complete");

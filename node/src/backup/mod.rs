@@ -2,25 +2,24 @@
 //!
 //! - Storage: `store` reads and writes the files in a backup location, `encryption` encrypts them, and `catalog`
 //!   describes the layout.
-//! - Writing: `ownership` decides whether this cluster may write; then `make` takes a backup, `archive` copies the
+//! - Writing: `ownership` decides whether this cluster may write; then `create` takes a backup, `archive` copies the
 //!   log, and `retention` deletes. `tasks` combines them and records the results, `job` schedules the tasks inside
 //!   a node, and `health` reports the results.
-//! - Reading: `plan` chooses a backup and log segments, `founder` builds a new cluster from them, and `restore`
+//! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
 //!   combines the two. `drill` is a test restore.
 pub(crate) mod archive;
 pub(crate) mod catalog;
+pub(crate) mod create;
 pub(crate) mod drill;
 pub(crate) mod encryption;
-pub(crate) mod founder;
 pub(crate) mod health;
 #[cfg(test)]
 mod history_test;
 pub(crate) mod job;
 pub(crate) mod listing;
-pub(crate) mod make;
 pub(crate) mod manifest;
+pub(crate) mod new_cluster;
 pub(crate) mod ownership;
-mod pace;
 pub(crate) mod peer;
 pub(crate) mod plan;
 pub(crate) mod restore;
@@ -29,4 +28,5 @@ pub(crate) mod source;
 pub(crate) mod store;
 mod stored_file;
 mod tasks;
+mod throttle;
 mod videos;

@@ -34,7 +34,7 @@ use crate::random;
 const UNFINISHED: &str = "restoring";
 /// The working copy of a stopped node that is restored.
 pub(crate) const SOURCE: &str = "source";
-/// So many bytes of a log are read at once.
+/// The size of one read from a log.
 const READ_BYTES: usize = 8 << 20;
 /// The new log is empty, so its first file need not be large.
 const SEGMENT_BYTES: u64 = 8 << 20;
@@ -143,7 +143,7 @@ impl NewDirectory {
     /// copied.
     ///
     /// # Errors
-    /// When the copy is damaged, is newer than `target`, the log ends before that entry, or the disk fails.
+    /// When the copy is corrupt, is newer than `target`, the log ends before that entry, or the disk fails.
     pub(crate) async fn replay(
         &self,
         owner: DirectoryOwner,
@@ -183,7 +183,7 @@ impl NewDirectory {
     /// `latest_number`, the highest one in the backup location.
     ///
     /// # Errors
-    /// When the copy is damaged, or the disk fails.
+    /// When the copy is corrupt, or the disk fails.
     pub(crate) async fn found(
         &self,
         replayed: Replayed,

@@ -12,8 +12,8 @@ use crate::backup::archive::{Segment, digest};
 use crate::backup::catalog::{BackupName, Catalog, History, Moment};
 use crate::backup::listing;
 use crate::backup::manifest::{BackupManifest, calendar_time};
-use crate::backup::pace::Pace;
 use crate::backup::store::BackupStore;
+use crate::backup::throttle::Throttle;
 
 /// What to restore from a location. The default is the latest restorable moment of the only cluster.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,11 @@ pub(crate) struct Chain {
 ///
 /// # Errors
 /// When the selection is ambiguous, the key is wrong, or no intact backup matches.
-pub(crate) async fn plan(root: &BackupStore, selection: &Selection, pace: &Pace) -> Result<Plan> {
+pub(crate) async fn plan(
+    root: &BackupStore,
+    selection: &Selection,
+    throttle: &Throttle,
+) -> Result<Plan> {
     let all = Catalog::load_all(root).await?;
     let (cluster, catalog) = choose_cluster(root, &all, selection).await?;
     let store = root.folder(cluster);
@@ -85,7 +89,8 @@ pub(crate) async fn plan(root: &BackupStore, selection: &Selection, pace: &Pace)
         notes.extend(abandoned(catalog, &history));
     }
 
-    let (name, manifest) = first_intact(&store, &history, selection, pace, &mut warnings).await?;
+    let (name, manifest) =
+        first_intact(&store, &history, selection, throttle, &mut warnings).await?;
     level::check(manifest.level).map_err(|Fault(why)| anyhow!(why))?;
     let start = Moment {
         index: manifest.index,
@@ -320,7 +325,7 @@ async fn first_intact(
     store: &BackupStore,
     history: &History,
     selection: &Selection,
-    pace: &Pace,
+    throttle: &Throttle,
     warnings: &mut Vec<String>,
 ) -> Result<(BackupName, BackupManifest)> {
     let mut unusable = Vec::new();
@@ -332,7 +337,7 @@ async fn first_intact(
                 return Ok(None);
             }
             for file in &manifest.files {
-                store.check(file, pace).await?;
+                store.check(file, throttle).await?;
             }
             anyhow::Ok(Some(manifest))
         };

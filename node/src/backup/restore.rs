@@ -16,12 +16,12 @@ use rustix::fs::{FlockOperation, flock};
 use storage::directory_owner::DirectoryOwner;
 use tokio::task::block_in_place;
 
-use crate::backup::founder::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
-use crate::backup::pace::Pace;
+use crate::backup::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
 use crate::backup::plan::{self, Plan, Selection};
 use crate::backup::store::{self, BackupAccess, BackupStore};
 use crate::backup::stored_file::{Checksum, StoredFile};
-use crate::backup::{make, videos};
+use crate::backup::throttle::Throttle;
+use crate::backup::{create, videos};
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, array, is_there};
@@ -103,9 +103,11 @@ async fn from_backup(
     location: &BackupLocation,
     order: &RestoreOrder,
 ) -> Result<Restored> {
-    let pace = order.mib_per_s.map_or_else(Pace::unlimited, Pace::new);
+    let throttle = order
+        .mib_per_s
+        .map_or_else(Throttle::unlimited, Throttle::new);
     (order.tell)(&format!("verifying the backup in {location} …"));
-    let plan = plan::plan(&order.access.open(location)?, &order.selection, &pace).await?;
+    let plan = plan::plan(&order.access.open(location)?, &order.selection, &throttle).await?;
     let Plan {
         store,
         name,
@@ -122,7 +124,7 @@ async fn from_backup(
     }
     if order.videos == Videos::Verify {
         for file in manifest.blobs(store).await? {
-            if let Err(error) = store.check(&file, &pace).await {
+            if let Err(error) = store.check(&file, &throttle).await {
                 warnings.push(order.tolerate(format!(
                     "{error:#}. It is the copy of {}: if you delete it, the next backup copies that again",
                     file.path
@@ -141,7 +143,7 @@ async fn from_backup(
     disk_space::check_room(data, manifest.bytes(), order.spare_bytes)?;
     let directory = NewDirectory::begin(data)?;
     for file in &manifest.files {
-        copy(store, file, &directory.0.state(), &pace).await?;
+        copy(store, file, &directory.0.state(), &throttle).await?;
     }
     let owner = DirectoryOwner {
         cluster_id: manifest.cluster_id.clone(),
@@ -167,7 +169,12 @@ async fn from_backup(
 }
 
 /// Copies a file of the state, and checks what was written.
-async fn copy(store: &BackupStore, file: &StoredFile, state: &Path, pace: &Pace) -> Result<()> {
+async fn copy(
+    store: &BackupStore,
+    file: &StoredFile,
+    state: &Path,
+    throttle: &Throttle,
+) -> Result<()> {
     let path = Path::new(&file.path);
     let is_below = |part: Component<'_>| matches!(part, Component::Normal(_));
     ensure!(
@@ -176,7 +183,7 @@ async fn copy(store: &BackupStore, file: &StoredFile, state: &Path, pace: &Pace)
         file.path
     );
     let mut sum = Checksum::default();
-    let chunks = pace.slow(store.read(&file.name()).await?);
+    let chunks = throttle.slow(store.read(&file.name()).await?);
     let chunks = chunks.inspect_ok(|chunk| sum.update(chunk));
     store::write_file(&state.join(path), chunks).await?;
     ensure!(
@@ -327,7 +334,7 @@ fn copy_node(node: &Path, copy: &Path, spare_bytes: u64) -> Result<()> {
     let mut files = vec![("identity.json".to_owned(), 0)];
     for folder in ["log", "state"].map(|name| node.join(name)) {
         files.extend(
-            make::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
+            create::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
         );
     }
     disk_space::check_room(

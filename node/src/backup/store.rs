@@ -16,8 +16,8 @@ use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::ReaderStream;
 
 use crate::backup::encryption::{BackupKey, MAGIC};
-use crate::backup::pace::Pace;
 use crate::backup::stored_file::{Checksum, FileStream, StoredFile};
+use crate::backup::throttle::Throttle;
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::{BackupConfig, Config, S3Config};
 use crate::data::bucket;
@@ -250,9 +250,9 @@ impl BackupStore {
     ///
     /// # Errors
     /// When it is missing or corrupt, or cannot be read.
-    pub(crate) async fn check(&self, file: &StoredFile, pace: &Pace) -> Result<()> {
+    pub(crate) async fn check(&self, file: &StoredFile, throttle: &Throttle) -> Result<()> {
         let name = file.name();
-        let found = StoredFile::measure(&file.path, self.read(&name).await?, pace).await?;
+        let found = StoredFile::measure(&file.path, self.read(&name).await?, throttle).await?;
         ensure!(found == *file, "{name} is corrupt: checksum mismatch");
         Ok(())
     }

@@ -7,7 +7,7 @@ use model::video::BlobRef;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::pace::Pace;
+use crate::backup::throttle::Throttle;
 
 /// The folder of these files.
 pub(crate) const FILES: &str = "files";
@@ -44,10 +44,14 @@ impl StoredFile {
     ///
     /// # Errors
     /// When they cannot be read.
-    pub(crate) async fn measure(path: &str, mut chunks: FileStream, pace: &Pace) -> Result<Self> {
+    pub(crate) async fn measure(
+        path: &str,
+        mut chunks: FileStream,
+        throttle: &Throttle,
+    ) -> Result<Self> {
         let mut sum = Checksum::default();
         while let Some(chunk) = chunks.try_next().await? {
-            pace.pass(chunk.len()).await;
+            throttle.pass(chunk.len()).await;
             sum.update(&chunk);
         }
         Ok(sum.finish(path))

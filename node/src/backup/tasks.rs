@@ -11,12 +11,12 @@ use raft::refounding::ReplayTarget;
 use storage::state::SharedView;
 
 use crate::backup::catalog::{BackupName, Moment};
-use crate::backup::make::{self, BackupOrder};
+use crate::backup::create::{self, BackupOrder};
 use crate::backup::manifest::BackupManifest;
 use crate::backup::ownership::{self, NotOwner, OwnedLocation};
-use crate::backup::pace::Pace;
 use crate::backup::retention::Retention;
 use crate::backup::source::BackupSource;
+use crate::backup::throttle::Throttle;
 use crate::backup::{archive, plan};
 use crate::config::backup_location::BackupLocation;
 use crate::config::backups::BackupOptions;
@@ -64,7 +64,13 @@ pub(crate) async fn archive_log(
 ) -> Result<Survey> {
     let mut owned = ownership::acquire(source, location).await?;
     let applied = owned.applied;
-    archive::extend(source, &mut owned, applied, &Pace::new(options.mib_per_s)).await?;
+    archive::extend(
+        source,
+        &mut owned,
+        applied,
+        &Throttle::new(options.mib_per_s),
+    )
+    .await?;
     let history = owned.history();
     let backups = &owned.catalog.backups;
     let mut survey = Survey {
@@ -131,7 +137,7 @@ async fn check_backup(
 ) -> Result<BackupManifest> {
     let manifest = BackupManifest::read(&owned.store, name).await?;
     if depth != Depth::Manifest {
-        make::check_is_complete(&owned.store, &manifest).await?;
+        create::check_is_complete(&owned.store, &manifest).await?;
     }
     if let Depth::Contents(within) = depth {
         let checking = tokio::time::timeout(within, check_contents(owned, &manifest));

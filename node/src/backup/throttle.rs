@@ -11,13 +11,13 @@ use tokio::time::Instant;
 use crate::backup::stored_file::FileStream;
 
 /// Lets so many bytes pass per second.
-pub(crate) struct Pace {
+pub(crate) struct Throttle {
     bytes_per_s: u64,
     /// When the bytes that have passed are paid for.
     free_at: Mutex<Instant>,
 }
 
-impl Pace {
+impl Throttle {
     pub(crate) fn new(mib_per_s: u64) -> Self {
         Self {
             bytes_per_s: mib_per_s.max(1) << 20,
@@ -66,15 +66,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn bytes_pass_at_the_given_rate() {
-        let (began, pace) = (Instant::now(), Pace::new(2));
+        let (began, throttle) = (Instant::now(), Throttle::new(2));
         for _ in 0..9 {
-            pace.pass(1 << 20).await;
+            throttle.pass(1 << 20).await;
         }
         assert_eq!(began.elapsed(), Duration::from_secs(4));
 
-        let (began, pace) = (Instant::now(), Pace::new(2));
+        let (began, throttle) = (Instant::now(), Throttle::new(2));
         let chunks = stream::iter((0..9).map(|_| Ok(Bytes::from(vec![7; 1 << 20]))));
-        let passed: Vec<Bytes> = pace.slow(chunks.boxed()).try_collect().await.unwrap();
+        let passed: Vec<Bytes> = throttle.slow(chunks.boxed()).try_collect().await.unwrap();
         assert_eq!((passed.len(), passed[8].len()), (9, 1 << 20));
         assert_eq!(began.elapsed(), Duration::from_secs(4));
     }

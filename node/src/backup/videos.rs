@@ -8,11 +8,11 @@ use model::{bucket, key, video};
 use storage::blob::{self, Blobs};
 use storage::state::SharedView;
 
-use crate::backup::pace::Pace;
 use crate::backup::store::BackupStore;
 use crate::backup::stored_file::StoredFile;
+use crate::backup::throttle::Throttle;
 
-/// So many blobs are read from the state at once.
+/// The number of blobs per read from the state.
 const BLOBS_AT_ONCE: usize = 1_000;
 /// A restore looks for this many of the oldest blobs, and of the newest videos.
 const SAMPLED: usize = 16;
@@ -79,7 +79,7 @@ pub(crate) async fn restore(
         if size(bucket, &file.path).await? == Some(file.bytes) {
             continue;
         }
-        match store.check(file, &Pace::unlimited()).await {
+        match store.check(file, &Throttle::unlimited()).await {
             Ok(()) => copy(file, store, bucket).await?,
             Err(why) => missing.push(why.context(file.path.clone())),
         }
@@ -104,7 +104,7 @@ async fn copy(file: &StoredFile, store: &BackupStore, bucket: &dyn Blobs) -> Res
     Ok(writer.finish().await?)
 }
 
-/// Nodes answer with the type in their state. This one is for other readers of the bucket.
+/// Nodes respond with the type in their state. This one is for other readers of the bucket.
 fn content_type(key: &str) -> &'static str {
     match key.rsplit_once('.') {
         Some((_, "mp4" | "mov")) => "video/mp4",

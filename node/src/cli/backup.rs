@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 
 use crate::admin::backups::BackupRequest;
+use crate::backup::create::BackupProgress;
 use crate::backup::encryption::BackupKey;
 use crate::backup::listing::{self, ListedBackup};
-use crate::backup::make::BackupProgress;
 use crate::backup::manifest::calendar_time;
 use crate::backup::store::BackupAccess;
 use crate::cli::client::{self, AdminArgs};
@@ -128,13 +128,13 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
         .as_deref()
         .map(BackupLocation::from_argument)
         .transpose()?;
-    let asked = BackupRequest {
+    let request = BackupRequest {
         to: to.map(|location| location.to_string()),
         keep: flags.keep,
         with_blobs: flags.with_blobs,
         is_claim: flags.action == Some(BackupAction::Claim),
     };
-    let number: u64 = client::post(data, "/backup", &asked).await?;
+    let number: u64 = client::post(data, "/backup", &request).await?;
     let progress = finish(data, number).await?;
     let Some(name) = &progress.name else {
         let why = progress.error.unwrap_or_default();

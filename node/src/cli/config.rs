@@ -16,8 +16,10 @@ use crate::admin::settings::{
     ChangeRequest, EditRequest, HistoryRequest, NodeSettingsInfo, RevisionInfo, RolloutResponse,
     SettingInfo, SettingOrigin, SettingsResponse,
 };
+use crate::backup::manifest::calendar_time;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};
+use crate::config::cluster_settings;
 
 /// The polling interval of `yin config watch`.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
@@ -120,19 +122,19 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
         ConfigCommand::Get { admin, name } => {
             let mut all = settings(&admin.data).await?.settings.into_iter();
             let Some(setting) = all.find(|setting| setting.name == *name) else {
-                bail!("{name} is not a cluster setting: `yin config list` shows all settings");
+                bail!(cluster_settings::unknown(name));
             };
             output::print(admin, &setting, describe)
         }
         ConfigCommand::Set(flags) => set(flags).await,
         ConfigCommand::Edit { admin, note } => edit(admin, note).await,
         ConfigCommand::History { admin, name, limit } => {
-            let asked = HistoryRequest {
+            let request = HistoryRequest {
                 name: name.clone(),
                 after: 0,
                 limit: *limit,
             };
-            let changes = history(&admin.data, &asked).await?;
+            let changes = history(&admin.data, &request).await?;
             output::print(admin, &changes, |changes| revisions(changes))
         }
         ConfigCommand::Diff { admin, from, to } => {
@@ -149,8 +151,8 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
         ConfigCommand::Rollback { admin, note, to } => rollback(admin, note, *to).await,
         ConfigCommand::Watch(admin) => watch(admin).await,
         ConfigCommand::Status(admin) => {
-            let spread: RolloutResponse = client::get(&admin.data, "/config/status").await?;
-            output::print(admin, &spread, each_node)
+            let rollout: RolloutResponse = client::get(&admin.data, "/config/status").await?;
+            output::print(admin, &rollout, each_node)
         }
     }
 }
@@ -159,8 +161,8 @@ async fn settings(data: &Path) -> Result<SettingsResponse> {
     client::get(data, "/config").await
 }
 
-async fn history(data: &Path, asked: &HistoryRequest) -> Result<Vec<RevisionInfo>> {
-    client::post(data, "/config/history", asked).await
+async fn history(data: &Path, request: &HistoryRequest) -> Result<Vec<RevisionInfo>> {
+    client::post(data, "/config/history", request).await
 }
 
 async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
@@ -190,13 +192,13 @@ async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditRequest>) -
     let author = author
         .or_else(|| user("SUDO_USER"))
         .or_else(|| user("USER"));
-    let asked = ChangeRequest {
+    let request = ChangeRequest {
         edits,
         author: author.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw())),
         reason: note.reason.clone(),
     };
-    let spread: RolloutResponse = client::post(&admin.data, "/config", &asked).await?;
-    output::print(admin, &spread, nodes)
+    let rollout: RolloutResponse = client::post(&admin.data, "/config", &request).await?;
+    output::print(admin, &rollout, nodes)
 }
 
 async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Result<()> {
@@ -204,13 +206,13 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
     let old = as_of(&admin.data, now).await?;
     let status: StatusResponse = client::get(&admin.data, "/status").await?;
     let members: BTreeSet<u64> = status.voters.into_iter().chain(status.learners).collect();
-    let asked = HistoryRequest {
+    let request = HistoryRequest {
         limit: ONE_CHANGE_MAX,
         ..HistoryRequest::default()
     };
     let targets = match to {
         Some(to) => vec![to],
-        None => config_changes::rollback_targets(&history(&admin.data, &asked).await?),
+        None => config_changes::rollback_targets(&history(&admin.data, &request).await?),
     };
     for target in targets {
         let mut new = as_of(&admin.data, target).await?;
@@ -243,16 +245,16 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
 }
 
 async fn watch(admin: &AdminArgs) -> Result<()> {
-    let mut asked = HistoryRequest {
+    let mut request = HistoryRequest {
         name: None,
         after: settings(&admin.data).await?.revision,
         limit: ONE_CHANGE_MAX,
     };
     loop {
         tokio::time::sleep(WATCH_EVERY).await;
-        let changes = history(&admin.data, &asked).await?;
+        let changes = history(&admin.data, &request).await?;
         for change in changes.iter().rev() {
-            asked.after = change.revision;
+            request.after = change.revision;
             match admin.output {
                 Output::Table => println!("{}", revision(change).join("  ")),
                 Output::Json => println!("{}", serde_json::to_string(change)?),
@@ -342,7 +344,7 @@ fn to_edits(all: &SettingsResponse, text: &str) -> Result<Vec<EditRequest>> {
         };
         let (name, value) = (name.trim(), value.trim());
         if all.settings.iter().all(|setting| setting.name != name) {
-            bail!("{name} is not a cluster setting: `yin config list` shows all settings");
+            bail!(cluster_settings::unknown(name));
         }
         if values.insert(name, value).is_some() {
             bail!("{name} appears twice");
@@ -425,11 +427,9 @@ fn revisions(changes: &[RevisionInfo]) -> String {
 }
 
 fn revision(change: &RevisionInfo) -> [String; 5] {
-    let time = i64::try_from(change.changed_ms).ok();
-    let time = time.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     [
         change.revision.to_string(),
-        time.map_or_else(|| "-".to_owned(), |time| format!("{time:.0}")),
+        format!("{:.0}", calendar_time(change.changed_ms)),
         change.author.clone(),
         old_and_new(&change.name, change.old.as_deref(), change.new.as_deref()),
         change.reason.clone(),
@@ -469,9 +469,9 @@ fn difference_table(differences: &Differences) -> String {
 }
 
 /// Lists which revision each node uses.
-fn each_node(spread: &RolloutResponse) -> String {
+fn each_node(rollout: &RolloutResponse) -> String {
     let header = ["node", "revision", ""].map(str::to_owned);
-    let rows = spread.nodes.iter().map(|node| {
+    let rows = rollout.nodes.iter().map(|node| {
         let revision = node.revision.map(|revision| revision.to_string());
         let standing = if node.is_current {
             "up to date".to_owned()
@@ -485,7 +485,7 @@ fn each_node(spread: &RolloutResponse) -> String {
         ]
     });
     let mut text = table(std::iter::once(header).chain(rows));
-    for problem in problems(spread) {
+    for problem in problems(rollout) {
         text.push('\n');
         text.push_str(&problem);
     }
@@ -493,26 +493,26 @@ fn each_node(spread: &RolloutResponse) -> String {
 }
 
 /// Describes what changed, and lists the nodes that do not use the new revision yet.
-fn nodes(spread: &RolloutResponse) -> String {
-    let late = spread.nodes.iter().filter(|node| !node.is_current);
+fn nodes(rollout: &RolloutResponse) -> String {
+    let late = rollout.nodes.iter().filter(|node| !node.is_current);
     let mut lines = match late.clone().count() {
-        0 => vec![format!("all nodes use revision {}", spread.revision)],
+        0 => vec![format!("all nodes use revision {}", rollout.revision)],
         late => vec![format!(
             "{late} of {} nodes do not use revision {} yet",
-            spread.nodes.len(),
-            spread.revision
+            rollout.nodes.len(),
+            rollout.revision
         )],
     };
-    if let Some(changes) = &spread.changes {
+    if let Some(changes) = &rollout.changes {
         lines.insert(0, changed(changes));
     }
     lines.extend(late.map(|node| format!("node {}: {}", node.node, why_late(node))));
-    lines.extend(problems(spread));
+    lines.extend(problems(rollout));
     lines.join("\n")
 }
 
-fn problems(spread: &RolloutResponse) -> impl Iterator<Item = String> {
-    spread.warnings.iter().map(|it| format!("warning: {it}"))
+fn problems(rollout: &RolloutResponse) -> impl Iterator<Item = String> {
+    rollout.warnings.iter().map(|it| format!("warning: {it}"))
 }
 
 fn why_late(node: &NodeSettingsInfo) -> String {
@@ -602,7 +602,7 @@ mod tests {
             problems: BTreeMap::new(),
             error: error.map(str::to_owned),
         };
-        let spread = RolloutResponse {
+        let rollout = RolloutResponse {
             revision: 4,
             nodes: vec![
                 node(1, Some(4), None),
@@ -613,10 +613,10 @@ mod tests {
             warnings: Vec::new(),
         };
         assert_eq!(
-            nodes(&spread),
+            nodes(&rollout),
             "2 of 3 nodes do not use revision 4 yet\nnode 2: it still uses revision 3\nnode 3: gone"
         );
-        let text = each_node(&spread);
+        let text = each_node(&rollout);
         let lines: Vec<Vec<&str>> = text
             .lines()
             .map(|line| line.split_whitespace().take(3).collect())

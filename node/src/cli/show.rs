@@ -5,6 +5,7 @@ use clap::{Args, Subcommand};
 use crate::admin::show::{
     BlobInfo, ConversationInfo, FoundRecord, ShowRequest, ShowResponse, ShowSubject,
 };
+use crate::backup::manifest::calendar_time;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, table};
 
@@ -98,7 +99,10 @@ fn text(shown: &ShowResponse) -> String {
         FoundRecord::User(user) => table([
             ["user".to_owned(), user.id.to_string()],
             ["name".to_owned(), user.name.clone()],
-            ["registered".to_owned(), time(user.registered_ms)],
+            [
+                "registered".to_owned(),
+                calendar_time(user.registered_ms).to_string(),
+            ],
             ["follows".to_owned(), user.follow_count.to_string()],
             ["followers".to_owned(), user.follower_count.to_string()],
             ["videos".to_owned(), user.work_count.to_string()],
@@ -113,7 +117,10 @@ fn text(shown: &ShowResponse) -> String {
             ["video".to_owned(), video.id.to_string()],
             ["title".to_owned(), video.title.clone()],
             ["author".to_owned(), format!("user {}", video.author)],
-            ["published".to_owned(), time(video.published_ms)],
+            [
+                "published".to_owned(),
+                calendar_time(video.published_ms).to_string(),
+            ],
             ["likes".to_owned(), video.favorite_count.to_string()],
             ["comments".to_owned(), video.comment_count.to_string()],
             ["file".to_owned(), blob(&video.video)],
@@ -148,7 +155,7 @@ fn messages(conversation: &ConversationInfo) -> String {
             message.number.to_string(),
             message.id.to_string(),
             format!("user {}", message.from),
-            time(message.created_ms),
+            calendar_time(message.created_ms).to_string(),
         ]
     });
     let count = conversation.message_count;
@@ -161,13 +168,4 @@ fn messages(conversation: &ConversationInfo) -> String {
 
 fn blob(blob: &BlobInfo) -> String {
     format!("{}, {} bytes, {}", blob.content_type, blob.bytes, blob.key)
-}
-
-/// Formats a time of the log, in UTC.
-fn time(ms: u64) -> String {
-    let time = i64::try_from(ms).map(jiff::Timestamp::from_millisecond);
-    match time {
-        Ok(Ok(time)) => time.to_string(),
-        Ok(Err(_)) | Err(_) => format!("{ms} ms after 1970"),
-    }
 }

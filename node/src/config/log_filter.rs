@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_that_makes_no_sense_is_refused() {
+    fn a_filter_that_makes_no_sense_is_rejected() {
         let same = |text: &str| parse_filter(text).unwrap().to_string();
         assert_eq!(same(""), same("info"));
         assert_eq!(same(" , "), same(""));

@@ -285,62 +285,47 @@ impl Config {
     }
 
     fn overlay(&mut self, flags: &ServeArgs) {
-        fn lay<T: Clone>(over: &mut T, flag: Option<&T>) {
+        fn set<T: Clone>(setting: &mut T, flag: Option<&T>) {
             if let Some(value) = flag {
-                *over = value.clone();
+                *setting = value.clone();
             }
         }
-        lay(&mut self.data, flags.data.as_ref());
-        lay(&mut self.http.listen, flags.http_listen.as_ref());
-        lay(&mut self.http.drain_s, flags.drain_s.as_ref());
-        lay(&mut self.cluster.listen, flags.cluster_listen.as_ref());
-        lay(&mut self.cluster.zone, flags.zone.as_ref());
-        lay(&mut self.cluster.profile, flags.profile.as_ref());
-        lay(&mut self.cluster.may_vote, flags.may_vote.as_ref());
-        lay(&mut self.s3.bucket, flags.s3_bucket.as_ref());
-        lay(&mut self.s3.region, flags.s3_region.as_ref());
-        lay(&mut self.s3.path_style, flags.s3_path_style.as_ref());
-        lay(
+        fn set_optional<T: Clone>(setting: &mut Option<T>, flag: Option<&T>) {
+            *setting = flag.cloned().or(setting.take());
+        }
+        set(&mut self.data, flags.data.as_ref());
+        set(&mut self.http.listen, flags.http_listen.as_ref());
+        set(&mut self.http.drain_s, flags.drain_s.as_ref());
+        set(&mut self.cluster.listen, flags.cluster_listen.as_ref());
+        set(&mut self.cluster.zone, flags.zone.as_ref());
+        set(&mut self.cluster.profile, flags.profile.as_ref());
+        set(&mut self.cluster.may_vote, flags.may_vote.as_ref());
+        set(&mut self.s3.bucket, flags.s3_bucket.as_ref());
+        set(&mut self.s3.region, flags.s3_region.as_ref());
+        set(&mut self.s3.path_style, flags.s3_path_style.as_ref());
+        set(
             &mut self.storage.disk_reserve_bytes,
             flags.disk_reserve_bytes.as_ref(),
         );
-        let some = |over: &mut Option<String>, flag: &Option<String>| {
-            if flag.is_some() {
-                over.clone_from(flag);
-            }
-        };
-        some(&mut self.api.public_url, &flags.public_url);
-        some(&mut self.s3.endpoint, &flags.s3_endpoint);
-        some(&mut self.cluster.token, &flags.token);
-        some(&mut self.trace.endpoint, &flags.trace_endpoint);
-        if flags.token_file.is_some() {
-            self.cluster.token_file.clone_from(&flags.token_file);
-        }
-        if flags.admin_socket.is_some() {
-            self.admin.socket.clone_from(&flags.admin_socket);
-        }
-        if flags.admin_listen.is_some() {
-            self.admin.listen.clone_from(&flags.admin_listen);
-        }
-        if flags.admin_token_file.is_some() {
-            self.admin.token_file.clone_from(&flags.admin_token_file);
-        }
-        if flags.pprof_listen.is_some() {
-            self.pprof.listen.clone_from(&flags.pprof_listen);
-        }
-        if flags.pprof_token_file.is_some() {
-            self.pprof.token_file.clone_from(&flags.pprof_token_file);
-        }
-        if flags.https_certificate_file.is_some() {
-            let file = &flags.https_certificate_file;
-            self.https.certificate_file.clone_from(file);
-        }
-        if flags.https_key_file.is_some() {
-            self.https.key_file.clone_from(&flags.https_key_file);
-        }
-        if flags.cluster_advertise.is_some() {
-            self.cluster.advertise.clone_from(&flags.cluster_advertise);
-        }
+        set_optional(&mut self.api.public_url, flags.public_url.as_ref());
+        set_optional(&mut self.s3.endpoint, flags.s3_endpoint.as_ref());
+        set_optional(&mut self.cluster.token, flags.token.as_ref());
+        set_optional(&mut self.cluster.token_file, flags.token_file.as_ref());
+        set_optional(
+            &mut self.cluster.advertise,
+            flags.cluster_advertise.as_ref(),
+        );
+        set_optional(&mut self.trace.endpoint, flags.trace_endpoint.as_ref());
+        set_optional(&mut self.admin.socket, flags.admin_socket.as_ref());
+        set_optional(&mut self.admin.listen, flags.admin_listen.as_ref());
+        set_optional(&mut self.admin.token_file, flags.admin_token_file.as_ref());
+        set_optional(&mut self.pprof.listen, flags.pprof_listen.as_ref());
+        set_optional(&mut self.pprof.token_file, flags.pprof_token_file.as_ref());
+        set_optional(
+            &mut self.https.certificate_file,
+            flags.https_certificate_file.as_ref(),
+        );
+        set_optional(&mut self.https.key_file, flags.https_key_file.as_ref());
         if !flags.join.is_empty() {
             self.cluster.join.clone_from(&flags.join);
         }
@@ -454,13 +439,13 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_field_is_refused_by_name() {
+    fn an_unknown_field_is_rejected_by_name() {
         let error = format!("{:#}", parse("data = \"x\"\nhttpp = 1").unwrap_err());
         assert!(error.contains("httpp"), "{error}");
     }
 
     #[test]
-    fn timing_that_cannot_elect_is_refused() {
+    fn timing_that_cannot_elect_is_rejected() {
         assert!(parse("data = \"x\"\n[raft]\nheartbeat_ms = 500").is_err());
         assert!(parse("data = \"x\"\n[raft]\nheartbeat_ms = 50").is_ok());
     }
@@ -516,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_after_nothing_is_refused() {
+    fn a_snapshot_after_nothing_is_rejected() {
         assert!(parse("data = \"x\"\n[raft]\nsnapshot_entries = 0").is_err());
         let config = parse("data = \"x\"\n[raft]\nsnapshot_entries = 300").unwrap();
         assert_eq!(config.raft.snapshot_entries, 300);
@@ -560,7 +545,7 @@ mod tests {
     }
 
     #[test]
-    fn no_data_directory_is_refused() {
+    fn no_data_directory_is_rejected() {
         assert!(parse("").unwrap_err().to_string().contains("--data"));
     }
 }

@@ -160,7 +160,7 @@ impl GoyinData {
                         Err(_) => {
                             let id = key.trim_start_matches("video:").parse().ok();
                             let name = format!("the video under the key {key:?}");
-                            self.refuse_video(id, name, "its record in Redis cannot be read");
+                            self.skip_video(id, name, "its record in Redis cannot be read");
                         }
                     }
                 }
@@ -196,7 +196,7 @@ impl GoyinData {
         let videos = std::mem::take(&mut self.videos);
         for (id, (name, why)) in std::mem::take(&mut self.unusable_videos) {
             if !videos.contains_key(&id) {
-                self.tally("videos").refuse_named(&name, why);
+                self.tally("videos").skip_named(&name, why);
             }
         }
         let mut rows: Vec<_> = videos.into_values().collect();
@@ -233,7 +233,7 @@ impl GoyinData {
                 None => (like.rows, "removed by its user"),
             };
             for _ in 0..extra {
-                self.refuse("likes", why);
+                self.skip("likes", why);
             }
         }
         rows.sort_unstable();
@@ -283,20 +283,20 @@ impl GoyinData {
         tally.or_insert_with(|| ImportTally::of(noun))
     }
 
-    fn refuse(&mut self, noun: &'static str, why: &str) {
-        self.tally(noun).refuse(why);
+    fn skip(&mut self, noun: &'static str, why: &str) {
+        self.tally(noun).skip(why);
     }
 
-    fn refuse_video(&mut self, id: Option<u64>, name: String, why: &'static str) {
+    fn skip_video(&mut self, id: Option<u64>, name: String, why: &'static str) {
         match id {
             Some(id) => drop(self.unusable_videos.insert(id, (name, why))),
-            None => self.tally("videos").refuse_named(&name, why),
+            None => self.tally("videos").skip_named(&name, why),
         }
     }
 
     fn add_user(&mut self, mut row: DumpedRow<'_>) -> Result<()> {
         let Some(old) = row.number("id")? else {
-            self.refuse("users", NO_ID);
+            self.skip("users", NO_ID);
             return Ok(());
         };
         let user = GoyinUser {
@@ -313,7 +313,7 @@ impl GoyinData {
         let ids = (row.number("id")?, row.number("author_id")?);
         let (Some(id), Some(author_id)) = ids else {
             let name = video_name(ids.0, ids.1, &row.text("title")?);
-            self.refuse_video(ids.0, name, NO_ID);
+            self.skip_video(ids.0, name, NO_ID);
             return Ok(());
         };
         self.add_redis_video(RedisVideo {
@@ -334,7 +334,7 @@ impl GoyinData {
         }
         let Some(file) = file_key(&[video.play_url, video.cover_url]) else {
             let name = video_name(Some(video.id), Some(video.author_id), &video.title);
-            self.refuse_video(Some(video.id), name, "neither URL refers to a video");
+            self.skip_video(Some(video.id), name, "neither URL refers to a video");
             return;
         };
         let (by_id, stored) = (time_in_id(video.id), milliseconds(video.create_time));
@@ -352,7 +352,7 @@ impl GoyinData {
     fn add_like(&mut self, mut row: DumpedRow<'_>) -> Result<()> {
         let ids = (row.number("user_id")?, row.number("video_id")?);
         let (Some(user), Some(video)) = ids else {
-            self.refuse("likes", NO_ID);
+            self.skip("likes", NO_ID);
             return Ok(());
         };
         let like = self.likes.entry((user, video)).or_default();
@@ -372,11 +372,11 @@ impl GoyinData {
         );
         let text = lines(&row.text("comment_text")?);
         let (Some(old), Some(author), Some(video)) = ids else {
-            self.refuse("comments", NO_ID);
+            self.skip("comments", NO_ID);
             return Ok(());
         };
         if !is_visible(&text) {
-            self.refuse("comments", BLANK);
+            self.skip("comments", BLANK);
             return Ok(());
         }
         self.comments.push(OldComment {
@@ -397,11 +397,11 @@ impl GoyinData {
         );
         let text = lines(&row.text("content")?);
         let (Some(old), Some(from), Some(to)) = ids else {
-            self.refuse("messages", NO_ID);
+            self.skip("messages", NO_ID);
             return Ok(());
         };
         if !is_visible(&text) {
-            self.refuse("messages", BLANK);
+            self.skip("messages", BLANK);
             return Ok(());
         }
         self.messages.push(OldMessage {
@@ -433,7 +433,7 @@ impl GoyinData {
                     let follows = self.follows.get_or_insert_default();
                     follows.insert((follower, followee));
                 }
-                _ => self.refuse("follows", NO_ID),
+                _ => self.skip("follows", NO_ID),
             }
         }
     }

@@ -48,20 +48,20 @@ impl ImportTally {
         self.noun
     }
 
-    pub(crate) fn refuse(&mut self, why: &str) {
+    pub(crate) fn skip(&mut self, why: &str) {
         self.read += 1;
         *self.refused.entry(why.to_owned()).or_default() += 1;
     }
 
     /// Counts a skipped record, and lists it under its `name`.
-    pub(crate) fn refuse_named(&mut self, name: &str, why: &str) {
-        self.refuse(why);
+    pub(crate) fn skip_named(&mut self, name: &str, why: &str) {
+        self.skip(why);
         self.left_out.push(format!("{name}: {why}"));
     }
 
     pub(crate) fn add(&mut self, result: &ImportResult) {
         match result {
-            ImportResult::Refused(why) => return self.refuse(&why.to_string()),
+            ImportResult::Refused(why) => return self.skip(&why.to_string()),
             ImportResult::Known => self.known += 1,
             ImportResult::Taken => self.taken += 1,
             ImportResult::Late => {

@@ -112,13 +112,13 @@ pub(crate) struct ClusterAdmission {
     pub(crate) directory: Arc<DataDirectory>,
 }
 
-pub(crate) fn refuse(error: impl std::fmt::Display) -> HandlerError {
+pub(crate) fn reject(error: impl std::fmt::Display) -> HandlerError {
     HandlerError(error.to_string())
 }
 
 /// Rejects a node whose build cannot read this cluster's log.
 fn check_level(view: &impl View, known: u32) -> Result<(), HandlerError> {
-    let level = model::level::of(view).map_err(refuse)?;
+    let level = model::level::of(view).map_err(reject)?;
     if known >= level {
         return Ok(());
     }
@@ -136,7 +136,7 @@ impl ClusterAdmission {
         request: AdmissionRequest,
         applicant: Applicant,
     ) -> Result<JoinGrant, HandlerError> {
-        match self.directory.seal_key().map_err(refuse)? {
+        match self.directory.seal_key().map_err(reject)? {
             Some(seal) => self.admit_here(applicant, &seal).await,
             None => self.forward_to_voter(&request).await,
         }
@@ -151,10 +151,10 @@ impl ClusterAdmission {
             .replica
             .read(Consistency::Linearizable, WITHIN)
             .await
-            .map_err(refuse)?;
+            .map_err(reject)?;
         let identity = model::cluster::identity(&reading.view)
-            .map_err(refuse)?
-            .ok_or_else(|| refuse("the cluster is not initialised yet: retry in a moment"))?;
+            .map_err(reject)?
+            .ok_or_else(|| reject("the cluster is not initialised yet: retry in a moment"))?;
         check_level(&reading.view, applicant.level)?;
         let authority = Authority::unseal(
             &self.cluster_id,
@@ -162,7 +162,7 @@ impl ClusterAdmission {
             &identity.sealed_ca_key,
             seal,
         )
-        .map_err(refuse)?;
+        .map_err(reject)?;
         let issued = issued(&reading.view)?;
         let command = Command {
             request: RequestId(applicant.request),
@@ -176,9 +176,9 @@ impl ClusterAdmission {
             }),
         };
         // Try the command first, so that a wrong token costs no entry in the log.
-        let foreseen = model::apply::apply(&reading.view, command.clone()).map_err(refuse)?;
+        let foreseen = model::apply::apply(&reading.view, command.clone()).map_err(reject)?;
         if let Reply::Rejected(rejection) = foreseen.reply {
-            return Err(refuse(rejection));
+            return Err(reject(rejection));
         }
         let proposal = Proposal {
             request: command.request,
@@ -187,20 +187,20 @@ impl ClusterAdmission {
             operation: command.operation,
         };
         let written = self.replica.write(proposal, WITHIN).await;
-        let written = written.map_err(refuse)?;
+        let written = written.map_err(reject)?;
         let node = match written.reply {
             Reply::Admitted { node } => node,
-            Reply::Rejected(rejection) => return Err(refuse(rejection)),
-            other => return Err(refuse(format!("unexpected reply {other:?}"))),
+            Reply::Rejected(rejection) => return Err(reject(rejection)),
+            other => return Err(reject(format!("unexpected reply {other:?}"))),
         };
         let peer = PeerId(node.0);
-        let certificate = if model::level::of(&reading.view).map_err(refuse)? < RENEWALS {
+        let certificate = if model::level::of(&reading.view).map_err(reject)? < RENEWALS {
             authority.sign(&applicant.csr, peer)
         } else {
-            let now = certificates::date(model::time::log_time(&reading.view).map_err(refuse)?);
+            let now = certificates::date(model::time::log_time(&reading.view).map_err(reject)?);
             authority.renew(&applicant.csr, peer, 0, now)
         };
-        let certificate = certificate.map_err(refuse)?;
+        let certificate = certificate.map_err(reject)?;
         tracing::info!(
             target: "audit",
             peer = node.0,
@@ -230,9 +230,9 @@ impl ClusterAdmission {
         &self,
         request: &AdmissionRequest,
     ) -> Result<JoinGrant, HandlerError> {
-        let body = Bytes::from(postcard::to_stdvec(request).map_err(refuse)?);
+        let body = Bytes::from(postcard::to_stdvec(request).map_err(reject)?);
         let status = self.replica.status();
-        let mut last = refuse("no voter is known yet: retry in a moment");
+        let mut last = reject("no voter is known yet: retry in a moment");
         for voter in status
             .voters
             .iter()
@@ -243,15 +243,15 @@ impl ClusterAdmission {
                 .request(PeerId(voter.0), ADMIT, body.clone(), WITHIN)
                 .await
             {
-                Ok(grant) => return postcard::from_bytes(&grant).map_err(refuse),
-                Err(error) => last = refuse(error),
+                Ok(grant) => return postcard::from_bytes(&grant).map_err(reject),
+                Err(error) => last = reject(error),
             }
         }
         Err(last)
     }
 
-    async fn answer(&self, from: PeerId, body: Bytes) -> Result<Bytes, HandlerError> {
-        let request: AdmissionRequest = postcard::from_bytes(&body).map_err(refuse)?;
+    async fn respond(&self, from: PeerId, body: Bytes) -> Result<Bytes, HandlerError> {
+        let request: AdmissionRequest = postcard::from_bytes(&body).map_err(reject)?;
         let applicant = match &request {
             AdmissionRequest::Join(request) => Applicant::from(request),
             AdmissionRequest::Replace(replace) => Applicant {
@@ -267,11 +267,11 @@ impl ClusterAdmission {
             },
         };
         // Do not forward again: that could loop, and would lose the id of the node to replace.
-        let seal = self.directory.seal_key().map_err(refuse)?.ok_or_else(|| {
-            refuse("this node is not a voter and cannot admit nodes: contact a voter")
+        let seal = self.directory.seal_key().map_err(reject)?.ok_or_else(|| {
+            reject("this node is not a voter and cannot admit nodes: contact a voter")
         })?;
         let grant = self.admit_here(applicant, &seal).await?;
-        postcard::to_stdvec(&grant).map(Bytes::from).map_err(refuse)
+        postcard::to_stdvec(&grant).map(Bytes::from).map_err(reject)
     }
 }
 
@@ -279,7 +279,7 @@ impl ClusterAdmission {
 /// id and this time, so the time must be the same on every node that receives it.
 fn issued(view: &impl View) -> Result<Timestamp, HandlerError> {
     const STEP_MS: u64 = 20 * 60 * 1_000;
-    let now = model::time::request_time(view).map_err(refuse)?;
+    let now = model::time::request_time(view).map_err(reject)?;
     Ok(Timestamp(now.0 / STEP_MS * STEP_MS))
 }
 
@@ -308,7 +308,7 @@ impl Admission for ClusterAdmission {
 
 impl Handler for ClusterAdmission {
     fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.answer(from, body))
+        Box::pin(self.respond(from, body))
     }
 }
 
@@ -344,13 +344,13 @@ impl HelloHandler {
         Err(HandlerError(words))
     }
 
-    async fn answer(
+    async fn respond(
         &self,
         from: PeerId,
         body: Bytes,
         left: Duration,
     ) -> Result<Bytes, HandlerError> {
-        let HelloRequest { address, level } = postcard::from_bytes(&body).map_err(refuse)?;
+        let HelloRequest { address, level } = postcard::from_bytes(&body).map_err(reject)?;
         let node = NodeId(from.0);
         // Before the steps that need a leader, because this may be the leader's own address.
         let is_member_there = self.replica.status().addresses.get(&node) == Some(&address);
@@ -361,25 +361,25 @@ impl HelloHandler {
             .replica
             .read(Consistency::Linearizable, left)
             .await
-            .map_err(refuse)?;
+            .map_err(reject)?;
         check_level(&reading.view, level)?;
-        let nodes = model::cluster::nodes(&reading.view).map_err(refuse)?;
+        let nodes = model::cluster::nodes(&reading.view).map_err(reject)?;
         match nodes.get(&node) {
-            None => return Err(refuse("this cluster never admitted that node")),
+            None => return Err(reject("this cluster never admitted that node")),
             Some(known) if known.is_retired => {
-                return Err(refuse(RETIRED));
+                return Err(reject(RETIRED));
             }
             Some(_) => {}
         }
         let settled = self.replica.settle(node, address).await;
-        settled.map_err(refuse)?;
+        settled.map_err(reject)?;
         Ok(Bytes::new())
     }
 }
 
 impl Handler for HelloHandler {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.answer(from, body, left))
+        Box::pin(self.respond(from, body, left))
     }
 }
 
@@ -392,33 +392,33 @@ pub(crate) struct SealHandler {
 
 impl Handler for SealHandler {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.answer(from, body, left))
+        Box::pin(self.respond(from, body, left))
     }
 }
 
 impl SealHandler {
-    async fn answer(
+    async fn respond(
         &self,
         from: PeerId,
         body: Bytes,
         left: Duration,
     ) -> Result<Bytes, HandlerError> {
         if !self.replica.status().voters.contains(&NodeId(from.0)) {
-            return Err(refuse("only a voter may send the seal key"));
+            return Err(reject("only a voter may send the seal key"));
         }
         let bytes: [u8; 32] = body
             .as_ref()
             .try_into()
-            .map_err(|_| refuse("a seal key must have 32 bytes"))?;
+            .map_err(|_| reject("a seal key must have 32 bytes"))?;
         let key = SealKey(bytes);
         let reading = self
             .replica
             .read(Consistency::Session(None), left)
             .await
-            .map_err(refuse)?;
+            .map_err(reject)?;
         let identity = model::cluster::identity(&reading.view)
-            .map_err(refuse)?
-            .ok_or_else(|| refuse("this node does not know its cluster yet"))?;
+            .map_err(reject)?
+            .ok_or_else(|| reject("this node does not know its cluster yet"))?;
         // With a wrong key this node could not admit others later.
         Authority::unseal(
             &self.cluster_id,
@@ -426,8 +426,8 @@ impl SealHandler {
             &identity.sealed_ca_key,
             &key,
         )
-        .map_err(refuse)?;
-        self.directory.save_seal_key(&key).map_err(refuse)?;
+        .map_err(reject)?;
+        self.directory.save_seal_key(&key).map_err(reject)?;
         Ok(Bytes::new())
     }
 }

@@ -30,7 +30,7 @@ use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, 
 use transport::proof::{self, Proof};
 
 use crate::data::directory::{Base64, PendingRenewal, StoredIdentity};
-use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, refuse};
+use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, reject};
 
 /// Asks a voter for this node's next certificate.
 pub(crate) const RENEW: Service = Service {
@@ -84,7 +84,7 @@ fn check(
     {
         return Ok(());
     }
-    Err(refuse(format!(
+    Err(reject(format!(
         "the certificate of node {node} was renewed {count} times, for a key that this node does not have. Unless \
          this is an old copy of its data directory, the key is compromised: run `yin revoke {node}`"
     )))
@@ -99,40 +99,40 @@ impl RenewalHandler {
             directory,
             ..
         } = &self.0;
-        let seal = directory.seal_key().map_err(refuse)?;
+        let seal = directory.seal_key().map_err(reject)?;
         let seal = seal.ok_or_else(|| {
-            refuse("this node is not a voter and cannot sign certificates: contact a voter")
+            reject("this node is not a voter and cannot sign certificates: contact a voter")
         })?;
         let reading = replica.read(Consistency::Linearizable, WITHIN).await;
-        let view = reading.map_err(refuse)?.view;
-        let identity = model::cluster::identity(&view).map_err(refuse)?;
-        let identity = identity.ok_or_else(|| refuse("the cluster is not initialised yet"))?;
+        let view = reading.map_err(reject)?.view;
+        let identity = model::cluster::identity(&view).map_err(reject)?;
+        let identity = identity.ok_or_else(|| reject("the cluster is not initialised yet"))?;
         let authority = Authority::unseal(
             cluster_id,
             &identity.ca_certificate,
             &identity.sealed_ca_key,
             &seal,
         )
-        .map_err(refuse)?;
+        .map_err(reject)?;
         let renewal = Renewal {
             count: request.renewals,
-            key: proof::key_digest(&request.csr).map_err(refuse)?,
+            key: proof::key_digest(&request.csr).map_err(reject)?,
         };
-        let newest = model::cluster::renewals(&view).map_err(refuse)?;
+        let newest = model::cluster::renewals(&view).map_err(reject)?;
         check(node, request, &renewal.key, newest.get(&node))?;
-        let now = date(model::time::log_time(&view).map_err(refuse)?);
+        let now = date(model::time::log_time(&view).map_err(reject)?);
         let certificate = authority.renew(&request.csr, PeerId(node.0), request.renewals, now);
-        let certificate = certificate.map_err(refuse)?;
+        let certificate = certificate.map_err(reject)?;
         let operation = Operation::RenewNode(RenewNode { node, renewal });
-        let reply = replica.propose(operation, WITHIN).await.map_err(refuse)?;
+        let reply = replica.propose(operation, WITHIN).await.map_err(reject)?;
         if let Reply::Rejected(rejection) = reply {
-            return Err(refuse(rejection));
+            return Err(reject(rejection));
         }
         // Two requests with different keys may have been concurrent. The log contains only one of them.
         let reading = replica.read(Consistency::Local, WITHIN).await;
-        let newest = model::cluster::renewals(&reading.map_err(refuse)?.view).map_err(refuse)?;
+        let newest = model::cluster::renewals(&reading.map_err(reject)?.view).map_err(reject)?;
         if newest.get(&node) != Some(&renewal) {
-            return Err(refuse(
+            return Err(reject(
                 "a concurrent renewal with another key of this node was committed first",
             ));
         }
@@ -143,7 +143,7 @@ impl RenewalHandler {
 impl Handler for RenewalHandler {
     fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
-            let request: RenewalRequest = postcard::from_bytes(&body).map_err(refuse)?;
+            let request: RenewalRequest = postcard::from_bytes(&body).map_err(reject)?;
             self.renew(NodeId(from.0), &request).await.map(Bytes::from)
         })
     }
@@ -255,7 +255,7 @@ impl RenewCertificate {
         let ends = transport::tls::valid_until(&identity.certificate.0)?;
         let ends = ends.duration_since(SystemTime::UNIX_EPOCH);
         metrics::gauge!("yin_certificate_expires_seconds").set(ends.unwrap_or_default());
-        // The local log time of a node that was away may be old. So the second round reads the present time.
+        // The local log time of a node that was away may be old. So the second round reads the current time.
         for consistency in [Consistency::Local, Consistency::Linearizable] {
             let view = self.node.replica.read(consistency, WITHIN).await?.view;
             let now = date(model::time::log_time(&view)?);

@@ -24,7 +24,7 @@ use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
 use transport::network::{Handler, Network, Service};
 
-use crate::admin::page::part;
+use crate::admin::page::report;
 use crate::admin::server::AdminState;
 use crate::admin::{checkup, drain};
 use crate::backup::job::Backups;
@@ -91,7 +91,10 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
     let NodeTasks { tracker, stop, .. } = &tasks;
     let admin_state =
         operator_ports::open(&config, &directory, &startup, metrics, tracker, stop).await;
-    tasks.for_admin = vec![part::service(&admin_state), checkup::service(&admin_state)];
+    tasks.for_admin = vec![
+        report::service(&admin_state),
+        checkup::service(&admin_state),
+    ];
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
     startup.report("starting replication");
     let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());

@@ -6,17 +6,30 @@ use crate::source::{self, File};
 type Lines = &'static [&'static [&'static str]];
 
 /// Every top-level module of these crates must be listed. `lib.rs` and `main.rs` may import anything.
-const CRATES: &[(&str, Lines)] = &[(
-    "api/src/",
-    &[
-        &["server", "metric_table"],
-        &["douyin"],
-        &["service"],
-        &["upload", "delivery", "edge"],
-        &["http", "limits", "traces"],
-        &["options", "seam", "words"],
-    ],
-)];
+const CRATES: &[(&str, Lines)] = &[
+    (
+        "api/src/",
+        &[
+            &["server", "metric_table"],
+            &["douyin"],
+            &["service"],
+            &["upload", "delivery", "edge"],
+            &["http", "limits", "traces"],
+            &["options", "seam", "words"],
+        ],
+    ),
+    (
+        "node/src/",
+        &[
+            &["cli"],
+            &["serve"],
+            &["admin"],
+            &["membership", "backup", "import"],
+            &["data", "telemetry"],
+            &["config", "random", "version"],
+        ],
+    ),
+];
 
 /// Returns the first segment of each path that begins with `root`, including those in `root{a::b, c}`.
 fn imported<'a>(code: &'a str, root: &str) -> Vec<&'a str> {

@@ -2,9 +2,9 @@
 //! loads nothing from other hosts.
 //!
 //! The page polls one JSON document ([`overview`]), which its node assembles from the reports of all nodes
-//! ([`part`]).
+//! ([`report`]).
 pub(crate) mod overview;
-pub(crate) mod part;
+pub(crate) mod report;
 
 use std::sync::LazyLock;
 

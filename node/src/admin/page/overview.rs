@@ -26,14 +26,14 @@ use serde::Serialize;
 use tokio::sync::Mutex;
 
 use crate::admin::page::VERSION;
-use crate::admin::page::part::{self, NodePart};
+use crate::admin::page::report::{self, PageReport};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, unavailable};
 use crate::admin::settings::{self, HistoryRequest, RevisionInfo, SettingsResponse};
 use crate::admin::traffic::{self, TrafficQuery, TrafficResponse};
 use crate::admin::{status, traces};
+use crate::backup::create::BackupProgress;
 use crate::backup::health::{BackupRecord, Restorable};
-use crate::backup::make::BackupProgress;
 use crate::telemetry::logs::summary::{self, ProblemCount};
 use crate::telemetry::logs::tally::LogTally;
 use crate::telemetry::traces::cluster::RecentTraces;
@@ -59,7 +59,7 @@ pub(crate) struct PageState {
 
 #[derive(Default)]
 struct LatestOverview {
-    answer: Timed<OverviewAnswer>,
+    answer: Timed<EncodedOverview>,
     details: Timed<DetailInfo>,
 }
 
@@ -72,7 +72,7 @@ struct Timed<T> {
 
 /// The response, plain and compressed.
 #[derive(Default)]
-struct OverviewAnswer {
+struct EncodedOverview {
     /// Changes when the response does.
     tag: String,
     json: Bytes,
@@ -163,7 +163,7 @@ pub(crate) async fn show(
         latest.details = Timed::new(details(&state, &admin).await);
     }
     if latest.answer.is_older(FRESH) {
-        let answer = OverviewAnswer::new(&gather(&state, &admin, &latest.details.value).await);
+        let answer = EncodedOverview::new(&gather(&state, &admin, &latest.details.value).await);
         latest.answer = Timed::new(answer.map_err(unavailable)?);
     }
     Ok(latest.answer.value.for_client(&headers))
@@ -185,14 +185,14 @@ async fn details(state: &AdminState, admin: &AdminContext) -> DetailInfo {
     traces.slowest.truncate(SLOWEST_SHOWN);
     traces.failed.truncate(FAILED_SHOWN);
     DetailInfo {
-        traffic: if_answered(traffic),
+        traffic: if_available(traffic),
         traces,
-        settings: if_answered(settings),
-        history: if_answered(history),
+        settings: if_available(settings),
+        history: if_available(history),
     }
 }
 
-fn if_answered<T>(answer: Result<Json<T>, Response>) -> Option<T> {
+fn if_available<T>(answer: Result<Json<T>, Response>) -> Option<T> {
     match answer {
         Ok(Json(answer)) => Some(answer),
         Err(refusal) => {
@@ -211,15 +211,15 @@ async fn gather<'a>(
     let (Json(status), Json(members), own, others) = tokio::join!(
         status::show(State(state.clone()), ReadyNode(admin.clone())),
         status::members(ReadyNode(admin.clone())),
-        part::own(state, admin),
-        part::of_others(admin),
+        report::own(state, admin),
+        report::of_others(admin),
     );
     let silent = others.iter().filter(|(_, part)| part.is_none());
     let silent = silent.map(|(node, _)| *node).collect();
     let others = others
         .into_iter()
         .filter_map(|(node, part)| Some((node, part?)));
-    let parts: BTreeMap<u64, NodePart> = others.chain([(admin.me.0, own)]).collect();
+    let parts: BTreeMap<u64, PageReport> = others.chain([(admin.me.0, own)]).collect();
     let options = admin.settings.used().backup.clone();
     OverviewResponse {
         files: &VERSION,
@@ -246,7 +246,7 @@ async fn gather<'a>(
 }
 
 /// Merges the queried node's warnings with those that each node reports about itself.
-fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<WarningInfo> {
+fn warnings(of_asked: &[String], parts: &BTreeMap<u64, PageReport>) -> Vec<WarningInfo> {
     let of_asked = of_asked.iter().map(|text| WarningInfo {
         text: text.clone(),
         nodes: Vec::new(),
@@ -269,7 +269,7 @@ fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<Warning
 fn nodes(
     members: &[MemberInfo],
     status: &StatusResponse,
-    parts: &BTreeMap<u64, NodePart>,
+    parts: &BTreeMap<u64, PageReport>,
 ) -> Vec<NodeOverview> {
     let living = members.iter().filter(|it| it.is_alive);
     let furthest = living.map(|it| it.applied).max().unwrap_or(0);
@@ -296,7 +296,7 @@ fn nodes(
 }
 
 /// Adds up the requests of all nodes.
-fn minutes(parts: &BTreeMap<u64, NodePart>) -> Vec<MinuteCount> {
+fn minutes(parts: &BTreeMap<u64, PageReport>) -> Vec<MinuteCount> {
     let mut sums: BTreeMap<u64, MinuteCount> = BTreeMap::new();
     for count in parts.values().flat_map(|part| &part.minutes) {
         let sum = sums.entry(count.minute).or_default();
@@ -318,7 +318,7 @@ impl<T> Timed<T> {
     }
 }
 
-impl OverviewAnswer {
+impl EncodedOverview {
     fn new(overview: &OverviewResponse<'_>) -> anyhow::Result<Self> {
         let json = serde_json::to_vec(overview)?;
         let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
@@ -354,16 +354,16 @@ impl OverviewAnswer {
 mod tests {
     use super::*;
 
-    fn part(warnings: &[&str], minutes: &[(u64, u64, u64)]) -> NodePart {
+    fn part(warnings: &[&str], minutes: &[(u64, u64, u64)]) -> PageReport {
         let minutes = minutes.iter().map(|count| MinuteCount {
             minute: count.0,
             requests: count.1,
             failed: count.2,
         });
-        NodePart {
+        PageReport {
             minutes: minutes.collect(),
             warnings: warnings.iter().map(|it| (*it).to_owned()).collect(),
-            ..NodePart::default()
+            ..PageReport::default()
         }
     }
 
@@ -394,7 +394,7 @@ mod tests {
 
     #[test]
     fn a_page_that_has_the_answer_gets_no_other() {
-        let answer = OverviewAnswer {
+        let answer = EncodedOverview {
             tag: "W/\"a\"".to_owned(),
             json: Bytes::from_static(b"{}"),
             gzip: Bytes::from_static(b"packed"),

@@ -16,7 +16,7 @@ use crate::admin::status;
 use crate::telemetry::logs::disk;
 use crate::telemetry::logs::summary::ProblemCount;
 
-/// Queries a node for its [`NodePart`]. An older build rejects the request.
+/// Queries a node for its [`PageReport`]. An older build rejects the request.
 const PAGE: Service = Service {
     number: 96,
     class: TrafficClass::Bulk,
@@ -30,7 +30,7 @@ const LOG_WITHIN: Duration = Duration::from_secs(1);
 /// One node's report. It is encoded as JSON, so builds may add fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct NodePart {
+pub(crate) struct PageReport {
     /// The requests of the last hour.
     pub(crate) minutes: Vec<MinuteCount>,
     /// The problems in its log in the last day, by kind.
@@ -47,10 +47,10 @@ pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
 }
 
 /// Returns this node's report.
-pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> NodePart {
+pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> PageReport {
     let requests = state.recent_requests();
     let minutes = requests.map(|requests| requests.by_minute(SystemClock.now()));
-    NodePart {
+    PageReport {
         minutes: minutes.unwrap_or_default(),
         problems: status::if_readable(problems(state, admin)).await,
         warnings: status::warnings_of_node(admin),
@@ -58,7 +58,7 @@ pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> NodePart {
 }
 
 /// Queries all other live nodes concurrently. A report is `None` if its node did not respond.
-pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<NodePart>)> {
+pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageReport>)> {
     let members = admin.members.borrow().clone();
     let me = PeerId(admin.me.0);
     let others = members.values().filter(|it| it.is_alive && it.peer != me);
@@ -74,7 +74,7 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<NodePart
     join_all(asked).await
 }
 
-async fn ask(admin: &AdminContext, peer: PeerId) -> anyhow::Result<NodePart> {
+async fn ask(admin: &AdminContext, peer: PeerId) -> anyhow::Result<PageReport> {
     let answer = admin.network.request(peer, PAGE, Bytes::new(), WITHIN);
     Ok(serde_json::from_slice(&answer.await?)?)
 }

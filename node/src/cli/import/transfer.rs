@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 use unicode_normalization::UnicodeNormalization as _;
 
-use crate::admin::imports::{DigestsRequest, KnownRequest, VideoAnswer};
+use crate::admin::imports::{DigestsRequest, KnownRequest, VideoResponse};
 use crate::cli::client;
 use crate::import::goyin::{GoyinData, GoyinUser, GoyinVideo, Ordered};
 use crate::import::report::{ImportReport, ImportTally};
@@ -180,12 +180,12 @@ impl Transfer<'_> {
                         records.push(OldRecord::Video(video));
                         sent.push(name);
                     }
-                    Err(why) => tally.refuse_named(&name, &why),
+                    Err(why) => tally.skip_named(&name, &why),
                 }
             }
             for (name, result) in sent.iter().zip(self.send(&records).await?) {
                 match result {
-                    ImportResult::Refused(why) => tally.refuse_named(name, &why.to_string()),
+                    ImportResult::Refused(why) => tally.skip_named(name, &why.to_string()),
                     result => tally.add(&result),
                 }
             }
@@ -206,7 +206,7 @@ impl Transfer<'_> {
             if is_known {
                 rest.push(video);
             } else {
-                tally.refuse_named(&video.name(), &Rejection::UserNotFound.to_string());
+                tally.skip_named(&video.name(), &Rejection::UserNotFound.to_string());
             }
         }
         Ok(rest)
@@ -220,8 +220,8 @@ impl Transfer<'_> {
                 return Ok(Err("its file is missing".to_owned()));
             };
             match client::upload(self.node, "/import/video", file).await {
-                Ok(VideoAnswer::Refused(why)) => return Ok(Err(why)),
-                Ok(VideoAnswer::Stored { video: blob, cover }) => {
+                Ok(VideoResponse::Refused(why)) => return Ok(Err(why)),
+                Ok(VideoResponse::Stored { video: blob, cover }) => {
                     return Ok(Ok(OldVideo {
                         old: video.old,
                         author: video.author,
@@ -274,7 +274,7 @@ impl Transfer<'_> {
         let mut pause = PAUSE_MIN;
         loop {
             match client::post(self.node, path, body).await {
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(error) => pause = pause_after(error, pause).await?,
             }
         }
