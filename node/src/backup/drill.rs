@@ -1,20 +1,19 @@
-//! Proves that a backup can be restored: restores it beside a running node, asks the restored cluster, and
-//! deletes it again. It has no bucket, so it cannot change the videos.
+//! Test restores: restores a backup beside a running node, starts and queries the restored cluster, and deletes
+//! it. The restored cluster has no bucket, so it cannot change the videos.
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use serde::Deserialize;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
-use crate::admin::client;
-use crate::admin::shapes::VerifyShape;
-use crate::backup::founder::Restored;
-use crate::backup::location::BackupLocation;
+use crate::backup::new_cluster::Restored;
 use crate::backup::plan::Selection;
 use crate::backup::restore::{self, RestoreOrder, RestoreSource, Videos};
 use crate::backup::source::BackupSource;
+use crate::config::backup_location::BackupLocation;
 use crate::data::directory::is_there;
 
 /// Tells a node that it is part of a drill, and makes no backups.
@@ -25,7 +24,7 @@ pub(crate) const ON_DEMAND: &str = "restore-test";
 const LOG: &str = "drill.log";
 /// A busy machine is no reason to call a backup bad.
 const READY_WITHIN: Duration = Duration::from_secs(300);
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const ASK_EVERY: Duration = Duration::from_millis(250);
 /// Any free port of this machine, which no other machine reaches.
 const ANY_PORT: &str = "127.0.0.1:0";
 /// No S3 server listens there.
@@ -33,6 +32,16 @@ const NO_SERVER: &str = "http://127.0.0.1:1";
 const LAST_LINES: usize = 5;
 /// Leads to the running program even if its file was replaced meanwhile.
 const THIS_PROGRAM: &str = "/proc/self/exe";
+
+/// The fields of `yin verify --output json` that a drill compares.
+#[derive(Deserialize)]
+struct Recount {
+    users: u64,
+    videos: u64,
+    comments: u64,
+    messages: u64,
+    difference_count: u64,
+}
 
 /// A folder in a data directory that is removed in the end.
 struct DrillFolder {
@@ -46,7 +55,7 @@ impl Drop for DrillFolder {
         let removed = std::fs::remove_dir_all(&self.path);
         let removed = removed.and_then(|()| self.around.iter().try_for_each(std::fs::remove_dir));
         if let Err(error) = removed {
-            tracing::warn!(%error, "the data of a drill stays until the next one");
+            tracing::warn!(%error, "could not delete the data of a test restore; the next one will");
         }
     }
 }
@@ -55,7 +64,7 @@ impl Drop for DrillFolder {
 /// started it is gone, even if that was killed.
 ///
 /// # Errors
-/// When the system refuses a thread.
+/// When a thread cannot be started.
 pub(crate) fn is_drilled() -> std::io::Result<bool> {
     if std::env::var_os(DRILL).is_none() {
         return Ok(false);
@@ -74,7 +83,7 @@ pub(crate) fn is_drilled() -> std::io::Result<bool> {
 /// Removes what a drill left behind whose node was killed.
 ///
 /// # Errors
-/// When the disk refuses.
+/// When the files cannot be deleted.
 pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
     remove(&data.join(SCHEDULED))
 }
@@ -139,12 +148,12 @@ pub(crate) async fn rehearse(
     let path = data.join(name);
     remove(&path)?;
     let around = (!is_there(data)?).then(|| data.to_owned());
-    std::fs::create_dir_all(&path).with_context(|| format!("making {}", path.display()))?;
+    std::fs::create_dir_all(&path).with_context(|| format!("creating {}", path.display()))?;
     let folder = DrillFolder { path, around };
     let rehearsed = rehearse_in(&folder.path, data, order, is_drill).await;
     // Many files are deleted, and the node goes on meanwhile.
     let deleted = tokio::task::spawn_blocking(move || drop(folder)).await;
-    deleted.context("deleting what was restored")?;
+    deleted.context("deleting the restored data")?;
     rehearsed
 }
 
@@ -161,7 +170,7 @@ async fn rehearse_in(
     if is_drill {
         let found = ask_restored(path).await?;
         compare(&found, &restored)?;
-        if let Ok(live) = client::recount::<VerifyShape>(data, "/verify").await {
+        if let Ok(live) = recount(data).await {
             compare_with_running(&found, &live)?;
         }
     }
@@ -169,14 +178,12 @@ async fn rehearse_in(
 }
 
 /// Starts the restored node and lets it recount its state.
-async fn ask_restored(data: &Path) -> Result<VerifyShape> {
+async fn ask_restored(data: &Path) -> Result<Recount> {
     let log = data.join(LOG);
     let mut node = start(data, &log)?;
     let began = Instant::now();
     loop {
-        if let Ok(readiness) = client::readiness(data).await
-            && readiness.ready
-        {
+        if query(data, &["status", "--ready"]).await?.status.success() {
             break;
         }
         let ended = node.try_wait().context("watching the restored node")?;
@@ -184,17 +191,38 @@ async fn ask_restored(data: &Path) -> Result<VerifyShape> {
             let log = std::fs::read_to_string(&log).unwrap_or_default();
             let lines: Vec<&str> = log.lines().collect();
             let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n");
-            bail!("the restored node does not serve. Its last lines:\n{last}");
+            bail!(
+                "the restored node did not become ready. The end of its log:\n\
+                   {last}"
+            );
         }
         sleep(ASK_EVERY).await;
     }
-    let found = client::recount(data, "/verify").await;
-    node.kill().await.context("ending the restored node")?;
+    let found = recount(data).await;
+    node.kill().await.context("stopping the restored node")?;
     found
 }
 
+/// Runs `yin verify` on the node in `data`.
+async fn recount(data: &Path) -> Result<Recount> {
+    // The exit code is 1 both for errors and for wrong counters. Only the latter come with a report.
+    let output = query(data, &["verify", "--output", "json"]).await?;
+    serde_json::from_slice(&output.stdout).with_context(|| {
+        let error = String::from_utf8_lossy(&output.stderr);
+        format!("`yin verify` failed: {}", error.trim())
+    })
+}
+
+/// Runs a `yin` command against the node in `data`. The command has its own timeout.
+async fn query(data: &Path, arguments: &[&str]) -> Result<Output> {
+    let mut command = Command::new(THIS_PROGRAM);
+    command.arg0("yin").args(arguments).arg("--data").arg(data);
+    let output = command.kill_on_drop(true).output().await;
+    output.with_context(|| format!("running `yin {}`", arguments.join(" ")))
+}
+
 fn start(data: &Path, log: &Path) -> Result<Child> {
-    let output = std::fs::File::create(log).context("making the log of the drill")?;
+    let output = std::fs::File::create(log).context("creating the log file of the test restore")?;
     let mut command = Command::new(THIS_PROGRAM);
     // These configure the running node.
     for (name, _) in std::env::vars_os() {
@@ -220,7 +248,7 @@ fn start(data: &Path, log: &Path) -> Result<Child> {
 }
 
 /// Compares what the restored node counted with what was counted before its start.
-fn compare(found: &VerifyShape, restored: &Restored) -> Result<()> {
+fn compare(found: &Recount, restored: &Restored) -> Result<()> {
     let report = &restored.report;
     let counted = [found.users, found.videos, found.comments, found.messages];
     let expected = [
@@ -239,7 +267,7 @@ fn compare(found: &VerifyShape, restored: &Restored) -> Result<()> {
 }
 
 /// Users, videos and messages are never deleted, so the running cluster has at least as many.
-fn compare_with_running(found: &VerifyShape, live: &VerifyShape) -> Result<()> {
+fn compare_with_running(found: &Recount, live: &Recount) -> Result<()> {
     let nouns = [
         ("users", found.users, live.users),
         ("videos", found.videos, live.videos),

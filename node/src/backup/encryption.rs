@@ -5,7 +5,7 @@
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use age::secrecy::ExposeSecret as _;
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile, NoCallbacks};
@@ -13,6 +13,7 @@ use anyhow::{Context as _, Result, anyhow};
 use bytes::{Buf as _, Bytes};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::backup::stored_file::{Checksum, FileStream};
@@ -150,16 +151,13 @@ struct Output(Arc<Mutex<Vec<u8>>>);
 
 impl Output {
     fn take(&self) -> Bytes {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner)).into()
+        std::mem::take(&mut *self.0.lock()).into()
     }
 }
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .write(bytes)
+        self.0.lock().write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,25 +1,23 @@
-//! Tells the other nodes by gossip how this one is: its role, its progress, its load.
+//! Publishes this node's role, progress and load through gossip.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use api::edge::nodes::UrlSource;
 use gossip::members::NodeReport;
+use jobs::{Job, Spec};
 use raft::clock::Clock;
-use raft::interface::Role;
 use raft::replica::Replica;
 use storage::free_space::Reserve;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 use transport::network::PeerId;
 
 use crate::data::disk_space;
+use crate::membership::observer::role_name;
 use crate::serve::edge::url_source_name;
 
 /// How often a node reports its state by gossip.
 const REPORT_EVERY: Duration = Duration::from_millis(500);
-/// The role of a node that is about to stop.
-pub(crate) const DRAINING: &str = "draining";
 
 /// The unchanging parts of a node's report in gossip.
 pub(crate) struct GossipReporter {
@@ -35,19 +33,15 @@ pub(crate) struct GossipReporter {
     pub(crate) zone: String,
     pub(crate) is_voteless: bool,
     pub(crate) draining: watch::Receiver<bool>,
-    pub(crate) stop: CancellationToken,
 }
 
 impl GossipReporter {
-    /// Reports the state of this node until it stops.
-    pub(crate) async fn run(self) {
-        let mut ticks = tokio::time::interval(REPORT_EVERY);
-        loop {
-            tokio::select! {
-                () = self.stop.cancelled() => return,
-                _ = ticks.tick() => self.gossip.report(self.node_report()),
-            }
-        }
+    pub(crate) fn job(self) -> Box<dyn Job> {
+        let spec = Spec::every_node("report-to-gossip").every(REPORT_EVERY);
+        spec.run(move || {
+            self.gossip.report(self.node_report());
+            std::future::ready(Ok(()))
+        })
     }
 
     fn node_report(&self) -> NodeReport {
@@ -78,16 +72,5 @@ impl GossipReporter {
         living
             .filter_map(|member| Some((member.peer, member.round_trip?)))
             .collect()
-    }
-}
-
-/// Returns the word for a node's role.
-pub(crate) fn role_name(role: Role, is_draining: bool) -> &'static str {
-    match role {
-        _ if is_draining => DRAINING,
-        Role::Leader => "leader",
-        Role::Voter => "voter",
-        Role::Learner => "learner",
-        Role::Outside => "joining",
     }
 }

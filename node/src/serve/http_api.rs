@@ -1,7 +1,8 @@
-//! Gives the HTTP API what it needs from this node.
+//! Builds the HTTP API from this node's components.
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use api::edge::Edge;
@@ -9,8 +10,10 @@ use api::edge::nodes::UrlSource;
 use api::seam::{LowPriorityThreads, SystemRandom, ThreadPool};
 use api::traces::Traces;
 use api::{Health, Load, Tuner};
+use async_trait::async_trait;
 use axum::Router;
 use gossip::members::MemberList;
+use jobs::{Job, Progress, Spec};
 use media::worker::CoverWorker;
 use model::id::NodeId;
 use model::traffic::hour_of;
@@ -24,8 +27,8 @@ use crate::data::bucket::MonitoredBucket;
 use crate::data::disk_space;
 use crate::membership::observer;
 use crate::serve::logins::ClusterLogins;
-use crate::traffic::cities::CityData;
-use crate::traffic::counter::FeedCounter;
+use crate::telemetry::traffic::cities::CityData;
+use crate::telemetry::traffic::counter::FeedCounter;
 
 /// The parts of the node that the API needs.
 pub(crate) struct ApiDependencies {
@@ -53,6 +56,31 @@ pub(crate) struct HttpApi {
     pub(crate) tuner: Tuner,
 }
 
+/// Updates the metric `yin_ready`.
+pub(crate) struct UpdateReadiness {
+    pub(crate) health: Health,
+    pub(crate) draining: watch::Receiver<bool>,
+}
+
+#[async_trait]
+impl Job for UpdateReadiness {
+    fn spec(&self) -> Spec {
+        Spec::every_node("readiness-metric").every(Duration::from_secs(5))
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let is_ready = self.health.check().await.ready;
+        metrics::gauge!("yin_ready").set(u8::from(is_ready));
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        if self.draining.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
 /// Connects the API with this node's parts.
 ///
 /// # Errors
@@ -63,7 +91,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         &parts.data,
         parts.config.storage.spool_reserve_bytes,
     ));
-    let own = std::env::current_exe().context("finding this program's own path")?;
+    let own = std::env::current_exe().context("finding the path of this executable")?;
     let options = parts.config.api.clone();
     let cities = CityData::find(parts.config.admin.city_data.as_deref());
     let feeds = Arc::new(FeedCounter::new(cities, hour_of(parts.clock.now())));

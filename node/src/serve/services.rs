@@ -1,6 +1,6 @@
-//! What this node answers other nodes, besides the services of its replica. Each has a number, which never
-//! changes its meaning: see DESIGN.md.
-use std::sync::{Arc, Mutex};
+//! The RPC services that this node offers to its peers, besides those of the replica. Service numbers are
+//! permanent: see DESIGN.md.
+use std::sync::Arc;
 
 use anyhow::Result;
 use transport::endpoint::Endpoint;
@@ -9,15 +9,15 @@ use transport::network::{Handler, Handlers, Service};
 use crate::admin::logs::{LOGS, LogHandler};
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
-use crate::logs::disk;
+use crate::data::cluster_settings::ClusterSettings;
 use crate::membership::admission::{
     ADMIT, ClusterAdmission, HELLO, HelloHandler, SEAL, SealHandler,
 };
 use crate::membership::certificates::{RENEW, RenewalHandler};
 use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
 use crate::serve::logins::{ClusterLogins, LOGINS};
-use crate::serve::settings::ClusterSettings;
-use crate::traces::cluster::ClusterTraces;
+use crate::telemetry::logs::disk;
+use crate::telemetry::traces::cluster::ClusterTraces;
 
 /// The parts of this node that work together with the same parts of other nodes.
 pub(crate) struct ClusterServices {
@@ -48,7 +48,7 @@ impl ClusterServices {
         let hello = HelloHandler {
             replica: replica.clone(),
             endpoint: Arc::clone(endpoint),
-            last_logged: Mutex::default(),
+            last_logged: Default::default(),
         };
         let seal = SealHandler {
             cluster_id: admission.cluster_id.clone(),

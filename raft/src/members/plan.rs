@@ -26,7 +26,7 @@ pub struct MemberLiveness {
     pub voteless: BTreeSet<NodeId>,
     /// Nodes that were alive for some minutes without a break. Only these take a vote from another zone.
     pub steady: BTreeSet<NodeId>,
-    /// Nodes that get no vote now, and why, e.g. "it drains".
+    /// Nodes that get no vote now, and why, e.g. "it is draining".
     pub unfit: BTreeMap<NodeId, &'static str>,
     /// The zone of each node that names one.
     pub zones: BTreeMap<NodeId, String>,
@@ -64,7 +64,7 @@ pub struct Standing {
     pub voteless: BTreeSet<NodeId>,
     /// Nodes that were alive for some minutes without a break. Only these take a vote from another zone.
     pub steady: BTreeSet<NodeId>,
-    /// Nodes that get no vote now, and why, e.g. "it drains".
+    /// Nodes that get no vote now, and why, e.g. "it is draining".
     pub unfit: BTreeMap<NodeId, &'static str>,
     /// The zone of each node. Nodes that name none count as one zone.
     pub zones: BTreeMap<NodeId, String>,

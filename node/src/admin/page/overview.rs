@@ -1,8 +1,8 @@
-//! The JSON behind the page. Its parts are what `yin status`, `members`, `traffic`, `trace`, `config` and `backup`
-//! show, and what the nodes tell each other for the page.
+//! The JSON document behind the operators' page. It combines the data of `yin status`, `members`, `traffic`,
+//! `trace`, `config` and `backup` with the nodes' reports.
 //!
-//! Open pages ask every 5 s. They share one answer, and get "not modified" if it is the one they have. So the page
-//! costs a node little, however many people look at it.
+//! Open pages poll every 5 s. They share one cached response, and get 304 if it is unchanged, so the cost does not
+//! depend on the number of viewers.
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::sync::Arc;
@@ -26,27 +26,27 @@ use serde::Serialize;
 use tokio::sync::Mutex;
 
 use crate::admin::page::VERSION;
-use crate::admin::page::part::{self, NodePart};
+use crate::admin::page::report::{self, PageReport};
+use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, unavailable};
-use crate::admin::settings::{self, HistoryRequest, RevisionShape, SettingsShape};
-use crate::admin::shapes::{MemberShape, StatusShape};
-use crate::admin::traffic::{self, TrafficQuery, TrafficShape};
+use crate::admin::settings::{self, HistoryRequest, RevisionInfo, SettingsResponse};
+use crate::admin::traffic::{self, TrafficQuery, TrafficResponse};
 use crate::admin::{status, traces};
+use crate::backup::create::BackupProgress;
 use crate::backup::health::{BackupRecord, Restorable};
-use crate::backup::make::BackupProgress;
-use crate::logs::summary::{self, ProblemCount};
-use crate::logs::tally::LogTally;
-use crate::traces::cluster::RecentTraces;
+use crate::telemetry::logs::summary::{self, ProblemCount};
+use crate::telemetry::logs::tally::LogTally;
+use crate::telemetry::traces::cluster::RecentTraces;
 
-/// Pages that ask within this time share an answer.
+/// Requests within this time share a response.
 const FRESH: Duration = Duration::from_secs(4);
-/// How often the slower parts are gathered again: see [`DetailShape`].
+/// How often the expensive parts are refreshed: see [`DetailInfo`].
 const DETAILS_EVERY: Duration = Duration::from_secs(20);
 /// How many slow requests, failed ones and changed settings are shown.
 const SLOWEST_SHOWN: usize = 10;
 const FAILED_SHOWN: usize = 5;
 const REVISIONS_SHOWN: usize = 20;
-/// Free space is rounded down to a multiple of this, so that it does not change the answer each time.
+/// Free space is rounded down to a multiple of this, so that the response does not change every time.
 const DISK_STEP_BYTES: u64 = 128 << 20;
 
 /// What the pages of a node share.
@@ -59,61 +59,61 @@ pub(crate) struct PageState {
 
 #[derive(Default)]
 struct LatestOverview {
-    answer: Timed<OverviewAnswer>,
-    details: Timed<DetailShape>,
+    answer: Timed<EncodedOverview>,
+    details: Timed<DetailInfo>,
 }
 
-/// A value, and when it was made.
+/// A cached value and its creation time.
 #[derive(Default)]
 struct Timed<T> {
     made: Option<Instant>,
     value: T,
 }
 
-/// The answer in the forms in which clients get it.
+/// The response, plain and compressed.
 #[derive(Default)]
-struct OverviewAnswer {
-    /// Differs if the answer does.
+struct EncodedOverview {
+    /// Changes when the response does.
     tag: String,
     json: Bytes,
     gzip: Bytes,
 }
 
-/// The whole cluster, as the asked node sees it.
+/// The whole cluster, as the queried node sees it.
 #[derive(Debug, Serialize)]
-struct OverviewShape<'a> {
-    /// Differs if the files of the page do.
+struct OverviewResponse<'a> {
+    /// Changes when the files of the page do.
     files: &'a str,
-    /// The asked node.
+    /// The queried node.
     node: u64,
     cluster_id: String,
     /// Its data directory, which the commands need.
     data: String,
     leader: Option<u64>,
     failures_left: i64,
-    warnings: Vec<WarningShape>,
-    nodes: Vec<NodeShape>,
+    warnings: Vec<WarningInfo>,
+    nodes: Vec<NodeOverview>,
     /// The requests to all nodes in the last hour.
     minutes: Vec<MinuteCount>,
     /// The problems in all logs in the last day, by kind.
     problems: Vec<ProblemCount>,
-    backups: BackupShape,
-    /// Living nodes that did not tell their requests, problems and warnings.
+    backups: BackupInfo,
+    /// Live nodes that did not send their report.
     silent: Vec<u64>,
-    details: &'a DetailShape,
+    details: &'a DetailInfo,
 }
 
 /// Something that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct WarningShape {
-    /// Has commands between backquotes.
+struct WarningInfo {
+    /// Commands in it are enclosed in backquotes.
     text: String,
     /// The nodes that it is about; empty if it is about the cluster.
     nodes: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Serialize)]
-struct NodeShape {
+struct NodeOverview {
     node: u64,
     zone: String,
     is_alive: bool,
@@ -126,30 +126,30 @@ struct NodeShape {
     /// Requests in flight.
     load: u32,
     disk_free_bytes: u64,
-    /// Its requests of the last hour; `None` if it did not tell them.
+    /// Its requests in the last hour; `None` if it did not report them.
     requests: Option<u64>,
     failed: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize)]
-struct BackupShape {
-    /// Where the scheduled ones are; `None` if there are none.
+struct BackupInfo {
+    /// The location of scheduled backups; `None` if there is none.
     place: Option<String>,
     every_h: u64,
     keep: usize,
     latest: Option<BackupRecord>,
     restorable: Option<Restorable>,
-    /// The latest one that an operator asked the node for.
+    /// The latest on-demand backup on this node.
     progress: BackupProgress,
 }
 
-/// The parts that cost more, or change seldom. `None` stands for one that could not be read.
+/// The parts that are expensive or rarely change. A part is `None` if it could not be read.
 #[derive(Debug, Default, Serialize)]
-struct DetailShape {
-    traffic: Option<TrafficShape>,
+struct DetailInfo {
+    traffic: Option<TrafficResponse>,
     traces: RecentTraces,
-    settings: Option<SettingsShape>,
-    history: Option<Vec<RevisionShape>>,
+    settings: Option<SettingsResponse>,
+    history: Option<Vec<RevisionInfo>>,
 }
 
 /// `GET /overview`
@@ -163,13 +163,13 @@ pub(crate) async fn show(
         latest.details = Timed::new(details(&state, &admin).await);
     }
     if latest.answer.is_older(FRESH) {
-        let answer = OverviewAnswer::new(&gather(&state, &admin, &latest.details.value).await);
+        let answer = EncodedOverview::new(&gather(&state, &admin, &latest.details.value).await);
         latest.answer = Timed::new(answer.map_err(unavailable)?);
     }
     Ok(latest.answer.value.for_client(&headers))
 }
 
-async fn details(state: &AdminState, admin: &AdminContext) -> DetailShape {
+async fn details(state: &AdminState, admin: &AdminContext) -> DetailInfo {
     let node = || ReadyNode(admin.clone());
     let day = Query(TrafficQuery::default());
     let changes = HistoryRequest {
@@ -184,20 +184,20 @@ async fn details(state: &AdminState, admin: &AdminContext) -> DetailShape {
     );
     traces.slowest.truncate(SLOWEST_SHOWN);
     traces.failed.truncate(FAILED_SHOWN);
-    DetailShape {
-        traffic: if_answered(traffic),
+    DetailInfo {
+        traffic: if_available(traffic),
         traces,
-        settings: if_answered(settings),
-        history: if_answered(history),
+        settings: if_available(settings),
+        history: if_available(history),
     }
 }
 
-fn if_answered<T>(answer: Result<Json<T>, Response>) -> Option<T> {
+fn if_available<T>(answer: Result<Json<T>, Response>) -> Option<T> {
     match answer {
         Ok(Json(answer)) => Some(answer),
         Err(refusal) => {
             let status = refusal.status().as_u16();
-            tracing::debug!(status, "a part of the operators' page is missing");
+            tracing::debug!(status, "a section of the operators' page is unavailable");
             None
         }
     }
@@ -206,22 +206,22 @@ fn if_answered<T>(answer: Result<Json<T>, Response>) -> Option<T> {
 async fn gather<'a>(
     state: &AdminState,
     admin: &AdminContext,
-    details: &'a DetailShape,
-) -> OverviewShape<'a> {
+    details: &'a DetailInfo,
+) -> OverviewResponse<'a> {
     let (Json(status), Json(members), own, others) = tokio::join!(
         status::show(State(state.clone()), ReadyNode(admin.clone())),
         status::members(ReadyNode(admin.clone())),
-        part::own(state, admin),
-        part::of_others(admin),
+        report::own(state, admin),
+        report::of_others(admin),
     );
     let silent = others.iter().filter(|(_, part)| part.is_none());
     let silent = silent.map(|(node, _)| *node).collect();
     let others = others
         .into_iter()
         .filter_map(|(node, part)| Some((node, part?)));
-    let parts: BTreeMap<u64, NodePart> = others.chain([(admin.me.0, own)]).collect();
+    let parts: BTreeMap<u64, PageReport> = others.chain([(admin.me.0, own)]).collect();
     let options = admin.settings.used().backup.clone();
-    OverviewShape {
+    OverviewResponse {
         files: &VERSION,
         node: admin.me.0,
         cluster_id: admin.cluster_id.clone(),
@@ -232,7 +232,7 @@ async fn gather<'a>(
         nodes: nodes(&members, &status, &parts),
         minutes: minutes(&parts),
         problems: summary::by_kind(parts.into_values().flat_map(|part| part.problems)),
-        backups: BackupShape {
+        backups: BackupInfo {
             place: options.to,
             every_h: options.every_h,
             keep: options.keep,
@@ -245,18 +245,18 @@ async fn gather<'a>(
     }
 }
 
-/// Joins the warnings of the asked node with those that each node has of itself.
-fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<WarningShape> {
-    let of_asked = of_asked.iter().map(|text| WarningShape {
+/// Merges the queried node's warnings with those that each node reports about itself.
+fn warnings(of_asked: &[String], parts: &BTreeMap<u64, PageReport>) -> Vec<WarningInfo> {
+    let of_asked = of_asked.iter().map(|text| WarningInfo {
         text: text.clone(),
         nodes: Vec::new(),
     });
-    let mut all: Vec<WarningShape> = of_asked.collect();
+    let mut all: Vec<WarningInfo> = of_asked.collect();
     for (node, part) in parts {
         for text in &part.warnings {
             match all.iter_mut().find(|it| it.text == *text) {
                 Some(same) => same.nodes.push(*node),
-                None => all.push(WarningShape {
+                None => all.push(WarningInfo {
                     text: text.clone(),
                     nodes: vec![*node],
                 }),
@@ -267,10 +267,10 @@ fn warnings(of_asked: &[String], parts: &BTreeMap<u64, NodePart>) -> Vec<Warning
 }
 
 fn nodes(
-    members: &[MemberShape],
-    status: &StatusShape,
-    parts: &BTreeMap<u64, NodePart>,
-) -> Vec<NodeShape> {
+    members: &[MemberInfo],
+    status: &StatusResponse,
+    parts: &BTreeMap<u64, PageReport>,
+) -> Vec<NodeOverview> {
     let living = members.iter().filter(|it| it.is_alive);
     let furthest = living.map(|it| it.applied).max().unwrap_or(0);
     let nodes = members.iter().map(|it| {
@@ -278,7 +278,7 @@ fn nodes(
             let part = parts.get(&it.node)?;
             Some(part.minutes.iter().map(count).sum::<u64>())
         };
-        NodeShape {
+        NodeOverview {
             node: it.node,
             zone: it.zone.clone(),
             is_alive: it.is_alive,
@@ -296,7 +296,7 @@ fn nodes(
 }
 
 /// Adds up the requests of all nodes.
-fn minutes(parts: &BTreeMap<u64, NodePart>) -> Vec<MinuteCount> {
+fn minutes(parts: &BTreeMap<u64, PageReport>) -> Vec<MinuteCount> {
     let mut sums: BTreeMap<u64, MinuteCount> = BTreeMap::new();
     for count in parts.values().flat_map(|part| &part.minutes) {
         let sum = sums.entry(count.minute).or_default();
@@ -318,8 +318,8 @@ impl<T> Timed<T> {
     }
 }
 
-impl OverviewAnswer {
-    fn new(overview: &OverviewShape<'_>) -> anyhow::Result<Self> {
+impl EncodedOverview {
+    fn new(overview: &OverviewResponse<'_>) -> anyhow::Result<Self> {
         let json = serde_json::to_vec(overview)?;
         let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
         gzip.write_all(&json)?;
@@ -354,16 +354,16 @@ impl OverviewAnswer {
 mod tests {
     use super::*;
 
-    fn part(warnings: &[&str], minutes: &[(u64, u64, u64)]) -> NodePart {
+    fn part(warnings: &[&str], minutes: &[(u64, u64, u64)]) -> PageReport {
         let minutes = minutes.iter().map(|count| MinuteCount {
             minute: count.0,
             requests: count.1,
             failed: count.2,
         });
-        NodePart {
+        PageReport {
             minutes: minutes.collect(),
             warnings: warnings.iter().map(|it| (*it).to_owned()).collect(),
-            ..NodePart::default()
+            ..PageReport::default()
         }
     }
 
@@ -394,7 +394,7 @@ mod tests {
 
     #[test]
     fn a_page_that_has_the_answer_gets_no_other() {
-        let answer = OverviewAnswer {
+        let answer = EncodedOverview {
             tag: "W/\"a\"".to_owned(),
             json: Bytes::from_static(b"{}"),
             gzip: Bytes::from_static(b"packed"),

@@ -1,0 +1,74 @@
+//! `/douyin/comment/…`: comments under videos.
+use model::command::Operation;
+use model::comment::{self, CommentItem, DeleteComment};
+use model::error::Fault;
+use model::id::{CommentId, UserId, VideoId};
+use model::video;
+use storage::state::SharedView;
+
+use crate::douyin::call::DouyinCall;
+use crate::douyin::list::{self, Listing, Page};
+use crate::douyin::wire::Shape;
+use crate::http::error::{Code, HandlerResult};
+use crate::service;
+use crate::service::session::Caller;
+
+/// The field of both answers; null after a deletion.
+const COMMENT: &str = "comment";
+
+/// `POST /douyin/comment/action/`: 1 adds, 2 deletes.
+pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let video = call.params.id("video_id", VideoId)?;
+    if call.params.is_first_action()? {
+        add(&call, caller, video).await
+    } else {
+        delete(&call, caller, video).await
+    }
+}
+
+async fn add(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerResult {
+    let text = call.params.input("comment_text")?;
+    let item = service::comment::add(call, caller, video, text).await?;
+    call.respond_with(COMMENT, |context, json| item.write(context, json))
+}
+
+async fn delete(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerResult {
+    let comment = call.params.id("comment_id", CommentId)?;
+    let operation = Operation::DeleteComment(DeleteComment { video, comment });
+    call.write(Some(caller.token), operation).await?;
+    call.respond_with(COMMENT, |_, json| json.raw("null"))
+}
+
+/// `GET /douyin/comment/list/`: newest first.
+pub(crate) async fn list(call: DouyinCall) -> HandlerResult {
+    let video = call.params.id("video_id", VideoId)?;
+    let reader = call.read().await?;
+    let viewer = reader.viewer();
+    list::respond(&call, reader.view, UnderVideo { video, viewer }).await
+}
+
+struct UnderVideo {
+    video: VideoId,
+    viewer: Option<UserId>,
+}
+
+impl Listing for UnderVideo {
+    type Item = CommentItem;
+    const NAME: &'static str = "comment_list";
+    const MISSING: Code = Code::VideoNotFound;
+
+    fn page(&self, view: &SharedView, page: Page) -> Result<Option<Vec<CommentItem>>, Fault> {
+        let after = page.after.map(CommentId);
+        comment::of_video(view, self.viewer, self.video, after, page.limit)
+    }
+
+    fn id(item: &CommentItem) -> u64 {
+        item.id.0
+    }
+
+    fn size(&self, view: &SharedView) -> Result<u64, Fault> {
+        let video = video::item(view, None, self.video)?;
+        Ok(video.map_or(0, |video| video.comment_count))
+    }
+}

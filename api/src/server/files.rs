@@ -1,0 +1,270 @@
+//! `/media/…` and `/static/…`: videos and covers from the bucket, and default user images.
+//!
+//! Paths contain ids, never bucket keys, so clients cannot reach other blobs.
+use std::net::IpAddr;
+
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{FromRequestParts, Path, State};
+use axum::response::{IntoResponse, Response};
+use futures_util::TryStreamExt;
+use http::header::{
+    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY,
+    CONTENT_TYPE, ETAG, X_CONTENT_TYPE_OPTIONS,
+};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use model::id::{ID_MAX, UserId, VideoId};
+use model::video::{self, BlobRef};
+use raft::interface::Consistency;
+use storage::blob;
+
+use crate::delivery::outage::RESTART_MAX;
+use crate::delivery::range::RequestedBytes;
+use crate::delivery::url;
+use crate::http::address::Origin;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::http::log_throttle::is_new_cause;
+use crate::http::trace::RequestTrace;
+use crate::service::app::{App, RequestSlot};
+use crate::upload::picture::Cover;
+
+/// URLs contain a hash of their content, so it may be kept for ever.
+const FOR_EVER: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
+/// Default pictures may be drawn differently by the next release.
+const FOR_A_DAY: HeaderValue = HeaderValue::from_static("public, max-age=86400");
+const NOSNIFF: HeaderValue = HeaderValue::from_static("nosniff");
+/// An uploaded file that is opened by its address runs no script, so it cannot read the web app's tokens.
+/// With `sandbox`, Chromium would not play a video there.
+const NO_SCRIPTS: HeaderValue =
+    HeaderValue::from_static("default-src 'none'; media-src 'self'; style-src 'unsafe-inline'");
+
+/// `GET|HEAD /media/{video|cover}/{id}-{tag}.{extension}`
+pub(crate) async fn media(
+    State(app): State<App>,
+    permit: RequestPermit,
+    method: Method,
+    headers: HeaderMap,
+    path: Result<Path<(String, String)>, PathRejection>,
+) -> HandlerResult {
+    let Path((kind, file)) = path.map_err(|_| Code::FileNotFound)?;
+    let is_video = match kind.as_str() {
+        "video" => true,
+        "cover" => false,
+        _ => return Err(Code::FileNotFound.into()),
+    };
+    let (id, tag) = name(&file).ok_or(Code::FileNotFound)?;
+    let (video, cover) = blobs(&app, VideoId(id)).await?;
+    let blob = if is_video { video } else { cover };
+    if url::tag(&blob) != tag.as_bytes() {
+        return Err(Code::FileNotFound.into());
+    }
+    serve(&app, &permit, &method, &headers, &blob).await
+}
+
+/// `GET|HEAD /static/{avatar|background}/{id}.{extension}`
+pub(crate) async fn picture(
+    State(app): State<App>,
+    _permit: RequestPermit,
+    method: Method,
+    headers: HeaderMap,
+    path: Result<Path<(String, String)>, PathRejection>,
+) -> HandlerResult {
+    let Path((kind, file)) = path.map_err(|_| Code::FileNotFound)?;
+    let stem = file
+        .rsplit_once('.')
+        .map_or(file.as_str(), |(stem, _)| stem);
+    let user = number(stem).map(UserId).ok_or(Code::FileNotFound)?;
+    let picture = match kind.as_str() {
+        "avatar" => app.pictures.avatar(user).await?,
+        "background" => app.pictures.background(user).await?,
+        _ => return Err(Code::FileNotFound.into()),
+    };
+    Ok(send(&method, &headers, &picture))
+}
+
+/// A request's place until its answer begins. Sending a body needs none.
+pub(crate) struct RequestPermit {
+    _slot: RequestSlot,
+    client: Option<IpAddr>,
+    trace: RequestTrace,
+}
+
+impl FromRequestParts<App> for RequestPermit {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(head: &mut Parts, app: &App) -> Result<Self, ApiError> {
+        let proxies = &app.parsed.proxies;
+        let origin = Origin::of(&head.extensions, &head.headers, proxies);
+        let trace = RequestTrace::current();
+        Ok(Self {
+            _slot: app.enter(&origin, trace.steps().route)?,
+            client: origin.client,
+            trace,
+        })
+    }
+}
+
+/// `{id}-{tag}` with any extension.
+fn name(file: &str) -> Option<(u64, &str)> {
+    let stem = file.split_once('.').map_or(file, |(stem, _)| stem);
+    let (id, tag) = stem.split_once('-')?;
+    Some((number(id)?, tag))
+}
+
+fn number(text: &str) -> Option<u64> {
+    let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    is_plain
+        .then(|| text.parse().ok())
+        .flatten()
+        .filter(|id| *id <= ID_MAX)
+}
+
+/// Returns the video and the cover. A node that does not know the video catches up first: the
+/// client may have seen it elsewhere.
+async fn blobs(app: &App, id: VideoId) -> Result<(BlobRef, BlobRef), ApiError> {
+    for consistency in [Consistency::Local, Consistency::Session(None)] {
+        let within = app.options().read_timeout();
+        let reading = app.parts.replica.read(consistency, within).await?;
+        if let Some(blobs) = video::blobs(&reading.view, id)? {
+            return Ok(blobs);
+        }
+    }
+    Err(Code::FileNotFound.into())
+}
+
+async fn serve(
+    app: &App,
+    permit: &RequestPermit,
+    method: &Method,
+    headers: &HeaderMap,
+    blob: &BlobRef,
+) -> HandlerResult {
+    let etag = etag(&blob.sha256);
+    let requested = RequestedBytes::of(method, headers, &etag, blob.bytes);
+    let mut response = head(requested, &etag, &blob.content_type, blob.bytes, FOR_EVER)?;
+    let range = requested.range(blob.bytes);
+    if !range.is_empty() && *method == Method::GET {
+        app.bucket.check(RESTART_MAX).await?;
+        let blobs = &app.parts.blobs;
+        let stream = app.players.play(permit.client, blobs, &blob.key, range);
+        let stream = permit.trace.time_bucket("bucket read", stream).await;
+        let bytes = blob.bytes;
+        let stream = stream.inspect_err(|error| log_if_missing(error, bytes))?;
+        let stream = stream.inspect_err(move |error| log_if_missing(error, bytes));
+        *response.body_mut() = Body::from_stream(stream);
+    }
+    Ok(response)
+}
+
+/// Reports a blob that is not in the bucket, or not all of its `bytes` bytes.
+fn log_if_missing(error: &blob::Error, bytes: u64) {
+    if let blob::Error::NotFound { key } = error
+        && is_new_cause("missing in the bucket")
+    {
+        tracing::error!(
+            key,
+            bytes,
+            "a video's blob is missing from the bucket or truncated"
+        );
+    }
+}
+
+fn send(method: &Method, headers: &HeaderMap, picture: &Cover) -> Response {
+    let etag = etag(&picture_hash(&picture.bytes));
+    let bytes = picture.bytes.len() as u64;
+    let requested = match RequestedBytes::of(method, headers, &etag, bytes) {
+        RequestedBytes::NotModified => RequestedBytes::NotModified,
+        // Pictures are small: ranges are ignored.
+        _ => RequestedBytes::Whole,
+    };
+    match head(requested, &etag, picture.content_type, bytes, FOR_A_DAY) {
+        Ok(mut response) => {
+            if requested == RequestedBytes::Whole && *method == Method::GET {
+                *response.body_mut() = Body::from(picture.bytes.clone());
+            }
+            response
+        }
+        Err(error) => error.into_response(),
+    }
+}
+
+fn picture_hash(bytes: &[u8]) -> [u8; 32] {
+    use sha2::{Digest, Sha256};
+    Sha256::digest(bytes).into()
+}
+
+/// Everything but the body.
+fn head(
+    requested: RequestedBytes,
+    etag: &str,
+    content_type: &str,
+    bytes: u64,
+    keep: HeaderValue,
+) -> Result<Response, ApiError> {
+    let value = |text: String| {
+        HeaderValue::try_from(text).map_err(|error| {
+            tracing::error!(%error, "a blob's metadata is not a valid header value");
+            ApiError::from(Code::Internal)
+        })
+    };
+    let (status, length) = match requested {
+        RequestedBytes::Whole => (StatusCode::OK, Some(bytes)),
+        RequestedBytes::Slice(first, last) => (StatusCode::PARTIAL_CONTENT, Some(last - first + 1)),
+        RequestedBytes::NotModified => (StatusCode::NOT_MODIFIED, None),
+        RequestedBytes::Outside => {
+            let mut response = ApiError::from(Code::RangeUnsatisfiable).into_response();
+            let range = value(format!("bytes */{bytes}"))?;
+            response.headers_mut().insert(CONTENT_RANGE, range);
+            return Ok(response);
+        }
+    };
+    let mut response = status.into_response();
+    let headers = response.headers_mut();
+    headers.insert(ETAG, value(etag.to_owned())?);
+    headers.insert(CACHE_CONTROL, keep);
+    headers.insert(X_CONTENT_TYPE_OPTIONS, NOSNIFF);
+    headers.insert(CONTENT_SECURITY_POLICY, NO_SCRIPTS);
+    headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    if let Some(length) = length {
+        headers.insert(CONTENT_LENGTH, length.into());
+        headers.insert(CONTENT_TYPE, value(content_type.to_owned())?);
+    }
+    if let RequestedBytes::Slice(first, last) = requested {
+        headers.insert(
+            CONTENT_RANGE,
+            value(format!("bytes {first}-{last}/{bytes}"))?,
+        );
+    }
+    Ok(response)
+}
+
+fn etag(sha256: &[u8; 32]) -> String {
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+    format!("\"{}\"", URL_SAFE_NO_PAD.encode(&sha256[..18]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_names_are_an_id_and_a_tag() {
+        assert_eq!(name("7-abc.mp4"), Some((7, "abc")));
+        assert_eq!(name("9007199254740991-a"), Some((ID_MAX, "a")));
+        for wrong in [
+            "",
+            "7",
+            "7.mp4",
+            "-a.mp4",
+            "+7-a",
+            "x-a",
+            "9007199254740992-a",
+            "../7-a",
+            "７-a",
+        ] {
+            assert_eq!(name(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,324 @@
+//! The state that all requests share: the parts of the node, options, limits and caches.
+use std::net::IpAddr;
+use std::ops::Deref;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use arc_swap::{ArcSwap, Guard};
+use axum::extract::Request;
+use http::HeaderValue;
+use media::worker::CoverWorker;
+use model::id::NodeId;
+use raft::clock::Clock;
+use raft::replica::Replica;
+use storage::blob::Blobs;
+use tokio::sync::watch;
+
+use crate::delivery::outage::BucketWatch;
+use crate::delivery::player::Players;
+use crate::edge::Edge;
+use crate::http::address::Origin;
+use crate::http::base_url::BaseUrl;
+use crate::http::body::{BODIES_BYTES_MAX, Drain};
+use crate::http::error::{ApiError, Code};
+use crate::http::log_throttle::LogThrottle;
+use crate::http::meter::Meters;
+use crate::http::proxy_hints::ProxyHints;
+use crate::http::recent_requests::RecentRequests;
+use crate::http::route::{Route, RouteClass};
+use crate::limits::fair_share::{Pool, Share};
+use crate::limits::overload::OverloadDetector;
+use crate::limits::refusals::{REQUESTS_MAX, Refusals};
+use crate::limits::scheduler::{FairScheduler, parallel};
+use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
+use crate::seam::{BlockingExecutor, Random};
+use crate::service::feed::NewestVideos;
+use crate::service::health::Health;
+use crate::service::live_options::{LiveOptions, ParsedOptions};
+use crate::service::logins::Logins;
+use crate::service::long_poll::LongPolls;
+use crate::service::password::Hasher;
+use crate::traces::Traces;
+use crate::upload::picture::Pictures;
+use crate::upload::video::{UploadParts, Uploads};
+
+/// The parts of the node that the API uses.
+#[derive(Clone)]
+pub struct NodeParts {
+    /// This node.
+    pub node: NodeId,
+    /// The cluster's id. The keys of its blobs begin with it.
+    pub cluster: String,
+    pub replica: Replica,
+    pub blobs: Arc<dyn Blobs>,
+    pub clock: Arc<dyn Clock>,
+    pub random: Arc<dyn Random>,
+    pub blocking: Arc<dyn BlockingExecutor>,
+    /// Runs what takes long and can wait: password hashes, and pages of long lists. Few run at once.
+    pub hashing: Arc<dyn BlockingExecutor>,
+    /// Is asked before a password is checked.
+    pub logins: Arc<dyn Logins>,
+    /// Inspects uploaded videos.
+    pub cover_worker: CoverWorker,
+    /// A directory for unfinished uploads only. The start deletes what a crash left there.
+    pub spool: PathBuf,
+    /// Whether the spool's disk has room for uploads.
+    pub room: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// False while the bucket is known to be unusable. [`Health`] reports this, but the node stays
+    /// ready.
+    pub is_bucket_usable: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// The other nodes and the ways to them, for clients that look for a nearer one, or for another one when
+    /// this one fails.
+    pub edge: Edge,
+    /// Gets the client's address for each feed that was answered.
+    pub on_feed: Arc<dyn Fn(IpAddr) + Send + Sync>,
+    /// Whether this node came in the place of another one, which is dead, and has its name.
+    pub follows: Arc<dyn Fn(NodeId) -> bool + Send + Sync>,
+    /// True once this node drains: `/readyz` then answers no.
+    pub draining: watch::Receiver<bool>,
+    /// Counts the requests in flight.
+    pub load: Load,
+    /// Takes the requests that leave a trace.
+    pub traces: Traces,
+}
+
+/// Counts the requests in flight. Clones share the counter.
+#[derive(Clone, Debug, Default)]
+pub struct Load(Arc<AtomicU64>);
+
+impl Load {
+    /// Returns the number of requests without a complete answer.
+    #[must_use]
+    pub fn in_flight(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn enter(&self) -> InFlight {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        InFlight(self.clone())
+    }
+}
+
+/// One request in flight.
+#[derive(Debug)]
+pub(crate) struct InFlight(Load);
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// The place of a request that is being handled.
+pub(crate) struct RequestSlot {
+    _of_client: Share<IpAddr>,
+    _of_kind: Share<RouteClass>,
+}
+
+/// The shared state of all handlers.
+#[derive(Clone)]
+pub(crate) struct App(Arc<AppState>);
+
+pub(crate) struct AppState {
+    live: ArcSwap<LiveOptions>,
+    /// All routes of this node.
+    pub(crate) routes: &'static [Route],
+    pub(crate) parsed: ParsedOptions,
+    pub(crate) parts: NodeParts,
+    /// The id of this node, for every answer.
+    pub(crate) node_header: HeaderValue,
+    pub(crate) hasher: Hasher,
+    /// `connections_max` of the present options.
+    pub(crate) connections_max: Arc<AtomicUsize>,
+    /// Requests that are being handled, by client.
+    slots: Pool<IpAddr>,
+    /// The same requests by kind: logins that wait for a hash, or writes that wait for a leader, leave places
+    /// for reads.
+    kinds: Pool<RouteClass>,
+    /// How long requests wait for a thread.
+    pub(crate) waits: OverloadDetector,
+    pub(crate) refusals: Refusals,
+    pub(crate) recent_requests: RecentRequests,
+    /// Long lists that are being sent.
+    pub(crate) list_slots: Pool<IpAddr>,
+    /// Limits the pages of long lists that are read concurrently to half of the CPUs.
+    pub(crate) list_scheduler: FairScheduler,
+    /// Bytes of bodies in memory, without uploads.
+    pub(crate) bodies: Pool<IpAddr>,
+    /// Chat polls that wait.
+    pub(crate) poll_slots: Pool<IpAddr>,
+    pub(crate) drain: Drain,
+    pub(crate) pictures: Arc<Pictures>,
+    pub(crate) players: Players,
+    pub(crate) bucket: BucketWatch,
+    pub(crate) uploads: Arc<Uploads>,
+    pub(crate) newest_videos: NewestVideos,
+    pub(crate) meters: Meters,
+    pub(crate) health: Health,
+    pub(crate) long_polls: LongPolls,
+    pub(crate) failures: LogThrottle,
+    proxy_hints: ProxyHints,
+}
+
+impl App {
+    pub(crate) fn new(
+        options: Options,
+        parts: NodeParts,
+        routes: &'static [Route],
+    ) -> Result<Self, InvalidSetting> {
+        let parsed = options.parse(routes)?;
+        if options.limits.login_per_name.is_some() {
+            tracing::warn!(
+                "the setting `api.limits.login_per_name` is obsolete: remove it from the configuration; wrong \
+                 passwords for a name now cause increasing delays"
+            );
+        }
+        let hasher = Hasher::new(
+            &options.password,
+            Arc::clone(&parts.hashing),
+            &*parts.random,
+        )?;
+        let cdn = parsed.cdn.clone();
+        let pictures = Arc::new(Pictures::new(
+            parts.cover_worker.clone(),
+            &options.upload,
+            Arc::clone(&parts.blocking),
+        ));
+        let upload_parts = UploadParts {
+            cluster: parts.cluster.clone(),
+            blobs: Arc::clone(&parts.blobs),
+            clock: Arc::clone(&parts.clock),
+            random: Arc::clone(&parts.random),
+            room: Arc::clone(&parts.room),
+            pictures: Arc::clone(&pictures),
+        };
+        Ok(Self(Arc::new(AppState {
+            routes,
+            parsed,
+            node_header: parts.node.0.into(),
+            hasher,
+            connections_max: Arc::new(options.connections_max.into()),
+            slots: Pool::new(options.requests_max as u64),
+            kinds: Pool::new(options.requests_max as u64),
+            waits: OverloadDetector::default(),
+            refusals: Refusals::default(),
+            recent_requests: RecentRequests::default(),
+            list_slots: Pool::new(options.lists_max as u64),
+            // `list_slots` bounds the queue.
+            list_scheduler: FairScheduler::new(parallel(0), usize::MAX),
+            bodies: Pool::new(BODIES_BYTES_MAX.max(2 * options.body_bytes_max as u64)),
+            poll_slots: Pool::new(options.chat_waiting_max as u64),
+            drain: Drain::default(),
+            pictures,
+            players: Players::default(),
+            bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
+            uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
+            newest_videos: NewestVideos::default(),
+            meters: Meters::default(),
+            health: Health::new(&options, &parts),
+            long_polls: LongPolls::default(),
+            failures: LogThrottle::default(),
+            proxy_hints: ProxyHints::default(),
+            live: ArcSwap::from_pointee(LiveOptions::new(options, cdn, routes)?),
+            parts,
+        })))
+    }
+
+    /// Returns the present options. Do not keep them over an `.await`: take the value out first.
+    pub(crate) fn options(&self) -> Guard<Arc<LiveOptions>> {
+        self.live.load()
+    }
+
+    /// Replaces the options for all further requests.
+    pub(crate) fn set_options(&self, options: Options) -> Result<(), InvalidSetting> {
+        let cdn = options.parse(self.routes)?.cdn;
+        let connections_max = options.connections_max;
+        self.connections_max
+            .store(connections_max, Ordering::Relaxed);
+        self.slots.resize(options.requests_max as u64);
+        self.kinds.resize(options.requests_max as u64);
+        self.list_slots.resize(options.lists_max as u64);
+        self.poll_slots.resize(options.chat_waiting_max as u64);
+        let live = self.options().with(options, cdn, self.routes);
+        self.live.store(Arc::new(live));
+        Ok(())
+    }
+
+    /// Applies the list of sensitive words to the parameter `name`, and returns the text as all nodes store
+    /// it. `action` chooses the setting for this kind of text.
+    ///
+    /// # Errors
+    /// [`Code::WordRefused`] with the word. [`Code::Unavailable`] just after a start, until the node has read the
+    /// cluster's list.
+    pub(crate) fn filtered(
+        &self,
+        name: &str,
+        text: String,
+        action: fn(&WordOptions) -> WordAction,
+    ) -> Result<String, ApiError> {
+        if !self.health.has_settings() {
+            return Err(Code::Unavailable.into());
+        }
+        let live = self.options();
+        match action(&live.words) {
+            WordAction::Pass => Ok(text),
+            WordAction::Mask => Ok(live.word_filter.masked(&text).unwrap_or(text)),
+            WordAction::Refuse => match live.word_filter.find(&text) {
+                None => Ok(text),
+                Some(word) => Err(ApiError::invalid(
+                    Code::WordRefused,
+                    name,
+                    format!("{name} contains a word that is not allowed: {word}"),
+                )),
+            },
+        }
+    }
+
+    /// Takes a place for a request that has arrived completely.
+    ///
+    /// # Errors
+    /// [`Code::Overloaded`] when this client already has its share, or this kind of requests.
+    pub(crate) fn enter(
+        &self,
+        origin: &Origin,
+        route: Option<&Route>,
+    ) -> Result<RequestSlot, ApiError> {
+        let of_client = self.slots.slot(origin.client);
+        let of_kind = self.kinds.slot(route.map(|route| route.class));
+        match (of_client, of_kind) {
+            (Some(of_client), Some(of_kind)) => Ok(RequestSlot {
+                _of_client: of_client,
+                _of_kind: of_kind,
+            }),
+            _ => Err(ApiError::from(Code::Overloaded).by(REQUESTS_MAX)),
+        }
+    }
+
+    /// Tells operators which setting a proxy in front of this node lacks, if it does.
+    pub(crate) fn look_for_proxies(&self, request: &Request, origin: &Origin) {
+        let has_public_url = self.options().cdn.is_some() || self.parsed.public.is_some();
+        let (extensions, headers) = (request.extensions(), request.headers());
+        self.proxy_hints
+            .look(extensions, headers, origin, has_public_url);
+    }
+
+    /// Returns the start of absolute URLs: the configured one, or `own`, by which the client
+    /// reached this node.
+    pub(crate) fn media_base(&self, own: Option<BaseUrl>) -> BaseUrl {
+        let live = self.options();
+        let configured = live.cdn.as_ref().or(self.parsed.public.as_ref());
+        configured
+            .cloned()
+            .or(own)
+            .unwrap_or_else(BaseUrl::localhost)
+    }
+}
+
+impl Deref for App {
+    type Target = AppState;
+
+    fn deref(&self) -> &AppState {
+        &self.0
+    }
+}

@@ -1,0 +1,388 @@
+//! A request as all APIs see it: authentication, consistent reads, and writes through the log.
+use std::net::IpAddr;
+use std::time::Instant;
+
+use http::request;
+use model::command::{Operation, Reply, RequestId};
+use model::idempotency::{IdempotencyKey, Idempotent};
+use model::level;
+use model::token::TokenHash;
+use raft::interface::Error as ReplicaError;
+use raft::interface::{Consistency, Proposal, Reading, Written};
+use raft::position::Position;
+
+use crate::http::address::{ConnectionInfo, Origin};
+use crate::http::base_url::BaseUrl;
+use crate::http::error::{ApiError, Code};
+use crate::http::route::RouteClass;
+use crate::http::trace::{RequestTrace, WriteStatus};
+use crate::limits::fair_share::Share;
+use crate::limits::rate_limit::LimitScope;
+use crate::seam;
+use crate::service::app::{App, RequestSlot};
+use crate::service::idempotency::idempotency_key;
+use crate::service::session::{
+    self, Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
+};
+use crate::traces::{TimedStep, WrittenEntry};
+
+/// A request that has passed the rate limits for its address.
+pub(crate) struct Call {
+    pub(crate) app: App,
+    pub(crate) origin: Origin,
+    /// From the `Authorization` header, unless the API has found a token elsewhere.
+    pub(crate) credential: Credential,
+    base: BaseUrl,
+    level: Option<ConsistencyLevel>,
+    /// The position that the client sent.
+    sent: Option<Position>,
+    /// The client's key for this request, which [`Call::write`] adds to the command.
+    pub(crate) idempotency_key: Option<IdempotencyKey>,
+    pub(crate) trace: RequestTrace,
+    /// The memory that the body occupies, counted against the client's address.
+    pub(crate) body_memory: Share<IpAddr>,
+    slot: Option<RequestSlot>,
+}
+
+/// The token of a request, not yet verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Credential {
+    /// The request has none. If it needs one, it fails with this error instead of the default.
+    Missing(Option<Box<ApiError>>),
+    Malformed,
+    /// The request may have one, but cannot be parsed.
+    Unreadable(Box<ApiError>),
+    Token(UnverifiedToken),
+}
+
+impl Credential {
+    pub(crate) fn parse(token: &str) -> Self {
+        UnverifiedToken::parse(token).map_or(Self::Malformed, Self::Token)
+    }
+
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self, Self::Missing(_))
+    }
+}
+
+impl Call {
+    /// Parses the headers, and checks the limits that do not depend on the user.
+    pub(crate) fn of_head(app: &App, head: &request::Parts) -> Result<Self, ApiError> {
+        let origin = Origin::of(&head.extensions, &head.headers, &app.parsed.proxies);
+        let own = BaseUrl::of_request(&head.uri, &head.headers, &origin);
+        // A proxy's clients cannot use the address that it reached.
+        let peer = head
+            .extensions
+            .get::<ConnectionInfo>()
+            .filter(|_| !origin.is_proxied);
+        let own = own.or_else(|| Some(BaseUrl::at(peer?.here?, origin.is_secure)));
+        let sent = match head.headers.get(POSITION_HEADER) {
+            None => None,
+            Some(value) => {
+                let text = value
+                    .to_str()
+                    .map_err(|_| ApiError::from(Code::PositionForged))?;
+                Some(app.parts.replica.decode_position(text.trim())?)
+            }
+        };
+        let call = Self {
+            origin,
+            base: app.media_base(own),
+            credential: UnverifiedToken::bearer(&head.headers)
+                .map_or(Credential::Missing(None), Credential::parse),
+            level: ConsistencyLevel::of(&head.headers)?,
+            sent,
+            idempotency_key: idempotency_key(&head.headers)?,
+            trace: RequestTrace::current(),
+            body_memory: app.bodies.share(origin.client),
+            slot: None,
+            app: app.clone(),
+        };
+        call.admit()?;
+        Ok(call)
+    }
+
+    /// Takes one of the node's request slots. Call it once the body has arrived, so that slow clients hold none.
+    pub(crate) fn take_slot(&mut self) -> Result<(), ApiError> {
+        self.slot = Some(self.app.enter(&self.origin, self.trace.steps().route)?);
+        Ok(())
+    }
+
+    /// Returns a view as fresh as the client asks for. Without a valid token, the reader is
+    /// anonymous.
+    pub(crate) async fn read(&self) -> Result<Reader, ApiError> {
+        let reader = match &self.credential {
+            Credential::Token(token) => self.read_with(*token).await,
+            Credential::Missing(_) | Credential::Malformed => self.read_anonymously().await,
+            Credential::Unreadable(error) => Err(ApiError::clone(error)),
+        }?;
+        if let Some(caller) = reader.caller {
+            self.limit_user(LimitScope::ReadPerUser, caller)?;
+        }
+        Ok(reader)
+    }
+
+    /// As [`Call::read`], but fails without a valid token.
+    pub(crate) async fn read_as_caller(&self) -> Result<(Reader, Caller), ApiError> {
+        let reader = self.read_with(self.token()?).await?;
+        let caller = reader.caller.ok_or(Code::TokenInvalid)?;
+        self.limit_user(LimitScope::ReadPerUser, caller)?;
+        Ok((reader, caller))
+    }
+
+    /// Finds the user of a write. The command carries the token along, and is checked again when it
+    /// is applied.
+    pub(crate) async fn authenticate(&self) -> Result<Caller, ApiError> {
+        let token = self.token()?;
+        let reader = self.reader(Consistency::Local).await?;
+        let reader = self.identify(reader, token).await?;
+        reader.caller.ok_or_else(|| Code::TokenInvalid.into())
+    }
+
+    /// As [`Call::authenticate`], and counts against the limit of the user's writes.
+    pub(crate) async fn authenticate_writer(&self) -> Result<Caller, ApiError> {
+        let caller = self.authenticate().await?;
+        self.limit_user(LimitScope::WritePerUser, caller)?;
+        Ok(caller)
+    }
+
+    /// Returns a view of what this node has applied.
+    pub(crate) async fn read_locally(&self) -> Result<Reader, ApiError> {
+        self.reader(Consistency::Local).await
+    }
+
+    /// Returns a view with at least what was committed when this began.
+    pub(crate) async fn read_behind_barrier(&self) -> Result<Reader, ApiError> {
+        self.reader(Consistency::Session(None)).await
+    }
+
+    /// Returns a newer view for a caller that has read before in this request.
+    pub(crate) async fn read_again(&self, caller: Caller) -> Result<Reader, ApiError> {
+        match session::consistency(self.level, self.sent, Some(caller.token)) {
+            // The session may be elsewhere by now.
+            token @ Consistency::Token(_) => self.reader(token).await,
+            _ => self.read_locally().await,
+        }
+    }
+
+    /// As [`Call::read_after`], to show the caller more than it wrote.
+    pub(crate) async fn read_on(
+        &self,
+        caller: Caller,
+        written: &Written,
+    ) -> Result<Reader, ApiError> {
+        match session::consistency(self.level, self.sent, Some(caller.token)) {
+            // This node has applied the write.
+            token @ Consistency::Token(_) => self.reader(token).await,
+            _ => self.read_after(written).await,
+        }
+    }
+
+    /// Returns a view that sees what this request wrote.
+    pub(crate) async fn read_after(&self, written: &Written) -> Result<Reader, ApiError> {
+        self.reader(Consistency::Session(Some(written.position)))
+            .await
+    }
+
+    /// Writes through the log. A rejection is returned as an error. A repeat with the client's own
+    /// key gets the first reply.
+    pub(crate) async fn write(
+        &self,
+        actor: Option<TokenHash>,
+        operation: Operation,
+    ) -> Result<Written, ApiError> {
+        let operation = self.with_key(actor, operation).await?;
+        let parts = &self.app.parts;
+        let proposal = Proposal {
+            request: RequestId(seam::id(&*parts.random)),
+            issued: None,
+            actor,
+            operation,
+        };
+        self.trace.set_write(WriteStatus::Unknown);
+        let within = self.app.options().write_timeout();
+        let (started, began) = (Instant::now(), parts.clock.since_boot());
+        let route = self.trace.steps().route;
+        let replica = if route.is_some_and(|route| route.class == RouteClass::Upload) {
+            // Its client may have sent a video for minutes. So it waits for the leader, also while the breaker lets
+            // other requests fail at once.
+            parts.replica.for_node()
+        } else {
+            parts.replica.clone()
+        };
+        let result = replica.write(proposal, within).await;
+        self.trace_write(started, result.as_ref().ok());
+        match result {
+            Ok(written) => {
+                // What was committed before is in the log before this write.
+                self.trace.saw(written.position, Some(began));
+                if let Reply::Rejected(rejection) = written.reply {
+                    self.trace.set_write(WriteStatus::NotApplied);
+                    return Err(rejection.into());
+                }
+                self.trace.set_write(WriteStatus::Applied);
+                Ok(written)
+            }
+            Err(error) => {
+                if matches!(error, ReplicaError::Unavailable { .. }) {
+                    self.trace.set_write(WriteStatus::NotApplied);
+                    // The one cause that a retry on this node does not fix.
+                    if parts.replica.status().is_disk_low {
+                        return Err(Code::DiskLow.into());
+                    }
+                }
+                Err(error.into())
+            }
+        }
+    }
+
+    fn trace_write(&self, began: Instant, written: Option<&Written>) {
+        self.trace.add(TimedStep {
+            entry: written.map(|written| WrittenEntry {
+                index: written.position.index,
+                answered_after: written.answered_after,
+            }),
+            ..self.trace.step_since("write", began, written.is_none())
+        });
+    }
+
+    /// Gives the place among the handled requests back, for a request that only waits from now on.
+    pub(crate) fn release_slot(&mut self) {
+        self.slot = None;
+    }
+
+    pub(crate) fn write_status(&self) -> WriteStatus {
+        self.trace.steps().write
+    }
+
+    /// Returns the start of absolute URLs for this client.
+    pub(crate) fn base(&self) -> &BaseUrl {
+        &self.base
+    }
+
+    /// For a reply that does not fit its command: this node and the leader run different versions.
+    pub(crate) fn unexpected(&self, reply: &Reply) -> ApiError {
+        tracing::error!(?reply, "unexpected reply to a command");
+        Code::Internal.into()
+    }
+
+    /// Adds the client's own key to the write of a user. Without a user, or before the feature level,
+    /// the key has no effect.
+    async fn with_key(
+        &self,
+        actor: Option<TokenHash>,
+        operation: Operation,
+    ) -> Result<Operation, ApiError> {
+        let Some(key) = self.idempotency_key.filter(|_| actor.is_some()) else {
+            return Ok(operation);
+        };
+        let mut known = self.read_locally().await?;
+        if level::of(&known.view)? < level::IDEMPOTENCY_KEYS {
+            // This node may not have applied the rise of the level yet.
+            known = self.read_behind_barrier().await?;
+        }
+        if level::of(&known.view)? < level::IDEMPOTENCY_KEYS {
+            return Ok(operation);
+        }
+        Ok(Operation::Idempotent(Idempotent {
+            key,
+            operation: Box::new(operation),
+        }))
+    }
+
+    async fn read_anonymously(&self) -> Result<Reader, ApiError> {
+        self.reader(session::consistency(self.level, self.sent, None))
+            .await
+    }
+
+    async fn read_with(&self, token: UnverifiedToken) -> Result<Reader, ApiError> {
+        let wanted = session::consistency(self.level, self.sent, Some(token.hash));
+        if let Consistency::Token(_) = wanted {
+            if let Some(reading) = self.app.parts.replica.read_at_once(token.hash)? {
+                return self.identify(self.see(reading, wanted), token).await;
+            }
+            // An invented token must not cost a question to the leader, or a place in its table.
+            let local = self.reader(Consistency::Local).await?;
+            let local = self.identify(local, token).await?;
+            if local.caller.is_none() {
+                return Ok(local);
+            }
+        }
+        let reader = self.reader(wanted).await?;
+        self.identify(reader, token).await
+    }
+
+    fn token(&self) -> Result<UnverifiedToken, ApiError> {
+        match &self.credential {
+            Credential::Token(token) => Ok(*token),
+            Credential::Malformed => Err(Code::TokenInvalid.into()),
+            Credential::Missing(None) => Err(Code::TokenMissing.into()),
+            Credential::Missing(Some(error)) | Credential::Unreadable(error) => {
+                Err(ApiError::clone(error))
+            }
+        }
+    }
+
+    /// Finds the user of a token. A node that is older than the token catches up first.
+    async fn identify(
+        &self,
+        mut reader: Reader,
+        token: UnverifiedToken,
+    ) -> Result<Reader, ApiError> {
+        let mut user = model::token::user(&reader.view, token.hash)?;
+        if user.is_none() && token.birth > reader.position.index {
+            let birth = Position {
+                index: token.birth,
+                ..reader.position
+            };
+            match self.reader(Consistency::Session(Some(birth))).await {
+                Ok(newer) => {
+                    reader = newer;
+                    user = model::token::user(&reader.view, token.hash)?;
+                }
+                // Beyond the end of the log: the client invented it.
+                Err(error) if error.code == Code::PositionFuture => {}
+                Err(error) => return Err(error),
+            }
+        }
+        reader.caller = user.map(|user| Caller {
+            user,
+            token: token.hash,
+        });
+        self.trace.set_user(user);
+        Ok(reader)
+    }
+
+    async fn reader(&self, consistency: Consistency) -> Result<Reader, ApiError> {
+        let within = self.app.options().read_timeout();
+        let replica = &self.app.parts.replica;
+        // A local read never waits.
+        let began = (consistency != Consistency::Local).then(Instant::now);
+        if let (Consistency::Bounded(_), Some(_)) = (consistency, self.sent) {
+            // Later views of this node are no older, so they have the client's position, too.
+            let session = Consistency::Session(self.sent);
+            replica.read(session, within).await?;
+        }
+        let reading = replica.read(consistency, within).await;
+        if let Some(began) = began {
+            self.trace.read(began, reading.is_err());
+        }
+        let reading = reading?;
+        Ok(self.see(reading, consistency))
+    }
+
+    fn see(&self, reading: Reading, consistency: Consistency) -> Reader {
+        // The client never gets a position older than its own, even if a `local` read is older.
+        let sent = self
+            .sent
+            .filter(|sent| sent.epoch == reading.position.epoch);
+        let seen = sent.map_or(reading.position, |sent| sent.max(reading.position));
+        self.trace.saw(seen, reading.complete_until);
+        Reader {
+            view: reading.view,
+            position: reading.position,
+            covers_session: !matches!(consistency, Consistency::Local | Consistency::Bounded(_)),
+            caller: None,
+        }
+    }
+}

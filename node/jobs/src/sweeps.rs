@@ -1,0 +1,91 @@
+//! The leader's cleanup jobs: expired records in the state, and orphaned blobs in the bucket.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use api::sweeper::{self, Sweeper};
+use async_trait::async_trait;
+use model::command::{Operation, Reply};
+use model::level;
+use model::sweep::Sweep;
+use raft::replica::Replica;
+use tokio::sync::watch;
+
+use crate::job::{Job, Progress, Spec};
+
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Deletes records that have expired by cluster time, such as tokens and deduplication records.
+pub struct ExpirySweep {
+    pub replica: Replica,
+    pub interval: Duration,
+    /// The most records that one command deletes. Other writes wait while it is applied.
+    pub limit: u32,
+}
+
+#[async_trait]
+impl Job for ExpirySweep {
+    fn spec(&self) -> Spec {
+        Spec::leader("sweep-expired").every(self.interval)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let sweep = Operation::Sweep(Sweep { limit: self.limit });
+        let reply = self.replica.propose(sweep, WRITE_TIMEOUT).await;
+        Ok(match reply.context("proposing the sweep")? {
+            Reply::Swept { removed } if removed >= u64::from(self.limit) => Progress::More,
+            _ => Progress::Done,
+        })
+    }
+}
+
+/// The result of the latest check of the bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BucketStatus {
+    NotChecked,
+    Usable,
+    /// The problem and the setting to change, in one line.
+    Unusable(String),
+}
+
+/// Deletes blobs that no video references. Each sweep also marks the bucket, to detect a cluster that was
+/// started from a copy of this cluster's data.
+pub struct BlobSweep {
+    pub sweeper: Sweeper,
+    pub interval: Duration,
+    /// A sweep waits until the bucket is usable.
+    pub bucket: watch::Receiver<BucketStatus>,
+    /// Whether the latest sweep found another cluster's mark.
+    pub is_shared: Arc<AtomicBool>,
+}
+
+#[async_trait]
+impl Job for BlobSweep {
+    fn spec(&self) -> Spec {
+        // No early retries: each attempt adds a mark to the state, which keeps only the latest marks. After
+        // many failed attempts, this cluster's own mark in the bucket would look foreign.
+        Spec::leader("sweep-blobs")
+            .from_level(level::BUCKET_MARKS)
+            .every(self.interval)
+            .first_retry(self.interval)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let usable = self.bucket.wait_for(|it| *it == BucketStatus::Usable);
+        usable.await.map(drop).context("waiting for the bucket")?;
+        let swept = self.sweeper.sweep().await;
+        let is_shared = matches!(swept, Err(sweeper::Error::Shared));
+        self.is_shared.store(is_shared, Ordering::Relaxed);
+        match swept {
+            // Not a failure of the job: `yin status` has its own warning, which `yin bucket claim` clears.
+            Err(error @ sweeper::Error::Shared) => tracing::warn!("{error}"),
+            Err(error) => return Err(error.into()),
+            Ok(swept) if swept.deleted > 0 => {
+                tracing::info!(deleted = swept.deleted, "deleted orphaned blobs");
+            }
+            Ok(_) => {}
+        }
+        Ok(Progress::Done)
+    }
+}

@@ -1,0 +1,33 @@
+//! What `yin --version` prints.
+use std::sync::LazyLock;
+
+/// For example `0.1.0 (commit 3dda11e04c2f, feature level 6)`. `build.rs` determines the commit. The level is the
+/// highest that this build supports.
+pub(crate) static VERSION: LazyLock<String> = LazyLock::new(|| {
+    format!(
+        "{} (commit {}, feature level {})",
+        env!("CARGO_PKG_VERSION"),
+        env!("YIN_BUILD_COMMIT"),
+        model::level::LATEST
+    )
+});
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use crate::cli::Cli;
+
+    #[test]
+    fn the_version_includes_commit_and_feature_level() {
+        let printed = Cli::try_parse_from(["yin", "--version"])
+            .unwrap_err()
+            .to_string();
+        let start = concat!("yin ", env!("CARGO_PKG_VERSION"), " (commit ");
+        let end = format!(", feature level {})\n", model::level::LATEST);
+        assert!(
+            printed.starts_with(start) && printed.ends_with(&end),
+            "{printed}"
+        );
+    }
+}
