@@ -2,13 +2,14 @@
 //!
 //! One node, the *archiver*, archives the log every `backup.log_every_s` and makes a backup whenever one is due:
 //! by the schedule, on a new timeline, or because the archived log has a gap. If it dies, another takes over.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use gossip::members::MemberList;
 use model::backup::{self, BackupEvent, BackupTask};
 use model::id::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use storage::state::SharedView;
@@ -17,15 +18,15 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use transport::network::PeerId;
 
+use crate::backup::create::{self, BackupOrder, BackupProgress};
 use crate::backup::health::BackupHealth;
-use crate::backup::location::BackupLocation;
-use crate::backup::make::{self, BackupOrder, BackupProgress};
-use crate::backup::options::BackupOptions;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupAccess;
 use crate::backup::tasks::{self, Depth, Survey};
 use crate::backup::{drill, retention};
-use crate::serve::settings::ClusterSettings;
+use crate::config::backup_location::BackupLocation;
+use crate::config::backups::BackupOptions;
+use crate::data::cluster_settings::ClusterSettings;
 
 /// How often a node checks whether a task is due.
 const TICK: Duration = Duration::from_secs(1);
@@ -160,7 +161,9 @@ impl Backups {
         // Read under the lock, because `begin_ordered` changes both under it.
         let progress = self.progress();
         if waiting.is_some() || progress.is_running {
-            bail!("this node is making a backup: wait for its end, or ask another node");
+            bail!(
+                "this node is already creating a backup: wait until it finishes, or use another node"
+            );
         }
         *waiting = Some(order);
         self.shared.ordered.notify_one();
@@ -182,9 +185,7 @@ impl Backups {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Option<BackupOrder>> {
-        // Nothing under this lock can panic half way through a change.
-        let order = self.shared.order.lock();
-        order.unwrap_or_else(PoisonError::into_inner)
+        self.shared.order.lock()
     }
 
     /// Works until `stop`.
@@ -200,7 +201,7 @@ impl Backups {
         }
         let data = job.source.directory.path();
         if let Err(error) =
-            make::remove_leftovers(data).and_then(|()| drill::remove_leftovers(data))
+            create::remove_leftovers(data).and_then(|()| drill::remove_leftovers(data))
         {
             tracing::warn!(
                 error = format!("{error:#}"),
@@ -337,8 +338,8 @@ impl Backups {
         progress: &watch::Sender<BackupProgress>,
     ) -> bool {
         let (source, options) = (&job.source, job.options());
-        let made = make::make(source, order, progress).await;
-        let made = made.map_err(|error| failed("no backup was made", &error));
+        let made = create::make(source, order, progress).await;
+        let made = made.map_err(|error| failed("the backup failed", &error));
         if let Ok(name) = &made {
             tracing::info!(%name, location = %order.to, "a backup is complete");
         }

@@ -141,8 +141,8 @@ async fn a_backup_under_load_is_restored_at_a_chosen_entry() {
     let index = chosen.to_string();
     let restore = [&from[..], &["--index", &index]].concat();
     let restored = run(&restore).await.expect("restored");
-    assert!(restored.contains("every counter equals"), "{restored}");
-    let next = format!("The first one that was left out: {}", chosen + 1);
+    assert!(restored.contains("all counters are correct"), "{restored}");
+    let next = format!("First entry not restored: {}", chosen + 1);
     assert!(restored.contains(&next), "{restored}");
     restores_other_moments(&from, &restored, count).await;
 
@@ -483,7 +483,7 @@ async fn videos_are_restored_and_one_old_disk_is_enough() {
     for earlier in [["--time", "2020-01-01T00:00:00Z"], ["--index", &published]] {
         let refused = run(&[&restore[..], &earlier].concat()).await;
         let refused = refused.expect_err("the directory has later writes");
-        assert!(refused.contains("take an older backup"), "{refused}");
+        assert!(refused.contains("use an older backup"), "{refused}");
     }
     let before = contents(Path::new(&data));
     run(&restore).await.expect("restored");

@@ -133,7 +133,7 @@ fn invalid_values_are_refused(node: &Node) {
     }
     let refused = config(node, &["set", "chat.friends_only", "true", "--canary", "2"]);
     let refused = refused.expect_err("commands read it");
-    assert!(refused.contains("cannot be tried"), "{refused}");
+    assert!(refused.contains("cannot be set for one node"), "{refused}");
 }
 
 /// Sets a list of sensitive words at one node, and writes texts at the others.

@@ -195,7 +195,7 @@ async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
     cluster.nodes[victim].ready().await;
     load.end().await;
 
-    cluster.nodes[victim].says("damaged").await;
+    cluster.nodes[victim].says("data is corrupt").await;
     let new = cluster.nodes[victim].ask("status").expect("status")["node"].clone();
     assert_ne!(old, new, "it must not vote under its old id");
     wait::until("the old id to be gone", PATIENCE, || async {
@@ -299,7 +299,7 @@ async fn a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
         let log = cluster.nodes[2].log()[before..].to_owned();
         let name = file.file_name().expect("a name").to_string_lossy();
         assert!(log.contains(&*name), "{kind} is not named: {log}");
-        assert!(!log.contains("damaged"), "{kind}: {log}");
+        assert!(!log.contains("corrupt"), "{kind}: {log}");
         permit(0o600);
     }
     assert!(!data.join("damaged-1").exists(), "nothing was set aside");
@@ -326,7 +326,7 @@ async fn a_full_disk_at_the_start_is_waited_for() {
     cluster.run(0);
     let node = &cluster.nodes[0];
     wait::until("a line about the disk", PATIENCE, || async {
-        node.log().contains("make room").then_some(())
+        node.log().contains("free up disk space").then_some(())
     })
     .await;
     let answer = reqwest::get(format!("{}/readyz", node.url())).await;

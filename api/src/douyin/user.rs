@@ -1,0 +1,53 @@
+//! `/douyin/user/…`: accounts and profiles.
+use model::id::UserId;
+use model::user;
+use serde::Serialize;
+
+use crate::douyin::call::{DouyinCall, respond};
+use crate::douyin::wire::Shape;
+use crate::http::error::{Code, HandlerResult};
+use crate::service;
+use crate::service::user::NewSession;
+
+/// `POST /douyin/user/register/`
+pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
+    let (name, password) = (
+        call.params.input("username")?,
+        call.params.input("password")?,
+    );
+    respond_with_session(service::user::register(&call, name, password).await?)
+}
+
+/// `POST /douyin/user/login/`
+pub(crate) async fn login(call: DouyinCall) -> HandlerResult {
+    let (name, password) = (
+        call.params.input("username")?,
+        call.params.input("password")?,
+    );
+    respond_with_session(service::user::login(&call, name, password).await?)
+}
+
+/// `GET /douyin/user/`: any user's profile, or without `user_id` the caller's own.
+pub(crate) async fn profile(call: DouyinCall) -> HandlerResult {
+    let wanted = call.params.number("user_id")?.map(UserId);
+    let (reader, caller) = call.read_as_caller().await?;
+    let profile = user::profile(
+        &reader.view,
+        Some(caller.user),
+        wanted.unwrap_or(caller.user),
+    )?
+    .ok_or(Code::UserNotFound)?;
+    call.respond_with("user", |context, json| profile.write(context, json))
+}
+
+fn respond_with_session(NewSession { user, token }: NewSession) -> HandlerResult {
+    #[derive(Serialize)]
+    struct Session {
+        user_id: UserId,
+        token: String,
+    }
+    respond(&Session {
+        user_id: user,
+        token,
+    })
+}

@@ -1,0 +1,104 @@
+//! Each node's report for the operators' page: its request counts, the problems in its log, and its warnings.
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::MinuteCount;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use jiff::Timestamp;
+use raft::clock::{Clock as _, SystemClock};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
+
+use crate::admin::server::{AdminContext, AdminState};
+use crate::admin::status;
+use crate::telemetry::logs::disk;
+use crate::telemetry::logs::summary::ProblemCount;
+
+/// Queries a node for its [`PageReport`]. An older build rejects the request.
+const PAGE: Service = Service {
+    number: 96,
+    class: TrafficClass::Bulk,
+    name: "page",
+};
+/// The timeout for another node's report.
+const WITHIN: Duration = Duration::from_secs(2);
+/// The timeout for reading the log. After it, the report lists no problems.
+const LOG_WITHIN: Duration = Duration::from_secs(1);
+
+/// One node's report. It is encoded as JSON, so builds may add fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct PageReport {
+    /// The requests of the last hour.
+    pub(crate) minutes: Vec<MinuteCount>,
+    /// The problems in its log in the last day, by kind.
+    pub(crate) problems: Vec<ProblemCount>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Serves this node's report to other nodes.
+struct PartHandler(AdminState);
+
+/// Returns the service that other nodes query.
+pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
+    (PAGE, Arc::new(PartHandler(state.clone())))
+}
+
+/// Returns this node's report.
+pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> PageReport {
+    let requests = state.recent_requests();
+    let minutes = requests.map(|requests| requests.by_minute(SystemClock.now()));
+    PageReport {
+        minutes: minutes.unwrap_or_default(),
+        problems: status::if_readable(problems(state, admin)).await,
+        warnings: status::warnings_of_node(admin),
+    }
+}
+
+/// Queries all other live nodes concurrently. A report is `None` if its node did not respond.
+pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageReport>)> {
+    let members = admin.members.borrow().clone();
+    let me = PeerId(admin.me.0);
+    let others = members.values().filter(|it| it.is_alive && it.peer != me);
+    let others: Vec<PeerId> = others.map(|it| it.peer).collect();
+    let asked = others.into_iter().map(|peer| async move {
+        let part = ask(admin, peer).await;
+        if let Err(error) = &part {
+            tracing::debug!(%error, "requesting a node's report for the operators' page");
+        }
+        (peer.0, part.ok())
+    });
+    let asked: Vec<_> = asked.collect();
+    join_all(asked).await
+}
+
+async fn ask(admin: &AdminContext, peer: PeerId) -> anyhow::Result<PageReport> {
+    let answer = admin.network.request(peer, PAGE, Bytes::new(), WITHIN);
+    Ok(serde_json::from_slice(&answer.await?)?)
+}
+
+async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Vec<ProblemCount>> {
+    let folder = admin.directory.path().join(disk::FOLDER);
+    let (log, node) = (Arc::clone(&state.page.log), admin.me.0);
+    let counting = async {
+        // While the disk hangs, only one thread waits for it.
+        let mut log = log.lock_owned().await;
+        let count = move || log.count(&folder, node, Timestamp::now());
+        tokio::task::spawn_blocking(count).await
+    };
+    Ok(timeout(LOG_WITHIN, counting).await???)
+}
+
+impl Handler for PartHandler {
+    fn handle(&self, _from: PeerId, _body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let admin = self.0.running();
+            let admin = admin.ok_or_else(|| HandlerError(self.0.startup_progress()))?;
+            let part = serde_json::to_vec(&own(&self.0, admin).await);
+            let part = part.map_err(|error| HandlerError(error.to_string()))?;
+            Ok(part.into())
+        })
+    }
+}

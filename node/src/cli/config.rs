@@ -1,0 +1,632 @@
+//! `yin config`: shows and changes cluster settings.
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use clap::{Args, Subcommand};
+use model::setting;
+
+use crate::admin::config_changes::{self, Differences, differences};
+use crate::admin::protocol::StatusResponse;
+use crate::admin::settings::{
+    ChangeRequest, EditRequest, HistoryRequest, NodeSettingsInfo, RevisionInfo, RolloutResponse,
+    SettingInfo, SettingOrigin, SettingsResponse,
+};
+use crate::backup::manifest::calendar_time;
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output::{self, Output, table};
+use crate::config::cluster_settings;
+
+/// The polling interval of `yin config watch`.
+const WATCH_EVERY: Duration = Duration::from_millis(500);
+/// An upper bound on the revisions that one command creates.
+const ONE_CHANGE_MAX: usize = 1_000;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Lists all settings with the value that this node uses and its source.
+    List(AdminArgs),
+    /// Shows one setting with its default and the allowed values.
+    Get {
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// The setting, for example `api.list_items_max`.
+        name: String,
+    },
+    /// Changes a setting. Prints the old and the new value, and the nodes on which it has no effect.
+    Set(ConfigSetArgs),
+    /// Opens all settings in $VISUAL or $EDITOR, and applies the changes atomically.
+    Edit {
+        #[command(flatten)]
+        admin: AdminArgs,
+        #[command(flatten)]
+        note: ChangeNote,
+    },
+    /// Lists the latest changes with author, time and reason.
+    History {
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// Lists only the changes of this setting.
+        name: Option<String>,
+        /// Maximum number of changes to list.
+        #[arg(long, default_value_t = 20)]
+        limit: usize,
+    },
+    /// Shows the differences between two revisions.
+    Diff {
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// The first revision, as shown by `yin config history`. 0 is the state before any change.
+        from: u64,
+        /// The second revision. Default: the latest.
+        to: Option<u64>,
+    },
+    /// Restores all settings to an earlier revision, and prints what changed.
+    Rollback {
+        #[command(flatten)]
+        admin: AdminArgs,
+        #[command(flatten)]
+        note: ChangeNote,
+        /// The revision to restore. Default: the one before the latest change that is still in effect, so repeated
+        /// rollbacks go further back.
+        to: Option<u64>,
+    },
+    /// Prints changes as they happen, until interrupted.
+    Watch(AdminArgs),
+    /// Shows which revision each node uses.
+    Status(AdminArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ConfigSetArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+    #[command(flatten)]
+    pub(crate) note: ChangeNote,
+    /// The setting, for example `api.list_items_max`.
+    pub(crate) name: String,
+    /// The new value.
+    #[arg(required_unless_present = "default")]
+    pub(crate) value: Option<String>,
+    /// Removes the cluster value, so that the default applies again.
+    #[arg(long, conflicts_with = "value")]
+    pub(crate) default: bool,
+    /// Applies the value to this node only, until the setting is next changed for all nodes.
+    #[arg(long, value_name = "NODE")]
+    pub(crate) canary: Option<u64>,
+}
+
+/// The metadata that the history records for a change.
+#[derive(Debug, Args)]
+pub(crate) struct ChangeNote {
+    /// The reason for the change, recorded in the history.
+    #[arg(long, default_value = "")]
+    pub(crate) reason: String,
+    /// The author recorded in the history. Default: the current user.
+    #[arg(long)]
+    pub(crate) author: Option<String>,
+}
+
+/// # Errors
+/// When no node is running, or it rejects the request.
+pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
+    match command {
+        ConfigCommand::List(admin) => {
+            let all = settings(&admin.data).await?;
+            output::print(admin, &all, list)
+        }
+        ConfigCommand::Get { admin, name } => {
+            let mut all = settings(&admin.data).await?.settings.into_iter();
+            let Some(setting) = all.find(|setting| setting.name == *name) else {
+                bail!(cluster_settings::unknown(name));
+            };
+            output::print(admin, &setting, describe)
+        }
+        ConfigCommand::Set(flags) => set(flags).await,
+        ConfigCommand::Edit { admin, note } => edit(admin, note).await,
+        ConfigCommand::History { admin, name, limit } => {
+            let request = HistoryRequest {
+                name: name.clone(),
+                after: 0,
+                limit: *limit,
+            };
+            let changes = history(&admin.data, &request).await?;
+            output::print(admin, &changes, |changes| revisions(changes))
+        }
+        ConfigCommand::Diff { admin, from, to } => {
+            let to = match to {
+                Some(to) => *to,
+                None => settings(&admin.data).await?.revision,
+            };
+            let (old, new) = (
+                as_of(&admin.data, *from).await?,
+                as_of(&admin.data, to).await?,
+            );
+            output::print(admin, &differences(&old, &new), difference_table)
+        }
+        ConfigCommand::Rollback { admin, note, to } => rollback(admin, note, *to).await,
+        ConfigCommand::Watch(admin) => watch(admin).await,
+        ConfigCommand::Status(admin) => {
+            let rollout: RolloutResponse = client::get(&admin.data, "/config/status").await?;
+            output::print(admin, &rollout, each_node)
+        }
+    }
+}
+
+async fn settings(data: &Path) -> Result<SettingsResponse> {
+    client::get(data, "/config").await
+}
+
+async fn history(data: &Path, request: &HistoryRequest) -> Result<Vec<RevisionInfo>> {
+    client::post(data, "/config/history", request).await
+}
+
+async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
+    client::post(data, "/config/as-of", &revision).await
+}
+
+async fn set(flags: &ConfigSetArgs) -> Result<()> {
+    let value = flags.value.clone().unwrap_or_default();
+    if !flags.default && value.trim().is_empty() {
+        bail!("specify a value, or `--default` to remove the cluster value");
+    }
+    let name = match flags.canary {
+        Some(node) => format!("{}@{node}", flags.name),
+        None => flags.name.clone(),
+    };
+    let edit = EditRequest {
+        name,
+        value,
+        seen: None,
+    };
+    change(&flags.admin, &flags.note, vec![edit]).await
+}
+
+async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditRequest>) -> Result<()> {
+    let user = |name: &str| std::env::var(name).ok().filter(|user| !user.is_empty());
+    let author = note.author.clone();
+    let author = author
+        .or_else(|| user("SUDO_USER"))
+        .or_else(|| user("USER"));
+    let request = ChangeRequest {
+        edits,
+        author: author.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw())),
+        reason: note.reason.clone(),
+    };
+    let rollout: RolloutResponse = client::post(&admin.data, "/config", &request).await?;
+    output::print(admin, &rollout, nodes)
+}
+
+async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Result<()> {
+    let now = settings(&admin.data).await?.revision;
+    let old = as_of(&admin.data, now).await?;
+    let status: StatusResponse = client::get(&admin.data, "/status").await?;
+    let members: BTreeSet<u64> = status.voters.into_iter().chain(status.learners).collect();
+    let request = HistoryRequest {
+        limit: ONE_CHANGE_MAX,
+        ..HistoryRequest::default()
+    };
+    let targets = match to {
+        Some(to) => vec![to],
+        None => config_changes::rollback_targets(&history(&admin.data, &request).await?),
+    };
+    for target in targets {
+        let mut new = as_of(&admin.data, target).await?;
+        // Drop the canary values of nodes that have left since then.
+        new.retain(|name, _| {
+            let node = setting::split_node(name).1;
+            node.is_none_or(|node| members.contains(&node.0))
+        });
+        // Such a rollback would leave no trace in the history, and the next one would stop here again.
+        if to.is_none() && new == old {
+            continue;
+        }
+        // Send every name: a value for all nodes would otherwise remove a canary value of that revision.
+        let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+        let edits = names.into_iter().map(|name| EditRequest {
+            name: name.clone(),
+            value: new.get(name).cloned().unwrap_or_default(),
+            seen: None,
+        });
+        let note = ChangeNote {
+            reason: config_changes::rollback_reason(target, &note.reason),
+            author: note.author.clone(),
+        };
+        return change(admin, &note, edits.collect()).await;
+    }
+    bail!(
+        "no change is left to roll back. To return to any revision in `yin config history`, run \
+         `yin config rollback REVISION`"
+    )
+}
+
+async fn watch(admin: &AdminArgs) -> Result<()> {
+    let mut request = HistoryRequest {
+        name: None,
+        after: settings(&admin.data).await?.revision,
+        limit: ONE_CHANGE_MAX,
+    };
+    loop {
+        tokio::time::sleep(WATCH_EVERY).await;
+        let changes = history(&admin.data, &request).await?;
+        for change in changes.iter().rev() {
+            request.after = change.revision;
+            match admin.output {
+                Output::Table => println!("{}", revision(change).join("  ")),
+                Output::Json => println!("{}", serde_json::to_string(change)?),
+            }
+        }
+    }
+}
+
+/// Edits the settings in an editor. If the node rejects them, the file is kept.
+async fn edit(admin: &AdminArgs, note: &ChangeNote) -> Result<()> {
+    let all = settings(&admin.data).await?;
+    let text = to_text(&all);
+    let file = write_text(&text)?;
+    let changed = async {
+        open_editor(&file)?;
+        let edited = std::fs::read_to_string(&file).context("reading the edited settings")?;
+        let edits = to_edits(&all, &edited)?;
+        if edits.is_empty() {
+            eprintln!("nothing was changed");
+            return Ok(());
+        }
+        change(admin, note, edits).await
+    };
+    let changed = changed.await;
+    if changed.is_err() {
+        return changed.with_context(|| format!("your edits are saved in {}", file.display()));
+    }
+    std::fs::remove_file(&file).with_context(|| format!("deleting {}", file.display()))
+}
+
+fn write_text(text: &str) -> Result<PathBuf> {
+    let number = u64::from_ne_bytes(crate::random::bytes());
+    let path = std::env::temp_dir().join(format!("yin-config-{number:016x}.txt"));
+    let mut options = std::fs::OpenOptions::new();
+    let file = options.write(true).create_new(true).mode(0o600).open(&path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.with_context(|| format!("writing {}", path.display()))?;
+    Ok(path)
+}
+
+fn open_editor(file: &Path) -> Result<()> {
+    let named = |name: &str| std::env::var(name).ok().filter(|it| !it.trim().is_empty());
+    let editor = named("VISUAL").or_else(|| named("EDITOR"));
+    let editor = editor.unwrap_or_else(|| "vi".to_owned());
+    // The variable may have flags, as in `code --wait`.
+    let mut shell = Command::new("sh");
+    shell.arg("-c").arg(format!("{editor} \"$1\"")).arg("sh");
+    let ended = shell.arg(file).status();
+    let ended = ended.with_context(|| format!("starting the editor {editor}"))?;
+    if !ended.success() {
+        bail!("the editor {editor} failed ({ended}), so nothing was changed");
+    }
+    Ok(())
+}
+
+/// Formats each setting as a line `name = value`. Settings without a cluster value are commented out.
+fn to_text(all: &SettingsResponse) -> String {
+    let mut text = "# Cluster settings, one `name = value` per line.\n\
+         # A setting without a line has its default value.\n"
+        .to_owned();
+    for setting in &all.settings {
+        let unit = match setting.unit.as_str() {
+            "" => String::new(),
+            unit => format!(" ({unit})"),
+        };
+        text.push_str(&format!(
+            "\n# {}\n# Allowed{unit}: {}\n",
+            setting.purpose, setting.range
+        ));
+        match &setting.cluster_value {
+            Some(value) => text.push_str(&format!("{} = {value}\n", setting.name)),
+            None => text.push_str(&format!("# {} = {}\n", setting.name, setting.default)),
+        }
+    }
+    text
+}
+
+/// Returns what differs from `all` in an edited text.
+fn to_edits(all: &SettingsResponse, text: &str) -> Result<Vec<EditRequest>> {
+    let mut values = BTreeMap::new();
+    for line in text.lines().map(str::trim) {
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let Some((name, value)) = line.split_once('=') else {
+            bail!("{line:?} is not of the form `name = value`");
+        };
+        let (name, value) = (name.trim(), value.trim());
+        if all.settings.iter().all(|setting| setting.name != name) {
+            bail!(cluster_settings::unknown(name));
+        }
+        if values.insert(name, value).is_some() {
+            bail!("{name} appears twice");
+        }
+    }
+    let edits = all.settings.iter().filter_map(|setting| {
+        let new = values
+            .get(setting.name.as_str())
+            .copied()
+            .unwrap_or_default();
+        let old = setting.cluster_value.as_deref().unwrap_or_default();
+        (new != old).then(|| EditRequest {
+            name: setting.name.clone(),
+            value: new.to_owned(),
+            seen: Some(setting.revision),
+        })
+    });
+    Ok(edits.collect())
+}
+
+fn list(all: &SettingsResponse) -> String {
+    let header = ["setting", "value", "origin"].map(str::to_owned);
+    let rows = all.settings.iter().map(|setting| {
+        [
+            setting.name.clone(),
+            with_unit(setting),
+            origin(setting).to_owned(),
+        ]
+    });
+    table(std::iter::once(header).chain(rows))
+}
+
+fn with_unit(setting: &SettingInfo) -> String {
+    let value = &setting.value;
+    match (value.as_str(), setting.unit.as_str()) {
+        ("", _) => "-".to_owned(),
+        (_, "") => value.clone(),
+        (_, unit) => format!("{value} {unit}"),
+    }
+}
+
+fn origin(setting: &SettingInfo) -> &'static str {
+    match setting.origin {
+        SettingOrigin::Default => "default",
+        SettingOrigin::Node => "this node's file, environment or flags",
+        SettingOrigin::Cluster => "cluster",
+        SettingOrigin::Canary => "cluster, for this node only",
+        SettingOrigin::OwnLimit => "`yin limits --set` on this node",
+    }
+}
+
+fn describe(setting: &SettingInfo) -> String {
+    let mut rows = vec![
+        ["value".to_owned(), with_unit(setting)],
+        ["origin".to_owned(), origin(setting).to_owned()],
+        ["default".to_owned(), setting.default.clone()],
+        ["allowed".to_owned(), setting.range.clone()],
+        ["purpose".to_owned(), setting.purpose.clone()],
+    ];
+    if setting.revision > 0 {
+        let revision = format!("revision {}", setting.revision);
+        rows.push(["last change".to_owned(), revision]);
+    }
+    let canaries = setting.canaries.iter();
+    rows.extend(canaries.map(|(node, value)| [format!("on node {node}"), value.clone()]));
+    let mut text = table(rows);
+    if let Some(problem) = &setting.problem {
+        text.push_str("\nwarning: this node cannot use the cluster value: ");
+        text.push_str(problem);
+    }
+    text
+}
+
+fn revisions(changes: &[RevisionInfo]) -> String {
+    if changes.is_empty() {
+        return "no setting was changed".to_owned();
+    }
+    let header = ["revision", "time", "author", "change", "reason"].map(str::to_owned);
+    table(std::iter::once(header).chain(changes.iter().map(revision)))
+}
+
+fn revision(change: &RevisionInfo) -> [String; 5] {
+    [
+        change.revision.to_string(),
+        format!("{:.0}", calendar_time(change.changed_ms)),
+        change.author.clone(),
+        old_and_new(&change.name, change.old.as_deref(), change.new.as_deref()),
+        change.reason.clone(),
+    ]
+}
+
+fn old_and_new(name: &str, old: Option<&str>, new: Option<&str>) -> String {
+    let [old, new] = [old, new].map(|value| value.unwrap_or("default"));
+    format!("{name}: {old} -> {new}")
+}
+
+/// Lists what a command changed, each with its consequences.
+fn changed(changes: &Differences) -> String {
+    if changes.is_empty() {
+        return "no value changed".to_owned();
+    }
+    let mut lines = Vec::new();
+    for (name, [old, new]) in changes {
+        lines.push(old_and_new(name, old.as_deref(), new.as_deref()));
+        let consequence = config_changes::consequence(name, new.as_deref());
+        lines.extend(consequence.map(|text| format!("note: {text}")));
+    }
+    lines.join("\n")
+}
+
+fn difference_table(differences: &Differences) -> String {
+    if differences.is_empty() {
+        return "no difference".to_owned();
+    }
+    let header = ["setting", "before", "after"].map(str::to_owned);
+    let rows = differences.iter().map(|(name, values)| {
+        let [old, new] = values.clone();
+        let text = |value: Option<String>| value.unwrap_or_else(|| "default".to_owned());
+        [name.clone(), text(old), text(new)]
+    });
+    table(std::iter::once(header).chain(rows))
+}
+
+/// Lists which revision each node uses.
+fn each_node(rollout: &RolloutResponse) -> String {
+    let header = ["node", "revision", ""].map(str::to_owned);
+    let rows = rollout.nodes.iter().map(|node| {
+        let revision = node.revision.map(|revision| revision.to_string());
+        let standing = if node.is_current {
+            "up to date".to_owned()
+        } else {
+            why_late(node)
+        };
+        [
+            node.node.to_string(),
+            revision.unwrap_or_else(|| "-".to_owned()),
+            standing,
+        ]
+    });
+    let mut text = table(std::iter::once(header).chain(rows));
+    for problem in problems(rollout) {
+        text.push('\n');
+        text.push_str(&problem);
+    }
+    text
+}
+
+/// Describes what changed, and lists the nodes that do not use the new revision yet.
+fn nodes(rollout: &RolloutResponse) -> String {
+    let late = rollout.nodes.iter().filter(|node| !node.is_current);
+    let mut lines = match late.clone().count() {
+        0 => vec![format!("all nodes use revision {}", rollout.revision)],
+        late => vec![format!(
+            "{late} of {} nodes do not use revision {} yet",
+            rollout.nodes.len(),
+            rollout.revision
+        )],
+    };
+    if let Some(changes) = &rollout.changes {
+        lines.insert(0, changed(changes));
+    }
+    lines.extend(late.map(|node| format!("node {}: {}", node.node, why_late(node))));
+    lines.extend(problems(rollout));
+    lines.join("\n")
+}
+
+fn problems(rollout: &RolloutResponse) -> impl Iterator<Item = String> {
+    rollout.warnings.iter().map(|it| format!("warning: {it}"))
+}
+
+fn why_late(node: &NodeSettingsInfo) -> String {
+    match (&node.error, node.revision) {
+        (Some(error), _) => error.clone(),
+        (None, Some(revision)) => format!("it still uses revision {revision}"),
+        (None, None) => "it is starting".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn setting(name: &str, value: Option<&str>, revision: u64) -> SettingInfo {
+        SettingInfo {
+            name: name.to_owned(),
+            value: value.unwrap_or("7").to_owned(),
+            origin: SettingOrigin::Cluster,
+            cluster_value: value.map(str::to_owned),
+            default: "7".to_owned(),
+            range: "1 to 9".to_owned(),
+            unit: String::new(),
+            purpose: "A test.".to_owned(),
+            revision,
+            canaries: BTreeMap::new(),
+            problem: None,
+        }
+    }
+
+    fn all() -> SettingsResponse {
+        SettingsResponse {
+            revision: 4,
+            settings: vec![
+                setting("a", Some("1"), 4),
+                setting("b", None, 0),
+                setting("c", Some("3"), 2),
+            ],
+        }
+    }
+
+    #[test]
+    fn an_unchanged_text_changes_nothing() {
+        let all = all();
+        assert!(to_edits(&all, &to_text(&all)).unwrap().is_empty());
+    }
+
+    #[test]
+    fn an_edited_text_says_what_was_seen() {
+        let edits = to_edits(&all(), "a = 2\n# c = 3\n b=5 \n").unwrap();
+        let edits: Vec<_> = edits
+            .iter()
+            .map(|edit| (edit.name.as_str(), edit.value.as_str(), edit.seen))
+            .collect();
+        assert_eq!(
+            edits,
+            [("a", "2", Some(4)), ("b", "5", Some(0)), ("c", "", Some(2))]
+        );
+        for wrong in ["a", "a = 1\na = 2", "d = 1"] {
+            assert!(to_edits(&all(), wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn differences_name_what_was_added_and_removed() {
+        let values = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
+            let pairs = pairs.iter();
+            pairs
+                .map(|(name, value)| ((*name).into(), (*value).into()))
+                .collect()
+        };
+        let found = differences(
+            &values(&[("a", "1"), ("b", "2"), ("c", "3")]),
+            &values(&[("b", "2"), ("c", "4"), ("d", "5")]),
+        );
+        let names: Vec<_> = found.keys().map(String::as_str).collect();
+        assert_eq!(names, ["a", "c", "d"]);
+        assert_eq!(found["a"], [Some("1".to_owned()), None]);
+    }
+
+    #[test]
+    fn nodes_that_are_late_are_named() {
+        let node = |node: u64, revision: Option<u64>, error: Option<&str>| NodeSettingsInfo {
+            node,
+            is_current: revision == Some(4),
+            revision,
+            problems: BTreeMap::new(),
+            error: error.map(str::to_owned),
+        };
+        let rollout = RolloutResponse {
+            revision: 4,
+            nodes: vec![
+                node(1, Some(4), None),
+                node(2, Some(3), None),
+                node(3, None, Some("gone")),
+            ],
+            changes: None,
+            warnings: Vec::new(),
+        };
+        assert_eq!(
+            nodes(&rollout),
+            "2 of 3 nodes do not use revision 4 yet\nnode 2: it still uses revision 3\nnode 3: gone"
+        );
+        let text = each_node(&rollout);
+        let lines: Vec<Vec<&str>> = text
+            .lines()
+            .map(|line| line.split_whitespace().take(3).collect())
+            .collect();
+        let expected = [
+            vec!["node", "revision"],
+            vec!["1", "4", "the"],
+            vec!["2", "3", "it"],
+            vec!["3", "-", "gone"],
+        ];
+        assert_eq!(lines, expected, "{text}");
+    }
+}

@@ -1,0 +1,56 @@
+//! Output formats and exit codes that the commands share.
+use std::process::ExitCode;
+
+use anyhow::Result;
+use clap::ValueEnum;
+use comfy_table::{Row, Table, presets};
+use serde::Serialize;
+
+use crate::cli::client::AdminArgs;
+
+/// The exit code of a command that succeeded, but found something that needs an operator. Errors exit with 1, and
+/// an invalid command line with 2.
+const NEEDS_ATTENTION: u8 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Output {
+    Table,
+    Json,
+}
+
+/// Prints `value` to standard output: as JSON, or as the text that `table` returns.
+pub(crate) fn print<T: Serialize>(
+    args: &AdminArgs,
+    value: &T,
+    table: impl Fn(&T) -> String,
+) -> Result<()> {
+    match args.output {
+        Output::Table => println!("{}", table(value)),
+        Output::Json => println!("{}", serde_json::to_string_pretty(value)?),
+    }
+    Ok(())
+}
+
+/// Returns exit code 0 if `is_healthy`, and 3 otherwise.
+pub(crate) fn exit_code(is_healthy: bool) -> ExitCode {
+    ExitCode::from(if is_healthy { 0 } else { NEEDS_ATTENTION })
+}
+
+/// Formats rows as columns that are two spaces apart, without borders.
+pub(crate) fn table(rows: impl IntoIterator<Item = impl Into<Row>>) -> String {
+    let mut table = Table::new();
+    table.load_preset(presets::NOTHING).add_rows(rows);
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table.trim_fmt()
+}
+
+pub(crate) fn gib(bytes: u64) -> String {
+    #[allow(
+        clippy::cast_precision_loss,
+        reason = "the size is rounded to one decimal"
+    )]
+    let gib = bytes as f64 / (1u64 << 30) as f64;
+    format!("{gib:.1} GiB")
+}
