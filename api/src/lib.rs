@@ -10,6 +10,7 @@ mod douyin;
 pub mod edge;
 mod http;
 mod limits;
+mod mail;
 pub mod metric_table;
 mod options;
 pub mod seam;
@@ -24,6 +25,7 @@ use axum::Router;
 pub use crate::http::error::Code;
 pub use crate::http::recent_requests::{MinuteCount, RecentRequests};
 pub use crate::limits::refusals::{Refusals, RefusedClient};
+pub use crate::mail::{MailOptions, MailTls, Mailer};
 pub use crate::options::{
     InvalidSetting, Options, PasswordOptions, Rate, RateLimits, UploadOptions, WordAction,
     WordOptions,
@@ -36,7 +38,7 @@ pub use crate::server::starting::starting;
 pub use crate::server::tuner::Tuner;
 pub use crate::service::app::{Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor};
-pub use crate::service::{import, logins};
+pub use crate::service::{codes, import, logins};
 pub use crate::upload::sweeper;
 
 /// Returns the router for all HTTP requests of a node; serve it with [`serve`].

@@ -22,6 +22,11 @@ pub fn describe() {
         "Completed requests, by route, method and HTTP status: a rising share of 5xx indicates a problem in this \
          node or in the cluster. An interrupted response counts as 503"
     );
+    describe_counter!(
+        "yin_mails_total",
+        Unit::Count,
+        "Verification and password reset mails, by result (sent or failed): the log has the SMTP server's error"
+    );
     describe_histogram!(
         "yin_http_request_seconds",
         Unit::Seconds,
@@ -102,6 +107,9 @@ fn begin() {
     let queues = [LISTS, PASSWORDS, UPLOADS];
     for scope in rates.into_iter().chain(others).chain(queues) {
         counter!("yin_http_limited_total", "scope" => scope).absolute(0);
+    }
+    for result in ["sent", "failed"] {
+        counter!("yin_mails_total", "result" => result).absolute(0);
     }
     counter!("yin_http_panics_total").absolute(0);
     counter!("yin_edge_hints_total").absolute(0);

@@ -3,9 +3,11 @@
 //! A use case, such as [`user::login`], takes typed arguments and returns model types or an error. It knows
 //! neither parameters nor JSON. Rules that depend on stored state belong in the model, and a handler calls model
 //! queries directly.
+pub(crate) mod account;
 pub(crate) mod admission;
 pub(crate) mod app;
 pub(crate) mod call;
+pub mod codes;
 pub(crate) mod comment;
 pub(crate) mod feed;
 pub(crate) mod health;
@@ -16,6 +18,7 @@ pub mod logins;
 pub(crate) mod long_poll;
 pub(crate) mod message;
 pub(crate) mod password;
+pub(crate) mod profile;
 pub(crate) mod session;
 pub(crate) mod text;
 pub(crate) mod user;

@@ -14,10 +14,13 @@ use http::header::{
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use model::error::Fault;
 use model::id::{ID_MAX, UserId, VideoId};
+use model::profile::{self, AvatarId};
 use model::video::{self, BlobRef};
 use raft::interface::Consistency;
 use storage::blob;
+use storage::state::SharedView;
 
 use crate::delivery::outage::RESTART_MAX;
 use crate::delivery::range::RequestedBytes;
@@ -39,7 +42,7 @@ const NOSNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 const NO_SCRIPTS: HeaderValue =
     HeaderValue::from_static("default-src 'none'; media-src 'self'; style-src 'unsafe-inline'");
 
-/// `GET|HEAD /media/{video|cover}/{id}-{tag}.{extension}`
+/// `GET|HEAD /media/{video|cover|avatar}/{id}-{tag}.{extension}`
 pub(crate) async fn media(
     State(app): State<App>,
     permit: RequestPermit,
@@ -48,18 +51,33 @@ pub(crate) async fn media(
     path: Result<Path<(String, String)>, PathRejection>,
 ) -> HandlerResult {
     let Path((kind, file)) = path.map_err(|_| Code::FileNotFound)?;
-    let is_video = match kind.as_str() {
-        "video" => true,
-        "cover" => false,
-        _ => return Err(Code::FileNotFound.into()),
-    };
     let (id, tag) = name(&file).ok_or(Code::FileNotFound)?;
-    let (video, cover) = blobs(&app, VideoId(id)).await?;
-    let blob = if is_video { video } else { cover };
-    if url::tag(&blob) != tag.as_bytes() {
-        return Err(Code::FileNotFound.into());
-    }
-    serve(&app, &permit, &method, &headers, &blob).await
+    let blob = match kind.as_str() {
+        "video" | "cover" => {
+            let (video, cover) = find(&app, |view| video::blobs(view, VideoId(id))).await?;
+            let blob = if kind == "video" { video } else { cover };
+            Some(blob).filter(|blob| url::tag(blob) == tag.as_bytes())
+        }
+        "avatar" => {
+            let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
+            let user = UserId(id);
+            Some(
+                find(&app, |view| {
+                    profile::current_avatar(view, AvatarId { user, tag })
+                })
+                .await?,
+            )
+        }
+        _ => None,
+    };
+    serve(
+        &app,
+        &permit,
+        &method,
+        &headers,
+        &blob.ok_or(Code::FileNotFound)?,
+    )
+    .await
 }
 
 /// `GET|HEAD /static/{avatar|background}/{id}.{extension}`
@@ -120,14 +138,16 @@ fn number(text: &str) -> Option<u64> {
         .filter(|id| *id <= ID_MAX)
 }
 
-/// Returns the video and the cover. A node that does not know the video catches up first: the
-/// client may have seen it elsewhere.
-async fn blobs(app: &App, id: VideoId) -> Result<(BlobRef, BlobRef), ApiError> {
+/// Looks up a blob. A node that does not know it catches up first: the client may have seen it elsewhere.
+async fn find<T>(
+    app: &App,
+    query: impl Fn(&SharedView) -> Result<Option<T>, Fault>,
+) -> Result<T, ApiError> {
     for consistency in [Consistency::Local, Consistency::Session(None)] {
         let within = app.options().read_timeout();
         let reading = app.parts.replica.read(consistency, within).await?;
-        if let Some(blobs) = video::blobs(&reading.view, id)? {
-            return Ok(blobs);
+        if let Some(found) = query(&reading.view)? {
+            return Ok(found);
         }
     }
     Err(Code::FileNotFound.into())

@@ -31,6 +31,7 @@ use crate::limits::fair_share::{Pool, Share};
 use crate::limits::overload::OverloadDetector;
 use crate::limits::refusals::{REQUESTS_MAX, Refusals};
 use crate::limits::scheduler::{FairScheduler, parallel};
+use crate::mail::Mailer;
 use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
 use crate::seam::{BlockingExecutor, Random};
 use crate::service::feed::NewestVideos;
@@ -61,6 +62,8 @@ pub struct NodeParts {
     pub logins: Arc<dyn Logins>,
     /// Inspects uploaded videos.
     pub cover_worker: CoverWorker,
+    /// `None` if no SMTP server is configured.
+    pub mailer: Option<Mailer>,
     /// A directory for unfinished uploads only. The start deletes what a crash left there.
     pub spool: PathBuf,
     /// Whether the spool's disk has room for uploads.

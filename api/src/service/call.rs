@@ -39,6 +39,7 @@ pub(crate) struct Call {
     /// The client's key for this request, which [`Call::write`] adds to the command.
     pub(crate) idempotency_key: Option<IdempotencyKey>,
     pub(crate) trace: RequestTrace,
+    pub(crate) user_agent: Option<http::HeaderValue>,
     /// The memory that the body occupies, counted against the client's address.
     pub(crate) body_memory: Share<IpAddr>,
     slot: Option<RequestSlot>,
@@ -94,6 +95,7 @@ impl Call {
             sent,
             idempotency_key: idempotency_key(&head.headers)?,
             trace: RequestTrace::current(),
+            user_agent: head.headers.get(http::header::USER_AGENT).cloned(),
             body_memory: app.bodies.share(origin.client),
             slot: None,
             app: app.clone(),

@@ -1,16 +1,21 @@
 //! Registration and login.
 use model::command::{Operation, Reply};
 use model::id::UserId;
-use model::user::{self, Login, Register};
+use model::level;
+use model::user::{self, Login, Register, SignIn, SignUp};
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
+use crate::service::codes;
 use crate::service::logins::{self, PendingLogin};
 use crate::service::session::NewToken;
 use crate::service::text::{Input, check_direction, check_line, check_password};
 
 const NAME_CHARACTERS_MAX: usize = 32;
-const PASSWORD_CHARACTERS_MAX: usize = 128;
+pub(crate) const PASSWORD_CHARACTERS_MAX: usize = 128;
+/// Applies to passwords that are set through `/v1`. The Douyin contract has no minimum.
+pub(crate) const PASSWORD_CHARACTERS_MIN: usize = 8;
+const USER_AGENT_CHARACTERS_MAX: usize = 200;
 
 /// A session that has just begun.
 pub(crate) struct NewSession {
@@ -19,10 +24,14 @@ pub(crate) struct NewSession {
 }
 
 /// Validates the name and the password, creates the account, and logs it in.
+///
+/// `recovery_codes` are stored with the account. Before [`level::ACCOUNTS`] they cannot be, and the vector is
+/// cleared.
 pub(crate) async fn register(
     call: &Call,
     name: Input<'_>,
     password: Input<'_>,
+    recovery_codes: &mut Vec<String>,
 ) -> Result<NewSession, ApiError> {
     let (app, field, name) = (&call.app, name.field, name.value.trim());
     check_line(field, name, NAME_CHARACTERS_MAX)?;
@@ -35,14 +44,22 @@ pub(crate) async fn register(
     check_direction(field, name)?;
     // Names are rejected or accepted, never masked.
     app.filtered(field, name.to_owned(), |words| words.names)?;
-    let random = &*app.parts.random;
-    let token = NewToken::new(random);
-    let hash = app.hasher.hash(call.origin.address, password.value, random);
-    let operation = Operation::Register(Register {
+    let token = NewToken::new(&*app.parts.random);
+    let register = Register {
         name: name.to_owned(),
-        password_hash: call.trace.time("password", hash).await?,
+        password_hash: hash_password(call, password.value).await?,
         token: token.hash(),
-    });
+    };
+    let operation = if level::of(&known.view)? < level::ACCOUNTS {
+        recovery_codes.clear();
+        Operation::from(register)
+    } else {
+        Operation::from(SignUp {
+            register,
+            user_agent: user_agent(call),
+            recovery_codes: recovery_codes.iter().map(|it| codes::hash(it)).collect(),
+        })
+    };
     let written = call.write(None, operation).await?;
     let Reply::Registered { user } = written.reply else {
         return Err(call.unexpected(&written.reply));
@@ -106,16 +123,46 @@ async fn try_login(
         return Err(Code::CredentialsWrong.into());
     };
     let token = NewToken::new(random);
-    let operation = Operation::Login(Login {
+    let login = Login {
         user: account.id,
         verified_hash: account.password_hash,
         rehashed: check.rehashed,
         token: token.hash(),
-    });
+    };
+    let operation = if level::of(&reader.view)? < level::ACCOUNTS {
+        Operation::from(login)
+    } else {
+        let user_agent = user_agent(call);
+        Operation::from(SignIn { login, user_agent })
+    };
     let written = call.write(None, operation).await?;
     let Reply::LoggedIn { user } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };
     let token = token.text(written.position);
     Ok(NewSession { user, token })
+}
+
+/// Validates a password that is set through `/v1`.
+pub(crate) fn check_new_password(Input { field, value }: Input<'_>) -> Result<(), ApiError> {
+    if value.chars().nth(PASSWORD_CHARACTERS_MIN - 1).is_none() {
+        let message = format!("{field} must have at least {PASSWORD_CHARACTERS_MIN} characters");
+        return Err(ApiError::invalid(Code::TextInvalid, field, message));
+    }
+    check_password(field, value, PASSWORD_CHARACTERS_MAX)
+}
+
+/// Returns the PHC string of a new password.
+pub(crate) async fn hash_password(call: &Call, password: &str) -> Result<String, ApiError> {
+    let app = &call.app;
+    let hash = app
+        .hasher
+        .hash(call.origin.address, password, &*app.parts.random);
+    call.trace.time("password", hash).await
+}
+
+fn user_agent(call: &Call) -> String {
+    let header = call.user_agent.as_ref().map(|value| value.as_bytes());
+    let text = String::from_utf8_lossy(header.unwrap_or_default());
+    text.chars().take(USER_AGENT_CHARACTERS_MAX).collect()
 }

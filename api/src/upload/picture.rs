@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use media::worker::{CoverOutcome, CoverReport, CoverWorker};
+use media::worker::{CoverOutcome, CoverReport, CoverWorker, CoverWorkerError};
 use media::{Clip, InvalidVideo, Picture, Remuxed};
 use model::id::UserId;
 use tokio::io::AsyncReadExt;
@@ -132,6 +132,31 @@ impl Pictures {
             .await?
             .map_err(|why| refused(&why))?;
         self.poster(seed, &clip).await
+    }
+
+    /// Re-encodes the image at `input` as an avatar, using `output` as scratch space.
+    pub(crate) async fn make_avatar(&self, input: &Path, output: &Path) -> Result<Cover, ApiError> {
+        let waiting = QueueTimer::start(COVERS);
+        let slot = time::timeout(self.wait, self.turns.acquire()).await;
+        drop(waiting);
+        let _slot = slot.map_err(|_| ApiError::after(Code::Overloaded, self.wait))?;
+        let rejected = |why: String| ApiError::invalid(Code::NotAnImage, "body", why);
+        match self.cover_worker.make_avatar(input, output).await {
+            Ok(Ok(())) => Ok(read_cover(output).await?),
+            Ok(Err(invalid)) => Err(rejected(invalid.to_string())),
+            // The decoder exceeded its limits of time or memory.
+            Err(
+                failure @ (CoverWorkerError::Crashed { .. } | CoverWorkerError::TimedOut { .. }),
+            ) => {
+                if is_new_cause("avatars") {
+                    tracing::warn!(%failure, "an avatar could not be decoded");
+                }
+                Err(rejected(
+                    "the image could not be decoded: send a smaller JPEG or PNG".to_owned(),
+                ))
+            }
+            Err(failure) => Err(std::io::Error::other(failure).into()),
+        }
     }
 
     /// Returns the best order for the file; `None` to store it as it came.

@@ -96,6 +96,17 @@ impl Uploads {
         place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
     }
 
+    /// Re-encodes an uploaded image as an avatar, and stores it in the bucket, next to the covers.
+    pub(crate) async fn store_avatar(&self, image: &[u8]) -> Result<BlobRef, ApiError> {
+        if !(self.parts.room)() {
+            return Err(Code::DiskLow.into());
+        }
+        let (input, output) = (self.spool.scratch()?, self.spool.scratch()?);
+        tokio::fs::write(&input, image).await?;
+        let avatar = self.parts.pictures.make_avatar(&input, &output).await?;
+        put(self, &avatar, Duration::ZERO).await
+    }
+
     /// Waits until this user may upload, from any address.
     pub(crate) async fn enter_as(&self, user: UserId) -> Result<Share<UserId>, ApiError> {
         let _waiting = QueueTimer::start(UPLOADS);

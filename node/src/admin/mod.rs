@@ -30,3 +30,4 @@ pub(crate) mod tokens;
 pub(crate) mod traces;
 pub(crate) mod traffic;
 pub(crate) mod transfer;
+pub(crate) mod users;

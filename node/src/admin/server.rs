@@ -33,7 +33,7 @@ use crate::admin::protocol::{DifferenceInfo, ErrorResponse, PageInfo, VerifyResp
 use crate::admin::setting_warnings::NodeLimits;
 use crate::admin::{
     backups, blobs, clocks, drain, health, imports, limits, logs, page, retire, revoke, settings,
-    show, status, tokens, traces, traffic, transfer,
+    show, status, tokens, traces, traffic, transfer, users,
 };
 use crate::backup::job::Backups;
 use crate::data::bucket::MonitoredBucket;
@@ -62,6 +62,8 @@ pub(crate) struct AdminContext {
     pub(crate) reserve: Arc<Reserve>,
     pub(crate) ca_certificate: Vec<u8>,
     pub(crate) address: String,
+    /// The setting `api.public_url`.
+    pub(crate) public_url: Option<String>,
     pub(crate) draining: watch::Receiver<bool>,
     pub(crate) observer: Observer,
     pub(crate) settings: ClusterSettings,
@@ -310,6 +312,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/backup", get(backups::progress).post(backups::make))
         .route("/backups", get(backups::list))
         .route("/token", get(tokens::list).post(tokens::make))
+        .route("/user/reset-code", post(users::issue_reset_code))
         .route("/token/withdraw", post(tokens::withdraw))
         .route("/transfer", post(transfer::transfer))
         .route("/drain", post(drain::begin))

@@ -30,6 +30,7 @@ mod tokens;
 mod trace;
 mod traffic;
 mod transfer;
+mod user;
 mod verify;
 
 use std::process::ExitCode;
@@ -59,6 +60,9 @@ pub(crate) enum CliCommand {
     Token(token::TokenArgs),
     /// Lists the valid join tokens, or withdraws tokens.
     Tokens(tokens::TokensArgs),
+    /// Manages the accounts of users.
+    #[command(subcommand)]
+    User(user::UserCommand),
     /// Shows the state of this node and the cluster. Exits with 3 if there is a warning.
     Status(status::StatusArgs),
     /// Lists the members as this node sees them.
@@ -143,6 +147,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
             }
         }
         CliCommand::Token(flags) => token::run(&flags).await?,
+        CliCommand::User(command) => user::run(&command).await?,
         CliCommand::Tokens(flags) => tokens::run(&flags).await?,
         CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
         CliCommand::Members(flags) => members::run(&flags).await?,

@@ -77,7 +77,11 @@ fn blobs(blobs: &BlobsResponse) -> String {
         blobs.missing.len()
     );
     for missing in &blobs.missing {
-        text.push_str(&format!("\n  video {}: {}", missing.video, missing.key));
+        let owner = match (missing.video, missing.user) {
+            (Some(video), _) => format!("video {video}"),
+            (None, user) => format!("avatar of user {}", user.unwrap_or_default()),
+        };
+        text.push_str(&format!("\n  {owner}: {}", missing.key));
     }
     text
 }

@@ -29,6 +29,8 @@ pub(crate) struct Config {
     pub(crate) raft: RaftConfig,
     pub(crate) storage: StorageConfig,
     pub(crate) media: MediaConfig,
+    /// The SMTP server for password recovery.
+    pub(crate) mail: api::MailOptions,
     pub(crate) admin: AdminConfig,
     pub(crate) trace: TraceConfig,
     pub(crate) pprof: PprofConfig,
@@ -351,6 +353,7 @@ impl Config {
         }
         // Validate everything before joining. A node that failed afterwards would remain as a dead member.
         self.api.check()?;
+        self.mailer()?;
         self.trace.collector()?;
         let timing = self.timing();
         if timing.heartbeat_ms == 0
@@ -372,6 +375,17 @@ impl Config {
             );
         }
         Ok(())
+    }
+
+    /// Returns the SMTP client, if mail is configured.
+    ///
+    /// # Errors
+    /// When a setting is invalid, or the password file cannot be read.
+    pub(crate) fn mailer(&self) -> Result<Option<api::Mailer>> {
+        let password = environment_secret("YIN_MAIL_PASSWORD", self.mail.password_file.as_deref())?;
+        let password = password.filter(|password| !password.is_empty());
+        api::Mailer::new(&self.mail, password, self.api.public_url.as_deref())
+            .map_err(|invalid| anyhow::anyhow!("mail.{}: {}", invalid.name, invalid.why))
     }
 
     /// Returns the join token: from its setting, which may be `@FILE` (`@-`: standard input), or from its

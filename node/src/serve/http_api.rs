@@ -109,6 +109,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         hashing: Arc::new(LowPriorityThreads),
         logins: Arc::new(parts.logins),
         cover_worker: cover_worker(own, &parts.config),
+        mailer: parts.config.mailer()?,
         spool: parts.data.join("spool"),
         room: Arc::new(move || !disk_space::check(&spool_reserve).is_low),
         is_bucket_usable: Arc::new(move || parts.bucket.problem().is_none()),

@@ -327,6 +327,7 @@ impl Boot {
         let router = api::router(
             ground.shape.api(),
             api::NodeParts {
+                mailer: None,
                 node: NodeId(self.id),
                 cluster: CLUSTER.to_owned(),
                 replica: replica.clone(),

@@ -66,6 +66,7 @@ impl RunningNode {
             members: self.gossip.members(),
             bucket: self.bucket.clone(),
             sweeper: self.sweeper.clone(),
+            public_url: self.config.api.public_url.clone(),
             reserve: self.reserve.clone(),
             ca_certificate: self.identity.ca_certificate.0.clone(),
             address: self.address.to_string(),

@@ -1,0 +1,233 @@
+//! Password changes, recovery codes, the email address, and password resets.
+//!
+//! Every password check here counts against the same limit as logins for that name.
+use lettre::Address;
+use model::account::{
+    self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SetEmail,
+    SetRecoveryCodes, VerifyEmail,
+};
+use model::command::Reply;
+use model::id::UserId;
+use model::time::Timestamp;
+use model::{level, user};
+use raft::interface::{Consistency, Written};
+
+use crate::http::error::{ApiError, Code};
+use crate::mail::{Letter, Mailer};
+use crate::service::app::App;
+use crate::service::call::Call;
+use crate::service::codes;
+use crate::service::logins::{self, PendingLogin};
+use crate::service::session::Caller;
+use crate::service::text::Input;
+use crate::service::user::{PASSWORD_CHARACTERS_MAX, check_new_password, hash_password};
+
+/// The longest address that SMTP can carry (RFC 5321, section 4.5.3.1.3).
+const EMAIL_BYTES_MAX: usize = 254;
+
+/// Replaces the caller's password, and ends all other sessions.
+pub(crate) async fn change_password(
+    call: &Call,
+    caller: Caller,
+    old: Input<'_>,
+    new: Input<'_>,
+) -> Result<(), ApiError> {
+    check_new_password(new)?;
+    let verified_hash = confirm_password(call, caller, old).await?;
+    let change = ChangePassword {
+        verified_hash,
+        password_hash: hash_password(call, new.value).await?,
+    };
+    call.write(Some(caller.token), change.into()).await?;
+    tracing::info!(target: "audit", user = caller.user.0, "a password was changed");
+    Ok(())
+}
+
+/// Replaces the caller's recovery codes, and returns the new ones.
+pub(crate) async fn replace_recovery_codes(
+    call: &Call,
+    caller: Caller,
+    password: Input<'_>,
+) -> Result<Vec<String>, ApiError> {
+    let verified_hash = confirm_password(call, caller, password).await?;
+    let new = codes::recovery_set(&*call.app.parts.random);
+    let set = SetRecoveryCodes {
+        verified_hash,
+        codes: new.iter().map(|code| codes::hash(code)).collect(),
+    };
+    call.write(Some(caller.token), set.into()).await?;
+    Ok(new)
+}
+
+/// Mails a verification code to a new address. An empty address removes the present one.
+pub(crate) async fn set_email(
+    call: &Call,
+    caller: Caller,
+    email: Input<'_>,
+    password: Input<'_>,
+) -> Result<Written, ApiError> {
+    let set = async |pending| {
+        let verified_hash = confirm_password(call, caller, password).await?;
+        let set = SetEmail {
+            verified_hash,
+            pending,
+        };
+        call.write(Some(caller.token), set.into()).await
+    };
+    let text = email.value.trim();
+    if text.is_empty() {
+        return set(None).await;
+    }
+    let mailer = mailer(&call.app)?;
+    let address = text.parse::<Address>().ok();
+    let address = address
+        .filter(|_| text.len() <= EMAIL_BYTES_MAX)
+        .ok_or_else(|| {
+            let message = format!("{} is not an email address", email.field);
+            ApiError::invalid(Code::TextInvalid, email.field, message)
+        })?;
+    let _slot = mailer.reserve().ok_or(Code::Overloaded)?;
+    let code = codes::generate(&*call.app.parts.random);
+    let written = set(Some((text.to_owned(), codes::hash(&code)))).await?;
+    let name = name_of(&call.read_locally().await?.view, caller.user)?;
+    if !mailer
+        .send(Letter::VerifyEmail, address, &name, &code)
+        .await
+    {
+        return Err(Code::MailFailed.into());
+    }
+    Ok(written)
+}
+
+/// Confirms the pending address of the account `name`.
+pub(crate) async fn verify_email(call: &Call, name: &str, code: Input<'_>) -> Result<(), ApiError> {
+    let (user, code) = check_code(call, name, code, Recovery::accepts_verification).await?;
+    call.write(None, VerifyEmail { user, code }.into()).await?;
+    Ok(())
+}
+
+/// Mails a reset code if the account `name` has a verified address. The work is done in the background,
+/// so that neither the response nor its latency reveals that.
+pub(crate) async fn request_reset(call: &Call, name: &str) -> Result<(), ApiError> {
+    let mailer = mailer(&call.app)?.clone();
+    call.require_level(level::ACCOUNTS).await?;
+    let slot = mailer.reserve().ok_or(Code::Overloaded)?;
+    let (app, name) = (call.app.clone(), name.trim().to_owned());
+    tokio::spawn(async move {
+        if let Err(error) = mail_reset_code(&app, &mailer, &name).await {
+            tracing::warn!(error.message, "a password reset code could not be issued");
+        }
+        drop(slot);
+    });
+    Ok(())
+}
+
+/// Uses up a code, replaces the password, and ends all sessions.
+pub(crate) async fn reset_password(
+    call: &Call,
+    name: &str,
+    code: Input<'_>,
+    new: Input<'_>,
+) -> Result<(), ApiError> {
+    check_new_password(new)?;
+    let (user, code) = check_code(call, name, code, Recovery::accepts_reset).await?;
+    let reset = ResetPassword {
+        user,
+        code,
+        password_hash: hash_password(call, new.value).await?,
+    };
+    call.write(None, reset.into()).await?;
+    // The user has probably just tried many wrong passwords, and must not wait because of them.
+    logins::registered(&call.app, name.trim(), call.origin.address);
+    tracing::info!(target: "audit", user = user.0, "a password was reset with a code");
+    Ok(())
+}
+
+async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), ApiError> {
+    let (replica, within) = (&app.parts.replica, app.options().write_timeout());
+    let view = replica.read(Consistency::Session(None), within).await?.view;
+    let Some(user) = user::named(&view, name)? else {
+        return Ok(());
+    };
+    let mailed_to = account::recovery(&view, user)?.email;
+    let Some(Ok(address)) = mailed_to.as_deref().map(str::parse) else {
+        return Ok(());
+    };
+    let (name, code) = (name_of(&view, user)?, codes::generate(&*app.parts.random));
+    let issue = IssueResetCode {
+        user,
+        code: codes::hash(&code),
+        mailed_to,
+    };
+    if let Reply::Rejected(rejection) = replica.propose(issue, within).await?.reply {
+        tracing::debug!(user = user.0, %rejection, "no password reset mail is sent");
+    } else {
+        mailer
+            .send(Letter::ResetPassword, address, &name, &code)
+            .await;
+    }
+    Ok(())
+}
+
+/// Verifies the caller's password, and returns the stored hash that it matched.
+async fn confirm_password(
+    call: &Call,
+    caller: Caller,
+    password: Input<'_>,
+) -> Result<String, ApiError> {
+    call.require_level(level::ACCOUNTS).await?;
+    let wrong = || {
+        ApiError::invalid(
+            Code::PasswordWrong,
+            password.field,
+            Code::PasswordWrong.message(),
+        )
+    };
+    if password.value.len() > 4 * PASSWORD_CHARACTERS_MAX {
+        return Err(wrong());
+    }
+    let view = call.read_behind_barrier().await?.view;
+    // An ended session must not be able to test passwords.
+    model::token::user(&view, caller.token)?.ok_or(Code::TokenInvalid)?;
+    let name = name_of(&view, caller.user)?;
+    let stored = account::password_hash(&view, caller.user)?.ok_or(Code::TokenInvalid)?;
+    let (app, address) = (&call.app, call.origin.address);
+    let mut attempt = PendingLogin::begin(app, &name, address).await?;
+    let check = app
+        .hasher
+        .verify(address, password.value, Some(&stored), &*app.parts.random);
+    let is_right = call.trace.time("password", check).await?.is_right;
+    attempt.judge(&name, is_right);
+    is_right.then_some(stored).ok_or_else(wrong)
+}
+
+/// Checks a code against the current state, so that a wrong one costs neither a password hash nor a log
+/// entry. An unknown name gets the same error. The command checks the code again.
+async fn check_code(
+    call: &Call,
+    name: &str,
+    code: Input<'_>,
+    accepts: fn(&Recovery, CodeHash, Timestamp) -> bool,
+) -> Result<(UserId, CodeHash), ApiError> {
+    call.require_level(level::ACCOUNTS).await?;
+    let view = call.read_behind_barrier().await?.view;
+    let (hash, now) = (codes::hash(code.value), model::time::log_time(&view)?);
+    match user::named(&view, name.trim())? {
+        Some(user) if accepts(&account::recovery(&view, user)?, hash, now) => Ok((user, hash)),
+        _ => Err(ApiError::invalid(
+            Code::CodeInvalid,
+            code.field,
+            Code::CodeInvalid.message(),
+        )),
+    }
+}
+
+fn name_of(view: &storage::state::SharedView, user: UserId) -> Result<String, ApiError> {
+    Ok(user::profile(view, None, user)?
+        .ok_or(Code::UserNotFound)?
+        .name)
+}
+
+fn mailer(app: &App) -> Result<&Mailer, ApiError> {
+    app.parts.mailer.as_ref().ok_or(Code::MailDisabled.into())
+}

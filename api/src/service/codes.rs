@@ -1,0 +1,66 @@
+//! Single-use codes for recovery, password reset and email verification.
+//!
+//! A code is 80 random bits in Crockford's base 32, such as `7K3M-Q9ZD-04XW-HB2R`. That is too many to guess,
+//! even offline, so the state stores a plain SHA-256.
+use model::account::CodeHash;
+use sha2::{Digest, Sha256};
+
+use crate::mail::{self, Letter};
+use crate::seam::{self, Random};
+
+const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+/// The number of recovery codes in a set.
+const RECOVERY_CODES: usize = 8;
+
+/// Returns a new code.
+pub fn generate(random: &dyn Random) -> String {
+    let symbols =
+        seam::random::<16>(random).map(|byte| char::from(ALPHABET[usize::from(byte % 32)]));
+    let groups: Vec<String> = symbols.chunks(4).map(String::from_iter).collect();
+    groups.join("-")
+}
+
+/// Returns a new set of recovery codes.
+pub(crate) fn recovery_set(random: &dyn Random) -> Vec<String> {
+    (0..RECOVERY_CODES).map(|_| generate(random)).collect()
+}
+
+/// Returns the hash of a code as a person typed it: case, width, separators and the letters that look like
+/// 0 and 1 do not matter.
+#[must_use]
+pub fn hash(code: &str) -> CodeHash {
+    let folded = model::user::fold_name(code);
+    let symbols = folded.chars().filter(|symbol| symbol.is_alphanumeric());
+    let canonical: String = symbols
+        .map(|symbol| match symbol {
+            'o' => '0',
+            'i' | 'l' => '1',
+            other => other,
+        })
+        .collect();
+    CodeHash(Sha256::digest(canonical).into())
+}
+
+/// Returns the URL at which the web app resets the password of `name` with `code`.
+#[must_use]
+pub fn reset_link(public_url: &str, name: &str, code: &str) -> String {
+    mail::link(public_url, Letter::ResetPassword, name, code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_survives_retyping() {
+        let code = hash("7K3M-Q9ZD-04XW-HB1R");
+        for typed in [
+            "7k3m q9zd o4xw hblr\n",
+            "7K3MQ9ZD04XWHBIR",
+            "７Ｋ３Ｍ—Q9ZD–04XW-HB1R",
+        ] {
+            assert_eq!(hash(typed), code, "{typed}");
+        }
+        assert_ne!(hash("7K3M-Q9ZD-04XW-HB1S"), code);
+    }
+}

@@ -1,0 +1,63 @@
+//! Editing the caller's profile: display name, bio and avatar.
+use bytes::Bytes;
+use model::level;
+use model::profile::{EditProfile, SetAvatar};
+use raft::interface::Written;
+
+use crate::http::error::ApiError;
+use crate::service::call::Call;
+use crate::service::session::Caller;
+use crate::service::text::{self, Input};
+
+const DISPLAY_NAME_CHARACTERS_MAX: usize = 50;
+const BIO_CHARACTERS_MAX: usize = 300;
+/// Maximum size of an uploaded avatar, in bytes.
+pub(crate) const AVATAR_BYTES_MAX: usize = 10 << 20;
+
+/// Validates and changes the given fields; an empty one is cleared. The word filter treats a display name like
+/// a user name, and a bio like a comment.
+pub(crate) async fn edit(
+    call: &Call,
+    caller: Caller,
+    display_name: Option<Input<'_>>,
+    bio: Option<Input<'_>>,
+) -> Result<Written, ApiError> {
+    let display_name = unless_empty(display_name, |field, value| {
+        text::check_line(field, value, DISPLAY_NAME_CHARACTERS_MAX)?;
+        text::check_direction(field, value)?;
+        call.app
+            .filtered(field, value.to_owned(), |words| words.names)
+    })?;
+    let bio = unless_empty(bio, |field, value| {
+        let lines = text::lines(field, value, BIO_CHARACTERS_MAX)?;
+        call.app.filtered(field, lines, |words| words.comments)
+    })?;
+    let edit = EditProfile { display_name, bio };
+    call.write(Some(caller.token), edit.into()).await
+}
+
+/// Re-encodes `image`, stores it in the bucket, and makes it the caller's avatar. If the write fails, the
+/// sweeper deletes the blob.
+pub(crate) async fn set_avatar(
+    call: &Call,
+    caller: Caller,
+    image: Bytes,
+) -> Result<Written, ApiError> {
+    call.require_level(level::ACCOUNTS).await?;
+    let uploads = &call.app.uploads;
+    let _slot = uploads.enter_as(caller.user).await?;
+    let image = Some(uploads.store_avatar(&image).await?);
+    call.write(Some(caller.token), SetAvatar { image }.into())
+        .await
+}
+
+fn unless_empty(
+    input: Option<Input<'_>>,
+    validate: impl FnOnce(&str, &str) -> Result<String, ApiError>,
+) -> Result<Option<String>, ApiError> {
+    let validated = input.map(|input| match input.value.trim() {
+        "" => Ok(String::new()),
+        value => validate(input.field, value),
+    });
+    validated.transpose()
+}

@@ -1,0 +1,64 @@
+//! The handlers behind `yin user`.
+use std::time::Duration;
+
+use api::codes;
+use api::seam::SystemRandom;
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::Response;
+use model::account::{CODE_LIFETIME_MS, IssueResetCode};
+use model::error::Rejection;
+use model::level;
+use raft::interface::Consistency;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::server::{ReadyNode, failure, unavailable};
+
+const WITHIN: Duration = Duration::from_secs(10);
+
+/// A new password reset code. It is shown only once.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ResetCode {
+    pub(crate) user_id: u64,
+    pub(crate) code: String,
+    /// The web app's page for using the code; absent without `api.public_url`.
+    pub(crate) link: Option<String>,
+    pub(crate) expires_in_s: u64,
+}
+
+pub(crate) async fn issue_reset_code(
+    ReadyNode(admin): ReadyNode,
+    Json(name): Json<String>,
+) -> Result<Json<ResetCode>, Response> {
+    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
+    let view = reading.map_err(unavailable)?.view;
+    let needed = level::ACCOUNTS;
+    if level::of(&view).map_err(unavailable)? < needed {
+        return Err(failure(
+            StatusCode::CONFLICT,
+            Rejection::LevelTooLow { needed },
+        ));
+    }
+    let name = name.trim();
+    let Some(user) = model::user::named(&view, name).map_err(unavailable)? else {
+        let why = format!(
+            "no user is named {name:?}: give the name used to log in, not the display name"
+        );
+        return Err(failure(StatusCode::NOT_FOUND, why));
+    };
+    let code = codes::generate(&SystemRandom);
+    let issue = IssueResetCode {
+        user,
+        code: codes::hash(&code),
+        mailed_to: None,
+    };
+    admin.propose(issue.into()).await?;
+    tracing::info!(target: "audit", user = user.0, "a password reset code was issued");
+    let public_url = admin.public_url.as_deref();
+    Ok(Json(ResetCode {
+        user_id: user.0,
+        link: public_url.map(|url| codes::reset_link(url, name, &code)),
+        code,
+        expires_in_s: CODE_LIFETIME_MS / 1_000,
+    }))
+}

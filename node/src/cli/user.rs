@@ -1,0 +1,39 @@
+//! `yin user`: manages accounts.
+use anyhow::Result;
+use clap::{Args, Subcommand};
+
+use crate::admin::users::ResetCode;
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UserCommand {
+    /// Prints a single-use code with which a user chooses a new password. It is valid for 24 hours, and replaces
+    /// earlier reset codes. The old password and all sessions remain valid until the code is used.
+    ResetPassword(ResetPasswordArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ResetPasswordArgs {
+    #[command(flatten)]
+    admin: AdminArgs,
+    /// The name with which the user logs in.
+    name: String,
+}
+
+/// # Errors
+/// When there is no such user, or the cluster is unavailable.
+pub(crate) async fn run(command: &UserCommand) -> Result<()> {
+    let UserCommand::ResetPassword(flags) = command;
+    let reset: ResetCode = client::post(&flags.admin.data, "/user/reset-code", &flags.name).await?;
+    output::print(&flags.admin, &reset, |reset| reset.code.clone())?;
+    // Not on standard output, so that a script gets only the code.
+    eprintln!(
+        "give this code to the user, who enters it in the app under \"Forgot password?\" within {} hours",
+        reset.expires_in_s / 3_600
+    );
+    if let Some(link) = &reset.link {
+        eprintln!("or send this link: {link}");
+    }
+    Ok(())
+}
