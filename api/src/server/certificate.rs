@@ -505,7 +505,7 @@ mod tests {
         let Validity { of, begins, ends } = used.validities[0].clone();
         let warning = |now: Duration| used.warnings(Path::new("tls.crt"), now).concat();
         assert_eq!(warning(ends - 11 * DAY), "");
-        assert!(warning(ends - 9 * DAY - DAY / 2).contains("ends in 9 days"));
+        assert!(warning(ends - 9 * DAY - DAY / 2).contains("expires in 9 days"));
         assert!(warning(ends + DAY).contains("refuse"));
         assert!(warning(begins - DAY).contains("refuse"));
         let begins = ends - 6 * DAY;

@@ -380,11 +380,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_panic_is_an_answer_without_internals() {
+    async fn a_panic_is_an_error_without_internals() {
         async fn panics() -> Response {
             panic!("the secret at {}", "src/user.rs")
         }
-        let response = response_or_error(pin!(panics()), None).await;
+        let mut response = response_or_error(pin!(panics()), None).await;
+        routes::render_error(None, &mut response);
         assert_eq!(response.status(), StatusCode::INTERNAL_SERVER_ERROR);
         let body = response.into_body().collect().await.unwrap().to_bytes();
         let body = String::from_utf8(body.to_vec()).unwrap();

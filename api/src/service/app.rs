@@ -41,7 +41,7 @@ use crate::service::long_poll::LongPolls;
 use crate::service::password::Hasher;
 use crate::traces::Traces;
 use crate::upload::picture::Pictures;
-use crate::upload::video::{UploadParts, Uploads};
+use crate::upload::{UploadParts, Uploads};
 
 /// The parts of the node that the API uses.
 #[derive(Clone)]

@@ -9,7 +9,6 @@
 //! bucket loses no upload.
 use std::io::SeekFrom;
 use std::net::IpAddr;
-use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +16,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::FusedFuture;
 use futures_util::{FutureExt, StreamExt};
-use model::id::UserId;
 use model::video::BlobRef;
-use raft::clock::Clock;
 use sha2::{Digest, Sha256};
 use storage::blob::{self, Blobs, Writer};
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
@@ -31,78 +28,18 @@ use crate::http::body::too_large;
 use crate::http::error::{ApiError, Code};
 use crate::http::log_throttle::is_new_cause;
 use crate::http::trace::RequestTrace;
-use crate::limits::fair_share::{Pool, Share};
-use crate::limits::queue::{QueueTimer, UPLOADS};
-use crate::options::{InvalidSetting, UploadOptions};
-use crate::seam::Random;
-use crate::upload::blob_key;
-use crate::upload::picture::{
-    Container, Cover, Pictures, SNIFF_BYTES, VideoLayout, sniff, wants_remux,
-};
-use crate::upload::spool::{Spool, SpoolWriter, SpooledFile};
+use crate::limits::fair_share::Share;
+use crate::limits::queue::UPLOADS;
+use crate::options::UploadOptions;
+use crate::upload::picture::{Container, Cover, SNIFF_BYTES, VideoLayout, sniff, wants_remux};
+use crate::upload::spool::{SpoolWriter, SpooledFile};
+use crate::upload::{Uploads, blob_key};
 
 const COPY_BYTES: usize = 1 << 20;
 /// The pause before the bucket is asked again.
 const RETRY_EVERY: Duration = Duration::from_millis(500);
 /// How often an upload checks that the disk has room.
 const ROOM_BYTES: u64 = 16 << 20;
-
-/// The parts of the node that uploads need.
-pub(crate) struct UploadParts {
-    /// The cluster's id, with which its blob keys begin.
-    pub(crate) cluster: String,
-    pub(crate) blobs: Arc<dyn Blobs>,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) random: Arc<dyn Random>,
-    /// Returns whether the spool's disk has enough free space.
-    pub(crate) room: Arc<dyn Fn() -> bool + Send + Sync>,
-    pub(crate) pictures: Arc<Pictures>,
-}
-
-/// The state that all uploads share.
-pub(crate) struct Uploads {
-    parts: UploadParts,
-    pub(crate) spool: Spool,
-    by_client: Pool<IpAddr>,
-    by_user: Pool<UserId>,
-    wait: Duration,
-    /// Bytes on this disk of senders without a valid token.
-    unproven: Pool<IpAddr>,
-}
-
-impl Uploads {
-    pub(crate) fn new(
-        options: &UploadOptions,
-        spool: &Path,
-        parts: UploadParts,
-    ) -> Result<Self, InvalidSetting> {
-        Ok(Self {
-            parts,
-            spool: Spool::open(spool).map_err(|error| InvalidSetting {
-                name: "spool",
-                why: format!("{}: {error}", spool.display()),
-            })?,
-            by_client: Pool::new(options.parallel_max as u64),
-            by_user: Pool::new(options.parallel_max as u64),
-            wait: Duration::from_millis(options.wait_ms),
-            unproven: Pool::new(options.unproven_bytes_max),
-        })
-    }
-
-    /// Waits until this client may upload.
-    pub(crate) async fn enter(&self, client: Option<IpAddr>) -> Result<Share<IpAddr>, ApiError> {
-        let _waiting = QueueTimer::start(UPLOADS);
-        let place = self.by_client.slot_within(client, self.wait).await;
-        place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
-    }
-
-    /// Waits until this user may upload, from any address.
-    pub(crate) async fn enter_as(&self, user: UserId) -> Result<Share<UserId>, ApiError> {
-        let _waiting = QueueTimer::start(UPLOADS);
-        let place = self.by_user.slot_within(Some(user), self.wait).await;
-        place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
-    }
-}
 
 /// A video on its way to the spool, and to the bucket too if its sender is known.
 pub(crate) struct Tee {
