@@ -1,17 +1,18 @@
-//! What a change of cluster settings means: what it leaves as it was, and how a rollback undoes it.
+//! Changes of cluster settings: their differences, their consequences, and the target of a rollback.
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::setting;
 
-use crate::admin::settings::RevisionShape;
+use crate::admin::settings::RevisionInfo;
 
-/// The reason of a rollback begins with this and the revision. Later rollbacks recognise it by that.
+/// The prefix of a rollback's stored reason, followed by the revision. Later rollbacks parse it, so it must not
+/// change.
 const ROLLBACK: &str = "rollback to revision ";
 
 /// By name: the value before and after; `None` is the default.
 pub(crate) type Differences = BTreeMap<String, [Option<String>; 2]>;
 
-/// Says what a new value of a setting does to data, logins and requests from before the change.
+/// Describes how a new value affects existing data, logins and requests.
 pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'static str> {
     Some(match (setting::split_node(stored_name).0, new) {
         ("token.lifetime_days", _) => {
@@ -30,10 +31,10 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
         }
         ("api.upload.bytes_max", _) => "stored videos and running uploads are not affected",
         ("api.list_items_max" | "api.friends_max" | "api.chat_messages_max", Some(_)) => {
-            "nothing is deleted, but clients that do not page see only this many entries of a longer list"
+            "nothing is deleted, but clients that do not paginate see only this many entries of a longer list"
         }
         (name, _) if name.starts_with("api.words.") => {
-            "this applies to new texts only. Stored texts and names are neither masked nor unmasked"
+            "this applies to new text only. Stored text and names are neither masked nor unmasked"
         }
         _ => return None,
     })
@@ -64,8 +65,8 @@ pub(crate) fn rollback_reason(to: u64, reason: &str) -> String {
 /// Returns the revisions to which successive rollbacks lead. `history` has the latest change first.
 ///
 /// Rollbacks, and the changes that they undid, are skipped. A change of several settings is one step.
-pub(crate) fn rollback_targets(history: &[RevisionShape]) -> Vec<u64> {
-    let is_one_change = |one: &RevisionShape, other: &RevisionShape| {
+pub(crate) fn rollback_targets(history: &[RevisionInfo]) -> Vec<u64> {
+    let is_one_change = |one: &RevisionInfo, other: &RevisionInfo| {
         (one.changed_ms, &one.author, &one.reason)
             == (other.changed_ms, &other.author, &other.reason)
     };
@@ -91,7 +92,7 @@ mod tests {
     fn each_rollback_goes_further_back() {
         // Time and reason of each revision, oldest first.
         let targets = |changes: &[(u64, &str)]| {
-            let history = (1..).zip(changes).map(|(revision, it)| RevisionShape {
+            let history = (1..).zip(changes).map(|(revision, it)| RevisionInfo {
                 revision,
                 name: String::new(),
                 old: None,

@@ -1,4 +1,4 @@
-//! `/readyz` with its reasons, and `/metrics`. Operators can read them from the beginning of a start.
+//! The handlers for `/readyz` and `/metrics`. Both are available during startup.
 use api::ReadyFor;
 use axum::Json;
 use axum::extract::{Query, State};
@@ -9,9 +9,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::admin::server::AdminState;
-use crate::process_metrics;
+use crate::telemetry::process_metrics;
 
-/// `GET /readyz`: 200 when clients may be sent to this node, otherwise 503 with the reasons.
+/// `GET /readyz`: 200 if this node is ready for clients, otherwise 503 with the reasons.
 pub(crate) async fn readyz(
     State(state): State<AdminState>,
     Query(asked): Query<ReadyFor>,
@@ -19,16 +19,16 @@ pub(crate) async fn readyz(
     match state.serving() {
         Some(health) => {
             let readiness = health.check_for(asked).await;
-            answer(readiness.ready, readiness)
+            respond(readiness.ready, readiness)
         }
-        None => answer(
+        None => respond(
             false,
             json!({ "ready": false, "reasons": [state.startup_progress()] }),
         ),
     }
 }
 
-fn answer(is_ready: bool, body: impl Serialize) -> Response {
+fn respond(is_ready: bool, body: impl Serialize) -> Response {
     let status = if is_ready {
         StatusCode::OK
     } else {

@@ -1,8 +1,7 @@
-//! The ports for operators: the admin port, at which browsers and Prometheus read the state of a node, and
-//! the one for profiles.
+//! The TCP ports for operators: the admin port, for browsers and Prometheus, and the pprof port.
 //!
-//! They are read-only, and each request needs the port's token. They have their own connections, so they
-//! answer even when the clients' port is full.
+//! Both are read-only, and every request needs the port's token. They have their own connection limits, so they
+//! respond even when the client port is saturated.
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,34 +14,22 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::STANDARD;
 use ring::hmac;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::host_port::HostPort;
+use crate::config::operators::CONNECTIONS_MAX;
 use crate::config::settings;
-use crate::data::directory::{DataDirectory, is_there};
 use crate::random;
-use crate::serve::startup::Startup;
 
-/// Connections at the same time to each port. A browser opens six, Prometheus one or two.
-pub(crate) const CONNECTIONS_MAX: usize = 16;
-/// Time limit for running answers after the node has stopped.
+/// The grace period for requests in flight at shutdown.
 const GRACE: Duration = Duration::from_secs(1);
-/// The port does not slow down an attacker that guesses tokens, so a short token is refused.
+/// The port does not rate-limit guesses, so short tokens are rejected.
 const TOKEN_CHARACTERS_MIN: usize = 16;
 
-/// The settings of a port for operators.
-pub(crate) struct PortSettings {
-    /// Their table in the configuration file, `admin` or `pprof`. It also names the port.
-    pub(crate) table: &'static str,
-    pub(crate) listen: HostPort,
-    /// If there is none, the node makes `TABLE.token` in its data directory.
-    pub(crate) token_file: Option<PathBuf>,
-}
-
-/// An open port, before it answers.
+/// A bound port that is not serving yet.
 pub(crate) struct OperatorPort {
     pub(crate) address: SocketAddr,
     pub(crate) token_file: PathBuf,
@@ -51,39 +38,31 @@ pub(crate) struct OperatorPort {
 }
 
 impl OperatorPort {
-    /// Opens the port and reads its token.
+    /// Binds the port and reads its token from `file`.
     ///
     /// # Errors
-    /// When another program uses the port, the address is not one of this machine, or there is no token.
+    /// When the address is in use or not local, or the token is invalid.
     pub(crate) async fn open(
-        settings: PortSettings,
-        directory: &DataDirectory,
-        startup: &Startup,
+        table: &'static str,
+        listen: &HostPort,
+        file: PathBuf,
     ) -> Result<Self> {
-        let PortSettings {
-            table,
-            listen,
-            token_file,
-        } = settings;
         let listener = TcpListener::bind(listen.address)
             .await
-            .with_context(|| format!("listening for operators on {listen} ({table}.listen)"))?;
-        let address = listener.local_addr().context("the port for operators")?;
-        let file = match token_file {
-            Some(file) => file,
-            None => own_file(table, directory, startup).await?,
-        };
+            .with_context(|| format!("listening on {listen} ({table}.listen)"))?;
+        let address = listener
+            .local_addr()
+            .context("reading the port's local address")?;
         let token = read(table, &file)?;
         tracing::info!(
             %address,
             token_file = %file.display(),
-            "the {table} port is open to clients that show the token in this file"
+            "the {table} port is listening; clients authenticate with the token in this file"
         );
         if !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
-                "the {table} token crosses the network in clear, unless a TLS proxy or a private network \
-                 is in between"
+                "the {table} token is sent over the network unencrypted: use a TLS proxy or a private network"
             );
         }
         Ok(Self {
@@ -94,7 +73,7 @@ impl OperatorPort {
         })
     }
 
-    /// Answers operators with `router` until `stop`.
+    /// Serves `router` until `stop`.
     pub(crate) async fn serve(
         self,
         router: Router,
@@ -115,7 +94,7 @@ impl OperatorPort {
         if let Err(error) = served.await {
             tracing::error!(
                 error = format!("{error:#}"),
-                "the {table} port is gone until this node starts again"
+                "the {table} port failed, and stays closed until this node restarts"
             );
         }
     }
@@ -125,27 +104,15 @@ fn read(table: &'static str, file: &Path) -> Result<PortToken> {
     let token = settings::secret(None, Some(file))?.unwrap_or_default();
     if token.len() < TOKEN_CHARACTERS_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         bail!(
-            "{} holds no {table} token: write at least {TOKEN_CHARACTERS_MIN} letters and digits there, for \
-             example those of `openssl rand -hex 32`",
+            "{} contains no valid {table} token: it needs at least {TOKEN_CHARACTERS_MIN} letters and digits, for \
+             example from `openssl rand -hex 32`",
             file.display()
         );
     }
     Ok(PortToken::new(table, &token))
 }
 
-/// Returns the token's file in the data directory. The first call creates it.
-async fn own_file(table: &str, directory: &DataDirectory, startup: &Startup) -> Result<PathBuf> {
-    let name = format!("{table}.token");
-    let file = directory.path().join(&name);
-    if !is_there(&file)? {
-        let token = URL_SAFE_NO_PAD.encode(random::bytes::<32>());
-        let write = || directory.write(&name, format!("{token}\n").as_bytes());
-        startup.when_disk_has_space(directory.path(), write).await?;
-    }
-    Ok(file)
-}
-
-/// Checks the token of a port. The comparison takes the same time for every input.
+/// Verifies a port's token in constant time.
 #[derive(Clone)]
 struct PortToken {
     /// The name of the port.
@@ -185,8 +152,8 @@ async fn admit(State(token): State<PortToken>, request: Request, next: Next) -> 
     if !token.is_shown(request.headers()) {
         let how = [(WWW_AUTHENTICATE, "Basic realm=\"yin\"")];
         let why = format!(
-            "this port is for the node's operators: send the {} token as `Authorization: Bearer TOKEN`, or as \
-             the password of any user name\n",
+            "authentication required: send the {} token as `Authorization: Bearer TOKEN`, or as the password with \
+             any user name\n",
             token.table
         );
         return (StatusCode::UNAUTHORIZED, how, why).into_response();
@@ -202,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_that_can_be_guessed_is_refused() {
+    fn a_token_that_can_be_guessed_is_rejected() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for (text, is_one) in [
             ("", false),

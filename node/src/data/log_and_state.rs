@@ -1,8 +1,10 @@
-//! Opens and closes the log and the state of this node. They are created once; later their absence is an
+//! Opens and closes this node's log and state. They are created once; after that, a missing store is an
 //! error.
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
+use jobs::{Job, Spec};
 use storage::log::segment::SegmentLog;
 use storage::log::{LogOpenError, LogStore as _};
 use storage::state::rocks::RocksState;
@@ -10,7 +12,7 @@ use storage::state::{StateOpenError, StateStore as _};
 
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, StoredIdentity, is_there};
-use crate::serve::open_files::OpenFiles;
+use crate::data::open_files::OpenFiles;
 
 /// This node's log and state.
 #[derive(Clone)]
@@ -25,6 +27,16 @@ impl LogAndState {
         self.state.damage().or_else(|| self.log.damage())
     }
 
+    /// Returns the job that updates the metrics of both stores.
+    pub(crate) fn metrics_job(self) -> Box<dyn Job> {
+        let spec = Spec::every_node("storage-metrics").every(Duration::from_secs(10));
+        spec.run(move || {
+            self.log.report();
+            self.state.report();
+            std::future::ready(Ok(()))
+        })
+    }
+
     /// Writes both to the disk and closes them. Errors only go to the log, because the node ends anyway.
     pub(crate) async fn close(self) {
         let Self { log, state } = self;
@@ -33,7 +45,7 @@ impl LogAndState {
             if state.damage().is_none()
                 && let Err(error) = state.make_durable()
             {
-                tracing::error!(%error, "writing the state; the next start applies its end again");
+                tracing::error!(%error, "could not flush the state; the next start replays the log");
             }
             drop(state);
             log.close()
@@ -85,10 +97,10 @@ pub(crate) fn open(
                     .with_context(|| format!("removing {}", leftover.display()))?;
             }
         }
-        let log =
-            SegmentLog::create(&directory.log(), &owner, log_options).context("making the log")?;
+        let log = SegmentLog::create(&directory.log(), &owner, log_options)
+            .context("creating the log")?;
         let state = RocksState::create(&directory.state(), &owner, state_options)
-            .context("making the state")?;
+            .context("creating the state")?;
         identity.is_established = true;
         directory.save_identity(identity)?;
         return Ok(OpenResult::Ready(LogAndState {

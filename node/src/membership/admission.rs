@@ -1,11 +1,9 @@
-//! Admits nodes to the cluster. A new node gets an id that was never used, and a certificate for
-//! it.
+//! Admits nodes to the cluster. A new node receives an unused id and a certificate for it.
 //!
-//! Any node can be asked. The id comes from the log. The certificate must be signed by a node that
-//! has the seal key, which decrypts the CA's key. Voters have it; other nodes forward the request
-//! to a voter.
+//! Any node accepts the request. The id comes from the log. Signing the certificate requires the seal key, which
+//! decrypts the CA's key. Only voters have it, so other nodes forward the request to a voter.
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -17,12 +15,13 @@ use model::level::RENEWALS;
 use model::time::Timestamp;
 use model::token::TokenHash;
 use model::view::View;
+use parking_lot::Mutex;
 use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use transport::endpoint::Endpoint;
 use transport::identity::{Authority, SealKey};
-use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
+use transport::join::{Admission, JoinGrant, JoinRequest};
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
@@ -49,14 +48,14 @@ pub(crate) const SEAL: Service = Service {
     name: "seal",
 };
 
-/// The answer to a retired node that returns. The node ends when it gets exactly this text.
+/// The response to a retired node that returns. The node exits on exactly this text, so it must not change.
 pub(crate) const RETIRED: &str =
     "that node id was retired: empty its data directory and join as a new node";
 
-/// Part of the answer to a node with a wrong address.
+/// Part of the response to a node with a wrong address. Other builds match on it, so it must not change.
 const MISPLACED: &str = "is not taken in under its address";
 
-/// Returns whether a refusal means that the node's address is wrong.
+/// Returns whether a rejection means that the node's address is wrong.
 pub(crate) fn is_misplaced(why: &str) -> bool {
     why.contains(MISPLACED)
 }
@@ -94,7 +93,7 @@ pub(crate) struct HelloRequest {
     pub(crate) level: u32,
 }
 
-/// The node that asks to be admitted, and the right on which it bases that.
+/// The node that requests admission, and its credential.
 struct Applicant {
     token: Option<TokenHash>,
     replaces: Option<NodeId>,
@@ -104,7 +103,7 @@ struct Applicant {
     level: u32,
 }
 
-/// Admits nodes, on the node that was asked.
+/// Handles admission requests.
 #[derive(Clone)]
 pub(crate) struct ClusterAdmission {
     pub(crate) cluster_id: String,
@@ -113,31 +112,31 @@ pub(crate) struct ClusterAdmission {
     pub(crate) directory: Arc<DataDirectory>,
 }
 
-pub(crate) fn refuse(error: impl std::fmt::Display) -> HandlerError {
+pub(crate) fn reject(error: impl std::fmt::Display) -> HandlerError {
     HandlerError(error.to_string())
 }
 
-/// Refuses a node with a build that cannot read this cluster's log.
+/// Rejects a node whose build cannot read this cluster's log.
 fn check_level(view: &impl View, known: u32) -> Result<(), HandlerError> {
-    let level = model::level::of(view).map_err(refuse)?;
+    let level = model::level::of(view).map_err(reject)?;
     if known >= level {
         return Ok(());
     }
     Err(HandlerError(format!(
-        "this cluster is at feature level {level} and the build of yin on that node knows {known} at \
-         most: start the build that the other nodes run (they run {})",
+        "this cluster is at feature level {level}, but that node's build supports at most level {known}: run the \
+         same build as the other nodes (version {})",
         env!("CARGO_PKG_VERSION")
     )))
 }
 
 impl ClusterAdmission {
-    /// Signs the certificate here if this node can. Otherwise asks a voter.
+    /// Signs the certificate if this node can, and otherwise forwards the request to a voter.
     async fn decide(
         &self,
         request: AdmissionRequest,
         applicant: Applicant,
     ) -> Result<JoinGrant, HandlerError> {
-        match self.directory.seal_key().map_err(refuse)? {
+        match self.directory.seal_key().map_err(reject)? {
             Some(seal) => self.admit_here(applicant, &seal).await,
             None => self.forward_to_voter(&request).await,
         }
@@ -152,10 +151,10 @@ impl ClusterAdmission {
             .replica
             .read(Consistency::Linearizable, WITHIN)
             .await
-            .map_err(refuse)?;
+            .map_err(reject)?;
         let identity = model::cluster::identity(&reading.view)
-            .map_err(refuse)?
-            .ok_or_else(|| refuse("the cluster is not founded yet: try again in a moment"))?;
+            .map_err(reject)?
+            .ok_or_else(|| reject("the cluster is not initialised yet: retry in a moment"))?;
         check_level(&reading.view, applicant.level)?;
         let authority = Authority::unseal(
             &self.cluster_id,
@@ -163,7 +162,7 @@ impl ClusterAdmission {
             &identity.sealed_ca_key,
             seal,
         )
-        .map_err(refuse)?;
+        .map_err(reject)?;
         let issued = issued(&reading.view)?;
         let command = Command {
             request: RequestId(applicant.request),
@@ -177,9 +176,9 @@ impl ClusterAdmission {
             }),
         };
         // Try the command first, so that a wrong token costs no entry in the log.
-        let foreseen = model::apply::apply(&reading.view, command.clone()).map_err(refuse)?;
+        let foreseen = model::apply::apply(&reading.view, command.clone()).map_err(reject)?;
         if let Reply::Rejected(rejection) = foreseen.reply {
-            return Err(refuse(rejection));
+            return Err(reject(rejection));
         }
         let proposal = Proposal {
             request: command.request,
@@ -188,20 +187,20 @@ impl ClusterAdmission {
             operation: command.operation,
         };
         let written = self.replica.write(proposal, WITHIN).await;
-        let written = written.map_err(refuse)?;
+        let written = written.map_err(reject)?;
         let node = match written.reply {
             Reply::Admitted { node } => node,
-            Reply::Rejected(rejection) => return Err(refuse(rejection)),
-            other => return Err(refuse(format!("unexpected answer {other:?}"))),
+            Reply::Rejected(rejection) => return Err(reject(rejection)),
+            other => return Err(reject(format!("unexpected reply {other:?}"))),
         };
         let peer = PeerId(node.0);
-        let certificate = if model::level::of(&reading.view).map_err(refuse)? < RENEWALS {
+        let certificate = if model::level::of(&reading.view).map_err(reject)? < RENEWALS {
             authority.sign(&applicant.csr, peer)
         } else {
-            let now = certificates::date(model::time::log_time(&reading.view).map_err(refuse)?);
+            let now = certificates::date(model::time::log_time(&reading.view).map_err(reject)?);
             authority.renew(&applicant.csr, peer, 0, now)
         };
-        let certificate = certificate.map_err(refuse)?;
+        let certificate = certificate.map_err(reject)?;
         tracing::info!(
             target: "audit",
             peer = node.0,
@@ -231,9 +230,9 @@ impl ClusterAdmission {
         &self,
         request: &AdmissionRequest,
     ) -> Result<JoinGrant, HandlerError> {
-        let body = Bytes::from(postcard::to_stdvec(request).map_err(refuse)?);
+        let body = Bytes::from(postcard::to_stdvec(request).map_err(reject)?);
         let status = self.replica.status();
-        let mut last = refuse("no voter is known yet: try again in a moment");
+        let mut last = reject("no voter is known yet: retry in a moment");
         for voter in status
             .voters
             .iter()
@@ -244,15 +243,15 @@ impl ClusterAdmission {
                 .request(PeerId(voter.0), ADMIT, body.clone(), WITHIN)
                 .await
             {
-                Ok(grant) => return postcard::from_bytes(&grant).map_err(refuse),
-                Err(error) => last = refuse(error),
+                Ok(grant) => return postcard::from_bytes(&grant).map_err(reject),
+                Err(error) => last = reject(error),
             }
         }
         Err(last)
     }
 
-    async fn answer(&self, from: PeerId, body: Bytes) -> Result<Bytes, HandlerError> {
-        let request: AdmissionRequest = postcard::from_bytes(&body).map_err(refuse)?;
+    async fn respond(&self, from: PeerId, body: Bytes) -> Result<Bytes, HandlerError> {
+        let request: AdmissionRequest = postcard::from_bytes(&body).map_err(reject)?;
         let applicant = match &request {
             AdmissionRequest::Join(request) => Applicant::from(request),
             AdmissionRequest::Replace(replace) => Applicant {
@@ -267,21 +266,20 @@ impl ClusterAdmission {
                 level: replace.level,
             },
         };
-        // Do not forward again: this could go in circles, and the id of the node to replace would
-        // be lost.
-        let seal = self.directory.seal_key().map_err(refuse)?.ok_or_else(|| {
-            refuse("this node does not vote and cannot admit others: ask a voter")
+        // Do not forward again: that could loop, and would lose the id of the node to replace.
+        let seal = self.directory.seal_key().map_err(reject)?.ok_or_else(|| {
+            reject("this node is not a voter and cannot admit nodes: contact a voter")
         })?;
         let grant = self.admit_here(applicant, &seal).await?;
-        postcard::to_stdvec(&grant).map(Bytes::from).map_err(refuse)
+        postcard::to_stdvec(&grant).map(Bytes::from).map_err(reject)
     }
 }
 
-/// Returns the time of issue for a join, rounded down to 20 minutes. The log recognises a repeated
-/// request by its id and this time, so the time must be the same on every node that is asked.
+/// Returns the time of issue for a join, rounded down to 20 minutes. The log recognises a repeated request by its
+/// id and this time, so the time must be the same on every node that receives it.
 fn issued(view: &impl View) -> Result<Timestamp, HandlerError> {
     const STEP_MS: u64 = 20 * 60 * 1_000;
-    let now = model::time::request_time(view).map_err(refuse)?;
+    let now = model::time::request_time(view).map_err(reject)?;
     Ok(Timestamp(now.0 / STEP_MS * STEP_MS))
 }
 
@@ -310,11 +308,11 @@ impl Admission for ClusterAdmission {
 
 impl Handler for ClusterAdmission {
     fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.answer(from, body))
+        Box::pin(self.respond(from, body))
     }
 }
 
-/// Answers [`HELLO`].
+/// Handles [`HELLO`].
 pub(crate) struct HelloHandler {
     pub(crate) replica: Replica,
     pub(crate) endpoint: Arc<Endpoint>,
@@ -323,25 +321,22 @@ pub(crate) struct HelloHandler {
 }
 
 impl HelloHandler {
-    /// Checks that `from` answers at `address`, before the members use that address. From then on, this node
-    /// uses it: the address that it had may be older, and the membership can't change without a majority.
+    /// Checks that `from` responds at `address` before the membership records it. This node then uses the address
+    /// immediately, because its old one may be stale, and the membership cannot change without a quorum.
     async fn check_address(&self, from: PeerId, address: SocketAddr) -> Result<(), HandlerError> {
         let why = match self.endpoint.who_is_at(address).await {
             Ok(found) if found == from => {
                 self.endpoint.set_address(from, address);
                 return Ok(());
             }
-            Ok(found) => format!("node {found} lives at {address}"),
-            Err(why) => format!("the other nodes do not reach it at {address} ({why})"),
+            Ok(found) => format!("node {found} already uses {address}"),
+            Err(why) => format!("the other nodes cannot reach it at {address} ({why})"),
         };
         let words = format!(
-            "node {from} {MISPLACED}, since {why}: start it with an address of its \
-             own, which leads to it from the other machines over UDP, in --cluster-advertise"
+            "node {from} {MISPLACED}, because {why}: set --cluster-advertise to a unique address that the other \
+             machines can reach over UDP"
         );
-        let mut logged = self
-            .last_logged
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.last_logged.lock();
         if *logged != words {
             tracing::warn!("{words}");
             logged.clone_from(&words);
@@ -349,13 +344,13 @@ impl HelloHandler {
         Err(HandlerError(words))
     }
 
-    async fn answer(
+    async fn respond(
         &self,
         from: PeerId,
         body: Bytes,
         left: Duration,
     ) -> Result<Bytes, HandlerError> {
-        let HelloRequest { address, level } = postcard::from_bytes(&body).map_err(refuse)?;
+        let HelloRequest { address, level } = postcard::from_bytes(&body).map_err(reject)?;
         let node = NodeId(from.0);
         // Before the steps that need a leader, because this may be the leader's own address.
         let is_member_there = self.replica.status().addresses.get(&node) == Some(&address);
@@ -366,29 +361,29 @@ impl HelloHandler {
             .replica
             .read(Consistency::Linearizable, left)
             .await
-            .map_err(refuse)?;
+            .map_err(reject)?;
         check_level(&reading.view, level)?;
-        let nodes = model::cluster::nodes(&reading.view).map_err(refuse)?;
+        let nodes = model::cluster::nodes(&reading.view).map_err(reject)?;
         match nodes.get(&node) {
-            None => return Err(refuse("this cluster never admitted that node")),
+            None => return Err(reject("this cluster never admitted that node")),
             Some(known) if known.is_retired => {
-                return Err(refuse(RETIRED));
+                return Err(reject(RETIRED));
             }
             Some(_) => {}
         }
         let settled = self.replica.settle(node, address).await;
-        settled.map_err(refuse)?;
+        settled.map_err(reject)?;
         Ok(Bytes::new())
     }
 }
 
 impl Handler for HelloHandler {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.answer(from, body, left))
+        Box::pin(self.respond(from, body, left))
     }
 }
 
-/// Answers [`SEAL`].
+/// Handles [`SEAL`].
 pub(crate) struct SealHandler {
     pub(crate) cluster_id: String,
     pub(crate) replica: Replica,
@@ -397,33 +392,33 @@ pub(crate) struct SealHandler {
 
 impl Handler for SealHandler {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.answer(from, body, left))
+        Box::pin(self.respond(from, body, left))
     }
 }
 
 impl SealHandler {
-    async fn answer(
+    async fn respond(
         &self,
         from: PeerId,
         body: Bytes,
         left: Duration,
     ) -> Result<Bytes, HandlerError> {
         if !self.replica.status().voters.contains(&NodeId(from.0)) {
-            return Err(refuse("only a voter may hand over the seal key"));
+            return Err(reject("only a voter may send the seal key"));
         }
         let bytes: [u8; 32] = body
             .as_ref()
             .try_into()
-            .map_err(|_| refuse("a seal key has 32 bytes"))?;
+            .map_err(|_| reject("a seal key must have 32 bytes"))?;
         let key = SealKey(bytes);
         let reading = self
             .replica
             .read(Consistency::Session(None), left)
             .await
-            .map_err(refuse)?;
+            .map_err(reject)?;
         let identity = model::cluster::identity(&reading.view)
-            .map_err(refuse)?
-            .ok_or_else(|| refuse("this node does not know its cluster yet"))?;
+            .map_err(reject)?
+            .ok_or_else(|| reject("this node does not know its cluster yet"))?;
         // With a wrong key this node could not admit others later.
         Authority::unseal(
             &self.cluster_id,
@@ -431,8 +426,8 @@ impl SealHandler {
             &identity.sealed_ca_key,
             &key,
         )
-        .map_err(refuse)?;
-        self.directory.save_seal_key(&key).map_err(refuse)?;
+        .map_err(reject)?;
+        self.directory.save_seal_key(&key).map_err(reject)?;
         Ok(Bytes::new())
     }
 }
@@ -440,7 +435,7 @@ impl SealHandler {
 /// Gives the seal key to a node that is about to vote. When this returns, that node has stored it.
 ///
 /// # Errors
-/// When this node has no seal key, or the other node refuses it.
+/// When this node has no seal key, or the other node rejects it.
 pub(crate) async fn hand_seal_key(
     network: &dyn Network,
     directory: &DataDirectory,
@@ -457,6 +452,6 @@ pub(crate) async fn hand_seal_key(
             Duration::from_secs(5),
         )
         .await
-        .context("handing over the seal key")?;
+        .context("sending the seal key")?;
     Ok(())
 }

@@ -1,32 +1,31 @@
-//! Clients' own keys: a write that is sent again with the same key happens once.
+//! Idempotency keys: a write that a client repeats with the same key is applied once.
 //!
 //! A request id recognises the retries of one entry node, see [`mod@crate::apply`]. A client that
-//! got no answer sends a new request, perhaps to another node. Only its key shows the repeat.
+//! got no response sends a new request, perhaps to another node. Only its key shows the repeat.
 //!
 //! ```text
-//! node 1   key "k"   comment "hi"    Commented c1, but the answer is lost
-//! node 2   key "k"   comment "hi"    Commented c1, from the memory
-//! node 2   key "k"   comment "ho"    refused: KeyReused
+//! node 1   key "k"   comment "hi"    Commented c1, but the response is lost
+//! node 2   key "k"   comment "hi"    Commented c1, the stored reply
+//! node 2   key "k"   comment "ho"    rejected: KeyReused
 //! ```
 use serde::{Deserialize, Serialize};
 
-use crate::apply::dispatch;
 use crate::command::{Operation, Reply};
 use crate::error::Rejection;
 use crate::key;
 use crate::read::Read;
 use crate::slot;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
-/// A hash of the key that a client chose. Each user has keys of its own.
+/// A hash of the key that a client chose. Keys are scoped to the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IdempotencyKey(pub [u8; 16]);
 
 /// Runs `operation`, unless the actor has used `key` within the last hour. Then nothing happens, and
 /// the reply is the first one.
 ///
-/// A refused write does not use up its key.
+/// A rejected write does not use up its key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Idempotent {
     pub key: IdempotencyKey,
@@ -36,18 +35,18 @@ pub struct Idempotent {
 /// The reply to the first write with a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyedReply {
-    /// Tells a repeat from another write.
+    /// Distinguishes a retry from a different write.
     pub fingerprint: u64,
     pub reply: Reply,
 }
 
 impl Idempotent {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { key, operation } = self;
         let user = at.actor()?;
         let used = key::UsedKey { user, key };
         let fingerprint = fingerprint(&operation);
-        // Repeats are rare, so the engine need not cache this answer.
+        // Repeats are rare, so the engine need not cache this read.
         if let Some(first) = at.db.read_once(&used)? {
             if first.fingerprint != fingerprint {
                 return Err(Rejection::KeyReused.into());
@@ -55,7 +54,7 @@ impl Idempotent {
             return Ok(first.reply);
         }
 
-        let reply = dispatch(at, *operation)?;
+        let reply = operation.dispatch(at)?;
         let first = KeyedReply { fingerprint, reply };
         at.db.put(&used, &first);
         Ok(Reply::Keyed {
@@ -68,7 +67,7 @@ impl Idempotent {
 
 impl Reply {
     /// Returns the reply as its caller gets it.
-    pub(crate) fn into_answer(self) -> Self {
+    pub(crate) fn into_client_reply(self) -> Self {
         match self {
             Self::Keyed { reply, .. } => *reply,
             other => other,

@@ -1,9 +1,8 @@
-//! Recounts every stored count and compares everything that is stored twice.
+//! The consistency check behind `yin verify`: recounts every counter, and compares every index with
+//! the data it is derived from.
 //!
-//! Each list entry must have its edge, each edge its list entries, and each counter the size of its
-//! set. All that belongs to an object is sorted by its id. So the recount walks several kinds of
-//! keys side by side, in order. It collects a limited number of point reads, so its memory is
-//! bounded for any size of the store.
+//! All keys of an object are sorted by its id, so the check merges several key ranges in one pass.
+//! Point reads are batched, and memory use is bounded regardless of the size of the store.
 mod conversations;
 mod cursor;
 mod imports;
@@ -49,20 +48,20 @@ pub struct Report {
 
 /// How many mismatches are reported in full.
 const DIFFERENCES_MAX: usize = 1000;
-/// How many point reads are collected before they are done together.
-const LOOKS_MAX: usize = 512;
+/// The number of point reads in one batch.
+const LOOKUPS_MAX: usize = 512;
 
 /// Recounts everything in `view`, with bounded memory.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state, or a record is damaged beyond reading.
+/// [`Fault`] when the state cannot be read, or a record is corrupt.
 pub fn recount(view: &impl View) -> Result<Report, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     let mut audit = Audit {
         view,
         totals,
         report: Report::default(),
-        looks: Vec::new(),
+        lookups: Vec::new(),
         seen: Totals::default(),
         wrong_favorites: BTreeMap::new(),
     };
@@ -73,7 +72,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;
-    audit.do_looks()?;
+    audit.run_lookups()?;
     Ok(audit.report)
 }
 
@@ -91,8 +90,8 @@ struct Audit<'v, V> {
     seen: Totals,
     report: Report,
     /// Collected point reads, each with a closure that handles the value.
-    looks: Vec<(Vec<u8>, Then<'v, V>)>,
-    /// Videos with a wrong stored like count, and the true count, so that one damaged count is not
+    lookups: Vec<(Vec<u8>, Then<'v, V>)>,
+    /// Videos with a wrong stored like count, and the true count, so that one corrupt count is not
     /// reported for the author too. At most as many as are reported.
     wrong_favorites: BTreeMap<VideoId, u64>,
 }
@@ -122,7 +121,7 @@ impl<'v, V: View> Audit<'v, V> {
     }
 
     /// Collects a read of `key`. When the reads are done together, `then` gets the record.
-    fn look<K: Key>(
+    fn lookup<K: Key>(
         &mut self,
         key: &K,
         then: impl FnOnce(&mut Self, Option<K::Value>) -> Result<(), Fault> + 'v,
@@ -134,9 +133,9 @@ impl<'v, V: View> Audit<'v, V> {
                 value.map_err(|Fault(why)| Fault(format!("{}: {why}", K::NAME)))?,
             )
         });
-        self.looks.push((key.encode(), then));
-        if self.looks.len() >= LOOKS_MAX {
-            self.do_looks()
+        self.lookups.push((key.encode(), then));
+        if self.lookups.len() >= LOOKUPS_MAX {
+            self.run_lookups()
         } else {
             Ok(())
         }
@@ -149,10 +148,10 @@ impl<'v, V: View> Audit<'v, V> {
         K::Value: fmt::Debug + PartialEq + 'v,
     {
         let (source, target) = (source.encode(), key.encode());
-        self.look(key, move |audit, stored| {
+        self.lookup(key, move |audit, stored| {
             if stored.as_ref() != Some(&value) {
                 let what = format!(
-                    "{}, as of {}",
+                    "{}, expected from {}",
                     key::describe(&target),
                     key::describe(&source)
                 );
@@ -175,10 +174,10 @@ impl<'v, V: View> Audit<'v, V> {
         K::Value: fmt::Debug,
     {
         let (source, target) = (source.encode(), key.encode());
-        self.look(key, move |audit, stored| {
+        self.lookup(key, move |audit, stored| {
             if !stored.as_ref().is_some_and(test) {
                 let what = format!(
-                    "{}, as of {}",
+                    "{}, expected from {}",
                     key::describe(&target),
                     key::describe(&source)
                 );
@@ -189,10 +188,10 @@ impl<'v, V: View> Audit<'v, V> {
         })
     }
 
-    fn do_looks(&mut self) -> Result<(), Fault> {
-        while !self.looks.is_empty() {
+    fn run_lookups(&mut self) -> Result<(), Fault> {
+        while !self.lookups.is_empty() {
             let (keys, thens): (Vec<_>, Vec<_>) =
-                std::mem::take(&mut self.looks).into_iter().unzip();
+                std::mem::take(&mut self.lookups).into_iter().unzip();
             let values = self.view.get_many(&keys)?;
             for (value, then) in values.iter().zip(thens) {
                 then(self, value.as_deref())?;

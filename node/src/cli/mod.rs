@@ -1,0 +1,174 @@
+//! The command line. Each command has one file with its flags, its requests and its output.
+//!
+//! `client` sends requests to a running node, whose handlers are in `admin`. `output` prints the responses.
+mod backup;
+pub(crate) mod bench;
+mod bucket;
+mod client;
+mod clock;
+mod config;
+mod dev;
+mod drain;
+mod import;
+mod init;
+mod jobs;
+mod limits;
+mod log_level;
+mod logs;
+mod members;
+mod output;
+mod recover;
+#[cfg(test)]
+mod reference;
+mod restore;
+mod retire;
+mod revoke;
+mod show;
+mod status;
+mod token;
+mod tokens;
+mod trace;
+mod traffic;
+mod transfer;
+mod verify;
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use clap::{Parser, Subcommand};
+
+use crate::cli::client::AdminArgs;
+use crate::config::flags::ServeArgs;
+use crate::serve::node::{self, ExitReason};
+
+/// A short-video social backend in one binary.
+#[derive(Debug, Parser)]
+#[command(name = "yin", version = crate::version::VERSION.as_str(), propagate_version = true)]
+pub(crate) struct Cli {
+    #[command(subcommand)]
+    pub(crate) command: CliCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CliCommand {
+    /// Creates a cluster: its CA, the first node's identity, and a join token.
+    Init(init::InitArgs),
+    /// Runs a node: one created by `init`, an existing member, or a new one with `--join`.
+    Serve(Box<ServeArgs>),
+    /// Creates a join token for adding nodes.
+    Token(token::TokenArgs),
+    /// Lists the valid join tokens, or withdraws tokens.
+    Tokens(tokens::TokensArgs),
+    /// Shows the state of this node and the cluster. Exits with 3 if there is a warning.
+    Status(status::StatusArgs),
+    /// Lists the members as this node sees them.
+    Members(AdminArgs),
+    /// Lists the background jobs of this node, with their last success and last error.
+    Jobs(AdminArgs),
+    /// Prints the logs of all nodes, merged by time.
+    Logs(logs::LogsArgs),
+    /// Shows this node's log filter, or changes it until the node restarts.
+    LogLevel(log_level::LogLevelArgs),
+    /// Shows traces of the slow and failed requests on all nodes in the last ten minutes.
+    Trace(AdminArgs),
+    /// Shows feed requests by hour and location, summed over all nodes.
+    Traffic(traffic::TrafficArgs),
+    /// Recounts every counter and index on this node. Exits with 1 if any differs.
+    Verify(verify::VerifyArgs),
+    /// Shows a stored user, video or conversation, or records by key.
+    #[command(subcommand)]
+    Show(show::ShowCommand),
+    /// Manages the bucket that stores the videos.
+    #[command(subcommand)]
+    Bucket(bucket::BucketCommand),
+    /// Transfers leadership to another voter, after checking that it can take over.
+    Transfer(transfer::TransferArgs),
+    /// Stops this node gracefully: it reports "not ready", transfers leadership and exits. Fails if the remaining
+    /// voters would have no quorum.
+    Drain(drain::DrainArgs),
+    /// Permanently removes a node from the cluster.
+    Retire(retire::RetireArgs),
+    /// Immediately revokes the certificate of a compromised node, withdraws all join tokens, and lists the
+    /// remaining steps. Exits with 3 if the machine may still have access.
+    Revoke(revoke::RevokeArgs),
+    /// Creates an online backup, or lists backups with `yin backup list`.
+    Backup(backup::BackupArgs),
+    /// Creates a new cluster from a backup, or from the data directory of a stopped node.
+    Restore(Box<restore::RestoreArgs>),
+    /// Recovers from the permanent loss of a quorum by making one stopped node the only voter.
+    Recover(recover::RecoverArgs),
+    /// Shows the members' clock offsets, and whether cluster time is in sync with their clocks.
+    Clock(clock::ClockArgs),
+    /// Shows the clients that this node has rate-limited most, or tightens its rate limits.
+    Limits(limits::LimitsArgs),
+    /// Shows and changes cluster settings. Changes take effect within 2 s, without a restart.
+    #[command(subcommand)]
+    Config(config::ConfigCommand),
+    /// Imports data from another system.
+    #[command(subcommand)]
+    Import(import::ImportCommand),
+    /// Measures the throughput and latency of a cluster through its public API. Writes test data to the cluster.
+    Bench(bench::BenchArgs),
+    /// Development tools.
+    #[command(subcommand)]
+    Dev(dev::DevCommand),
+    /// Internal commands.
+    #[command(subcommand, hide = true)]
+    Internal(InternalCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum InternalCommand {
+    /// Validates an uploaded video and extracts its cover, in a sandboxed process.
+    Cover {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<std::ffi::OsString>,
+    },
+}
+
+/// What the process does when its command is done.
+pub(crate) enum Next {
+    Exit(ExitCode),
+    /// Re-executes the program. No thread survives, but the service manager still sees the same process id.
+    Restart,
+}
+
+/// Runs a command that needs the async runtime.
+pub(crate) async fn run(command: CliCommand) -> Result<Next> {
+    match command {
+        CliCommand::Init(flags) => init::run(&flags)?,
+        CliCommand::Serve(flags) => {
+            if node::run(&flags).await? != ExitReason::Stopped {
+                return Ok(Next::Restart);
+            }
+        }
+        CliCommand::Token(flags) => token::run(&flags).await?,
+        CliCommand::Tokens(flags) => tokens::run(&flags).await?,
+        CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
+        CliCommand::Members(flags) => members::run(&flags).await?,
+        CliCommand::Jobs(flags) => jobs::run(&flags).await?,
+        CliCommand::Logs(flags) => logs::run(&flags).await?,
+        CliCommand::LogLevel(flags) => log_level::run(&flags).await?,
+        CliCommand::Trace(flags) => trace::run(&flags).await?,
+        CliCommand::Traffic(flags) => traffic::run(&flags).await?,
+        CliCommand::Verify(flags) => return verify::run(&flags).await.map(Next::Exit),
+        CliCommand::Show(flags) => show::run(flags).await?,
+        CliCommand::Bucket(flags) => bucket::run(flags).await?,
+        CliCommand::Transfer(flags) => transfer::run(&flags).await?,
+        CliCommand::Drain(flags) => drain::run(&flags).await?,
+        CliCommand::Retire(flags) => retire::run(&flags).await?,
+        CliCommand::Revoke(flags) => return revoke::run(&flags).await.map(Next::Exit),
+        CliCommand::Backup(flags) => backup::run(&flags).await?,
+        CliCommand::Restore(flags) => return restore::run(&flags).await.map(Next::Exit),
+        CliCommand::Recover(flags) => recover::run(flags).await?,
+        CliCommand::Clock(flags) => clock::run(&flags).await?,
+        CliCommand::Limits(flags) => limits::run(&flags).await?,
+        CliCommand::Config(flags) => config::run(&flags).await?,
+        CliCommand::Import(import::ImportCommand::Goyin(flags)) => import::run(&flags).await?,
+        CliCommand::Dev(dev::DevCommand::S3(flags)) => dev::run_s3(&flags).await?,
+        CliCommand::Bench(_) | CliCommand::Internal(InternalCommand::Cover { .. }) => {
+            unreachable!("handled before the runtime")
+        }
+    }
+    Ok(Next::Exit(ExitCode::SUCCESS))
+}

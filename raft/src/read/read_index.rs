@@ -1,0 +1,200 @@
+//! Read indexes: finds the log index that a read has to wait for, so that it sees everything that
+//! was committed before it began.
+//!
+//! Reads share rounds. In each round this node asks the leader once, for all reads that wait. A
+//! read that arrives during a round takes part in the next one, because the leader may have chosen
+//! its index before that read began. Rounds only overlap if the leader is far away
+//! ([`crate::read::pacer`]). An example with two readers on node 2:
+//!
+//! ```text
+//! node 1 (leader)                       node 2
+//! entry 40 is committed
+//!                                       reader A arrives: round 1 asks node 1
+//! node 1 notes index 40 for round 1
+//! entry 41 is committed                 reader B arrives: it waits for round 2
+//! a quorum confirms node 1 as leader    round 1 gives 40: A reads once node 2 has applied 40
+//!                                       round 2 asks node 1
+//! node 1 notes 41, a quorum confirms    round 2 gives 41: B reads once node 2 has applied 41
+//! ```
+//!
+//! A sees entry 40. It may see entry 41 too, if node 2 has applied that already. B always sees
+//! entry 41.
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use openraft::ReadPolicy;
+use openraft::errors::{LinearizableReadError, RaftError};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+use transport::network::PeerId;
+
+use crate::codec;
+use crate::core::{Core, Raft};
+use crate::interface::Error;
+use crate::message::{ReadIndex, service};
+use crate::queued::QueuedRead;
+use crate::read::pacer::Pacer;
+use crate::recovery::cancel_safety::uncancelled;
+
+/// Reads that may wait for the next round; more are refused.
+pub(crate) const WAITING_MAX: usize = 16_384;
+/// Rounds under way at once while the leader is near.
+const ROUNDS_AT_ONCE: usize = 1;
+
+/// Returns an index that covers everything that was committed before this call.
+///
+/// # Errors
+/// [`Error::Unavailable`] when no leader with a quorum answered by `deadline`.
+pub(crate) async fn fetch(core: &Core, deadline: Instant) -> Result<u64, Error> {
+    let mut leadership = core.leadership.subscribe();
+    loop {
+        leadership.mark_unchanged();
+        core.raft()?;
+        let (waiting, answer) = oneshot::channel();
+        core.reads
+            .try_send(waiting)
+            .map_err(|_| core.unavailable("too many reads wait for the leader"))?;
+        match tokio::time::timeout_at(deadline, answer).await {
+            Ok(Ok(Some(index))) => return Ok(index),
+            Ok(Ok(None)) => {}
+            Ok(Err(_)) => return Err(core.unavailable("this replica is stopping")),
+            Err(_) => return Err(no_quorum(core)),
+        }
+        // A new leader is asked at once, the same one after half a heartbeat.
+        let pause = deadline.min(Instant::now() + core.heartbeat() / 2);
+        if pause == deadline {
+            return Err(no_quorum(core));
+        }
+        let _ = tokio::time::timeout_at(pause, leadership.changed()).await;
+    }
+}
+
+fn no_quorum(core: &Core) -> Error {
+    core.unavailable("no leader with a quorum answered in time")
+}
+
+/// Runs rounds until the replica stops.
+pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedRead>) {
+    let mut stopping = core.stopping.subscribe();
+    let mut pacer = Pacer::new(ROUNDS_AT_ONCE);
+    let mut under_way = FuturesUnordered::new();
+    let mut waiting = Vec::new();
+    loop {
+        let turn = pacer.turn(under_way.len());
+        let gathering = async {
+            turn.await;
+            queue.recv_many(&mut waiting, WAITING_MAX).await
+        };
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|is_stopping| *is_stopping) => return,
+            Some(()) = under_way.next(), if !under_way.is_empty() => continue,
+            count = gathering => if count == 0 { return },
+        }
+        pacer.note();
+        under_way.push(share(&core, std::mem::take(&mut waiting)));
+    }
+}
+
+/// Runs one round for all these reads.
+async fn share(core: &Core, reads: Vec<QueuedRead>) {
+    metrics::counter!("yin_raft_barrier_rounds_total").increment(1);
+    let asked = core.clock.since_boot();
+    let index = round(core).await;
+    if let Some(index) = index {
+        let applied = core.applied.progress.applied();
+        core.proofs.note(asked, index, applied);
+    }
+    for reader in reads {
+        // Fails if the reader has given up.
+        let _ = reader.send(index);
+    }
+}
+
+/// Asks the leader once. Returns `None` when there is none, it changed meanwhile or it gave no
+/// index.
+async fn round(core: &Core) -> Option<u64> {
+    let mut leadership = core.leadership.subscribe();
+    let leader = leadership.borrow_and_update().leader?;
+    let asking = async {
+        if leader == core.me() {
+            return answer_as_leader(&core.raft().ok()?).await;
+        }
+        let request = core.network.request(
+            PeerId(leader),
+            service::READ_INDEX,
+            codec::encode(&()),
+            core.election(),
+        );
+        match request.await {
+            Ok(answer) => codec::decode("a read index", &answer).ok(),
+            Err(error) => {
+                tracing::debug!(%error, leader, "the leader did not answer a read barrier");
+                None
+            }
+        }
+    };
+    let answer = tokio::select! {
+        answer = asking => answer?,
+        // The old leader may not reach a quorum any more.
+        _ = leadership.changed() => return None,
+    };
+    match answer {
+        ReadIndex::At(index) => Some(index),
+        ReadIndex::NotLeader { .. } | ReadIndex::NoQuorum => None,
+    }
+}
+
+/// An index that covers everything that was committed before, and the term of the leader that gave it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ConfirmedIndex {
+    pub(crate) term: u64,
+    pub(crate) index: u64,
+}
+
+/// Answers at the leader, once a quorum has confirmed that it still leads.
+pub(crate) async fn answer_as_leader(raft: &Raft) -> Option<ReadIndex> {
+    match confirm(raft).await {
+        Ok(confirmed) => Some(ReadIndex::At(confirmed.index)),
+        Err(no) => no,
+    }
+}
+
+/// As [`answer_as_leader`], for the leader itself.
+///
+/// # Errors
+/// The answer for nodes that asked; `None` when openraft has stopped.
+pub(crate) async fn confirm(raft: &Raft) -> Result<ConfirmedIndex, Option<ReadIndex>> {
+    // Never `LeaseRead`: a follower that restarts forgets the lease it gave.
+    let asked = raft.clone();
+    let asking = async move { asked.get_read_linearizer(ReadPolicy::ReadIndex).await };
+    match uncancelled(raft, asking).await {
+        Ok(linearizer) => {
+            let id = linearizer.read_log_id();
+            Ok(ConfirmedIndex {
+                term: id.committed_leader_id().term,
+                index: id.index(),
+            })
+        }
+        Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
+            Err(Some(ReadIndex::NotLeader {
+                leader: forward.leader_id,
+            }))
+        }
+        Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
+            Err(Some(ReadIndex::NoQuorum))
+        }
+        Err(RaftError::Fatal(error)) => {
+            tracing::debug!(%error, "no read index");
+            Err(None)
+        }
+    }
+}
+
+/// How long a read at a session position waits for this node to catch up. Then the node asks the
+/// leader whether the position exists at all.
+pub(crate) fn patience(core: &Core) -> Duration {
+    core.heartbeat() * 2
+}
