@@ -51,6 +51,16 @@ pub enum Rejection {
         "this Idempotency-Key was used for a different request: use a new key for each request"
     )]
     KeyReused,
+    #[error("the code is wrong, expired or already used")]
+    InvalidCode,
+    #[error(
+        "too many codes were requested for this account: use the latest one, or try again later"
+    )]
+    TooManyCodes,
+    #[error("no such session")]
+    SessionNotFound,
+    #[error("this comment has the maximum number of replies: post a new comment instead")]
+    ThreadFull,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,
