@@ -3,7 +3,7 @@
 //! This crate hashes passwords and generates tokens and request ids. The layers below receive only commands and
 //! queries.
 //!
-//! Start with the route table in `douyin` and one handler, such as `douyin::favorite`. Then read `service::call`
+//! Start with the route table in `v1` and one resource, such as `v1::user`. Then read `service::call`
 //! (what a handler can do), `server::middleware` (what happens around every handler) and `http::error`.
 mod delivery;
 mod douyin;
@@ -17,6 +17,7 @@ mod server;
 mod service;
 pub mod traces;
 mod upload;
+mod v1;
 pub mod words;
 
 use axum::Router;

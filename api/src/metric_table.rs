@@ -3,14 +3,16 @@
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
 
 use crate::http::error::Code;
-use crate::http::route::{RouteClass, method_label};
+use crate::http::route::{Route, RouteClass, method_label};
 use crate::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
 use crate::limits::rate_limit::LimitScope;
 use crate::limits::refusals::{BODIES, CONNECTIONS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS};
 use crate::server::routes;
+use crate::v1;
 
 /// Codes from this one on do not depend on what an endpoint does, so pages and files can have them, too.
 const COMMON_CODES: u16 = 4_000;
+const SERVER_CODES: u16 = 5_000;
 /// The HTTP statuses with which a route begins: success, and the faults of this node or the cluster.
 const STATUSES: [&str; 3] = ["200", "500", "503"];
 
@@ -93,10 +95,10 @@ fn begin() {
             .absolute(0);
         }
         if route.class != RouteClass::Health {
-            begin_failures(route.path, route.is_endpoint());
+            begin_failures(route.path, first_code(route));
         }
     }
-    begin_failures("unknown", false);
+    begin_failures("unknown", COMMON_CODES);
     let rates = LimitScope::ALL.map(LimitScope::name);
     let others = [BODIES, CONNECTIONS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS];
     let queues = [LISTS, PASSWORDS, UPLOADS];
@@ -114,9 +116,21 @@ fn begin() {
     }
 }
 
-fn begin_failures(route: &'static str, is_endpoint: bool) {
+/// Returns above which code a route's failure counters begin at zero. `/v1` has too many routes to have one for
+/// every code, and its client errors also show in the HTTP status.
+fn first_code(route: &Route) -> u16 {
+    if v1::owns(route.path) {
+        SERVER_CODES
+    } else if route.is_endpoint() {
+        0
+    } else {
+        COMMON_CODES
+    }
+}
+
+fn begin_failures(route: &'static str, first: u16) {
     let codes = Code::ALL.iter().map(|code| code.number());
-    for code in codes.filter(|code| is_endpoint || *code > COMMON_CODES) {
+    for code in codes.filter(|code| *code > first) {
         counter!("yin_http_failures_total", "route" => route, "code" => code.to_string())
             .absolute(0);
     }

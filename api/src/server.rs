@@ -11,6 +11,7 @@ pub(crate) mod page;
 pub(crate) mod probe;
 pub(crate) mod routes;
 pub(crate) mod serve;
+pub(crate) mod share;
 pub(crate) mod starting;
 pub(crate) mod streamed;
 pub(crate) mod tuner;

@@ -1,8 +1,12 @@
-//! The URLs of videos and covers.
+//! The URLs of videos, covers, avatars and share pages.
 //!
-//! A URL contains a prefix of the content's hash, so caches may keep its content forever.
+//! A blob's URL contains a prefix of the content's hash, so caches may keep its content forever.
+use std::borrow::Cow;
+
 use model::id::VideoId;
+use model::user::Profile;
 use model::video::BlobRef;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::http::base_url::BaseUrl;
 
@@ -29,6 +33,32 @@ pub(crate) fn write(base: &BaseUrl, kind: &str, id: VideoId, blob: &BlobRef, out
     out.extend_from_slice(&tag(blob));
     out.push(b'.');
     out.extend_from_slice(extension(&blob.content_type).as_bytes());
+}
+
+/// Like [`write`], as a string.
+pub(crate) fn blob(base: &BaseUrl, kind: &str, id: VideoId, blob: &BlobRef) -> String {
+    let mut url = Vec::with_capacity(base.as_str().len() + 48);
+    write(base, kind, id, blob, &mut url);
+    String::from_utf8(url).expect("a URL is UTF-8")
+}
+
+/// Returns the URL of the user's uploaded avatar, or of the generated one.
+pub(crate) fn avatar(base: &BaseUrl, profile: &Profile) -> String {
+    let (base, mut id) = (base.as_str(), itoa::Buffer::new());
+    match profile.avatar {
+        Some(tag) => format!("{base}/media/avatar/{}-{tag:016x}.jpg", profile.id),
+        None => [base, "/static/avatar/", id.format(profile.id.0), ".png"].concat(),
+    }
+}
+
+pub(crate) fn video_page(site: &BaseUrl, id: VideoId) -> String {
+    [site.as_str(), "/v/", itoa::Buffer::new().format(id.0)].concat()
+}
+
+pub(crate) fn user_page(site: &BaseUrl, name: &str) -> String {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    let name: Cow<'_, str> = utf8_percent_encode(name, RESERVED).into();
+    [site.as_str(), "/@", &name].concat()
 }
 
 fn extension(content_type: &str) -> &'static str {

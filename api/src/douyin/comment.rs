@@ -29,7 +29,7 @@ pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
 
 async fn add(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerResult {
     let text = call.params.input("comment_text")?;
-    let item = service::comment::add(call, caller, video, text).await?;
+    let item = service::comment::add(call, caller, video, None, text).await?;
     call.respond_with(COMMENT, |context, json| item.write(context, json))
 }
 

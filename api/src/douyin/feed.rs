@@ -5,6 +5,7 @@ use model::id::UserId;
 use model::time::Timestamp;
 
 use crate::douyin::call::DouyinCall;
+use crate::douyin::feed_cache::FirstPage;
 use crate::douyin::json::Json;
 use crate::douyin::number::Moment;
 use crate::douyin::wire;
@@ -89,14 +90,14 @@ fn first_page(
     reader: &Reader,
     viewer: Option<UserId>,
 ) -> Result<Bytes, ApiError> {
-    let newest = || {
-        call.app
+    let page = call.api.first_pages.get(reader.position, call.base(), || {
+        let items = call
+            .app
             .newest_videos
-            .page(&reader.view, None, None, VIDEOS_MAX)
-    };
-    let context = || call.render_context();
-    let pages = &call.api.first_pages;
-    match pages.of(reader.position, call.base(), context, newest)? {
+            .page(&reader.view, None, None, VIDEOS_MAX)?;
+        Ok((!items.is_empty()).then(|| FirstPage::render(&call.render_context(), &items)))
+    })?;
+    match &*page {
         Some(page) => Ok(page.body(&reader.view, viewer)?),
         None => nothing(call, reader),
     }

@@ -14,7 +14,6 @@
 //!                            a slow one, at 42     page 42, written now for this reader only
 //!                            Berta, at 43          page 43 from the cache, with her flags
 //! ```
-use std::sync::Arc;
 
 use bytes::Bytes;
 use model::error::Fault;
@@ -22,26 +21,20 @@ use model::id::{UserId, VideoId};
 use model::marks;
 use model::video::VideoItem;
 use model::view::View;
-use parking_lot::RwLock;
-use raft::position::Position;
 
 use crate::douyin::json::Json;
 use crate::douyin::wire::{self, RenderContext};
 use crate::http::base_url::BaseUrl;
+use crate::service::feed::PageCache;
 
-/// For how many base URLs of this node a page is cached; most nodes have one.
-const BASES_MAX: usize = 4;
 /// The length of `false`, the longer value of a flag.
 const FLAG_BYTES: usize = 5;
 
-/// First pages, shared by all requests: one for each base URL, that of the newest position asked for.
-#[derive(Default)]
-pub(crate) struct FirstPages(RwLock<Vec<Arc<FirstPage>>>);
+/// First pages by base URL; `None` while the feed is empty.
+pub(crate) type FirstPages = PageCache<BaseUrl, Option<FirstPage>>;
 
 /// The page of one position and one base URL.
 pub(crate) struct FirstPage {
-    position: Position,
-    base: BaseUrl,
     videos: Vec<VideoId>,
     /// The author of each video.
     authors: Vec<UserId>,
@@ -54,71 +47,15 @@ pub(crate) struct FirstPage {
     anonymous: Bytes,
 }
 
-impl FirstPages {
-    /// Returns the page of `position`; `None` when the feed is empty.
-    ///
-    /// If the page is not cached, `items` reads its videos without a viewer. Meanwhile other readers wait,
-    /// for microseconds.
-    ///
-    /// # Errors
-    /// Those of `items`.
-    pub(crate) fn of(
-        &self,
-        position: Position,
-        base: &BaseUrl,
-        context: impl FnOnce() -> RenderContext,
-        items: impl FnOnce() -> Result<Vec<VideoItem>, Fault>,
-    ) -> Result<Option<Arc<FirstPage>>, Fault> {
-        let is_it = |page: &&Arc<FirstPage>| page.position == position && page.base == *base;
-        let kept = self.0.read();
-        if let Some(page) = kept.iter().find(is_it) {
-            return Ok(Some(Arc::clone(page)));
-        }
-        drop(kept);
-        let mut kept = self.0.write();
-        if let Some(page) = kept.iter().find(is_it) {
-            return Ok(Some(Arc::clone(page)));
-        }
-        let items = items()?;
-        if items.is_empty() {
-            return Ok(None);
-        }
-        let page = Arc::new(FirstPage::render(position, base, &context(), &items));
-        keep(&mut kept, &page);
-        Ok(Some(page))
-    }
-}
-
-/// Caches `page`, unless a newer page of the same base URL is there.
-fn keep(kept: &mut Vec<Arc<FirstPage>>, page: &Arc<FirstPage>) {
-    match kept.iter().position(|other| other.base == page.base) {
-        Some(place) if kept[place].position > page.position => {}
-        Some(place) => kept[place] = Arc::clone(page),
-        None => {
-            if kept.len() == BASES_MAX {
-                kept.remove(0);
-            }
-            kept.push(Arc::clone(page));
-        }
-    }
-}
-
 impl FirstPage {
     /// Writes the page as JSON, once without the flags and once for readers without a login.
-    fn render(
-        position: Position,
-        base: &BaseUrl,
-        context: &RenderContext,
-        items: &[VideoItem],
-    ) -> Self {
+    pub(crate) fn render(context: &RenderContext, items: &[VideoItem]) -> Self {
         let mut json = Json::with_capacity((items.len() + 1) * wire::ITEM_BYTES);
         let mut flags = Vec::with_capacity(2 * items.len());
         wire::write_feed(items, context, &mut json, |json, _| flags.push(json.len()));
         let text = json.into_bytes();
         let anonymous = filled(&text, &flags, std::iter::repeat(false));
         Self {
-            position,
-            base: base.clone(),
             videos: items.iter().map(|item| item.id).collect(),
             authors: items.iter().map(|item| item.author.id).collect(),
             text,
@@ -227,19 +164,13 @@ mod tests {
             }
         }
 
-        fn position(&self) -> Position {
-            let index = self.changes;
-            Position { epoch: 1, index }
-        }
-
         fn items(&self, viewer: Option<UserId>) -> Vec<VideoItem> {
             feed::before(&self.state, viewer, None, 30).unwrap()
         }
 
-        fn prepared(&self, pages: &FirstPages, base: &BaseUrl, viewer: Option<UserId>) -> Bytes {
-            let items = || Ok(self.items(None));
-            let page = pages.of(self.position(), base, || context(base), items);
-            page.unwrap().unwrap().body(&self.state, viewer).unwrap()
+        fn prepared(&self, base: &BaseUrl, viewer: Option<UserId>) -> Bytes {
+            let page = FirstPage::render(&context(base), &self.items(None));
+            page.body(&self.state, viewer).unwrap()
         }
 
         fn written(&self, base: &BaseUrl, viewer: Option<UserId>) -> Bytes {
@@ -260,12 +191,10 @@ mod tests {
     #[test]
     fn everybody_is_shown_what_would_be_written_for_them() {
         let mut town = Town::default();
-        let pages = FirstPages::default();
         let bases = ["http://a", "https://b/prefix"].map(|url| BaseUrl::parse(url).unwrap());
         let (anna, hers) = town.register("anna");
         let (berta, of_berta) = town.register("berta");
         let stranger = UserId(77);
-        let mut older = Vec::new();
         for number in 0..40_u64 {
             let author = if number % 3 == 0 { of_berta } else { hers };
             let title = format!("\"is_follow\":false {number}");
@@ -278,34 +207,10 @@ mod tests {
             }
             for base in &bases {
                 for viewer in [None, Some(anna), Some(berta), Some(stranger)] {
-                    let prepared = town.prepared(&pages, base, viewer);
+                    let prepared = town.prepared(base, viewer);
                     assert_eq!(prepared, town.written(base, viewer), "{number} {viewer:?}");
                 }
             }
-            older.push((town.position(), town.items(None)));
         }
-        // A reader at an older position gets that page, which does not replace the newest one.
-        let (position, items) = older.swap_remove(5);
-        let first = pages.of(position, &bases[0], || context(&bases[0]), || Ok(items));
-        assert_eq!(first.unwrap().unwrap().position, position);
-        let fail = || panic!("it is kept");
-        let newest = pages.of(town.position(), &bases[0], || context(&bases[0]), fail);
-        assert_eq!(newest.unwrap().unwrap().position, town.position());
-    }
-
-    #[test]
-    fn only_so_many_names_are_kept_and_no_empty_page() {
-        let mut town = Town::default();
-        let pages = FirstPages::default();
-        let base = BaseUrl::parse("http://a").unwrap();
-        let nothing = pages.of(town.position(), &base, || context(&base), || Ok(Vec::new()));
-        assert!(nothing.unwrap().is_none());
-        let (_, hers) = town.register("anna");
-        town.publish(hers, "one");
-        for number in 0..3 * BASES_MAX {
-            let base = BaseUrl::parse(&format!("http://host{number}")).unwrap();
-            town.prepared(&pages, &base, None);
-        }
-        assert_eq!(pages.0.read().len(), BASES_MAX);
     }
 }

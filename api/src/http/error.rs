@@ -49,6 +49,7 @@ codes! {
     1008 IdempotencyKeyInvalid 200 400 "Idempotency-Key must have 1 to 255 characters";
     1009 IdempotencyKeyReused  422 422 "this Idempotency-Key was used for a different request: use a new key for each request";
     1010 WordRefused           200 400 "a text contains a word that is not allowed";
+    1011 CursorInvalid         200 400 "the cursor does not belong to this list: start again without it";
     2001 TokenMissing          200 401 "authentication is required: log in and send the token";
     2002 TokenInvalid          200 401 "the token is not valid: log in again";
     2003 CredentialsWrong      200 401 "wrong user name or password";
@@ -57,10 +58,13 @@ codes! {
     2006 PositionForged        200 400 "X-Yin-Session was not issued by this cluster: retry without it";
     2007 PositionOldEpoch      200 400 "X-Yin-Session predates a restore or recovery of this cluster: discard it and log in again";
     2008 PositionFuture        200 400 "X-Yin-Session is ahead of this cluster's log: retry without it";
+    2009 InvalidCode           200 403 "the code is wrong, expired or already used";
+    2010 TooManyCodes          200 429 "too many codes were requested for this account: use the latest one, or retry later";
+    2011 SessionNotFound       200 404 "no such session";
     3001 UserNotFound          200 404 "no such user";
     3002 VideoNotFound         200 404 "no such video";
     3003 CommentNotFound       200 404 "no such comment on this video";
-    3004 NotTheAuthor          200 403 "only the author of the comment or of the video may delete it";
+    3004 NotTheAuthor          200 403 "only the author may do this; a video's author may also delete its comments";
     3005 CannotFollowSelf      200 400 "you cannot follow yourself";
     3006 CannotMessageSelf     200 400 "you cannot send a message to yourself";
     3007 FriendsOnly           200 403 "messages can only be sent to friends: follow each other first";
@@ -68,6 +72,7 @@ codes! {
     3009 BlobRetired           200 409 "the upload took too long and was deleted: upload the video again";
     3010 RequestExpired        200 409 "the request expired before it was processed: send it again";
     3011 Administration        200 403 "this operation is reserved for the cluster's administrators";
+    3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
@@ -82,6 +87,7 @@ codes! {
     5005 BlobsUnavailable      503 503 "video storage is unavailable: retry later";
     5006 DiskLow               503 503 "this node is low on disk space: use another node or retry later";
     5007 Internal              500 500 "internal server error: retry, and report it to the operator";
+    5008 UpgradeInProgress     503 503 "this feature is unavailable until all nodes are upgraded: retry later";
 }
 
 const fn status(number: u16) -> StatusCode {
@@ -96,6 +102,19 @@ impl Code {
     #[must_use]
     pub const fn number(self) -> u16 {
         self as u16
+    }
+
+    /// Returns the name that `/v1` clients see, such as `name_taken`.
+    #[must_use]
+    pub fn name(self) -> String {
+        let mut name = String::new();
+        for letter in format!("{self:?}").chars() {
+            if letter.is_ascii_uppercase() && !name.is_empty() {
+                name.push('_');
+            }
+            name.push(letter.to_ascii_lowercase());
+        }
+        name
     }
 
     /// Returns the HTTP status of the Douyin API: 200 if the request or the stored data caused the error.
@@ -164,9 +183,15 @@ impl ApiError {
 
     /// Returns an error about one input.
     pub(crate) fn invalid(code: Code, field: &str, message: impl Into<String>) -> Self {
+        Self::new(code, message).about(field)
+    }
+
+    /// Names the input that caused this error.
+    #[must_use]
+    pub(crate) fn about(self, field: &str) -> Self {
         Self {
             field: Some(field.to_owned()),
-            ..Self::new(code, message)
+            ..self
         }
     }
 
@@ -210,11 +235,15 @@ impl From<Rejection> for ApiError {
             Rejection::BlobRetired => Code::BlobRetired,
             Rejection::RequestExpired => Code::RequestExpired,
             Rejection::KeyReused => Code::IdempotencyKeyReused,
+            Rejection::InvalidCode => Code::InvalidCode,
+            Rejection::TooManyCodes => Code::TooManyCodes,
+            Rejection::SessionNotFound => Code::SessionNotFound,
+            Rejection::ThreadFull => Code::ThreadFull,
+            Rejection::LevelTooLow { .. } => Code::UpgradeInProgress,
             Rejection::InvalidJoinToken
             | Rejection::NodeNotFound
             | Rejection::AlreadyFounded
             | Rejection::InvalidSetting(_)
-            | Rejection::LevelTooLow { .. }
             | Rejection::LeapTooLong => Code::Administration,
         };
         code.into()
@@ -324,19 +353,21 @@ mod tests {
 
 <!-- Generated from api/src/http/error.rs by `make reference`. Do not edit. -->
 
-A failed request returns one of these numbers in the `status_code` field of its JSON body; 0 means success. A number never changes its meaning. Most errors use HTTP status 200, as [existing clients](douyin-api.md) require.
+A number or name never changes its meaning. [`/v1`](v1.md) returns them as `code` and `name` in a problem, with a meaningful HTTP status. The [Douyin API](douyin-api.md) returns the number as `status_code`, where 0 means success, and mostly uses HTTP status 200.
 
-| status_code | name | HTTP | meaning |
-|---|---|---|---|
+| code | name | HTTP in `/v1` | HTTP in `/douyin` | meaning |
+|---|---|---|---|---|
 ";
 
     #[test]
     fn the_reference_page_is_current() {
         let mut table = String::from(HEAD);
         for code in Code::ALL {
-            let http = code.douyin_status().as_u16();
-            let (number, meaning) = (code.number(), code.message());
-            table.push_str(&format!("| {number} | `{code:?}` | {http} | {meaning} |\n"));
+            let (v1, douyin) = (code.status().as_u16(), code.douyin_status().as_u16());
+            let (number, name, meaning) = (code.number(), code.name(), code.message());
+            table.push_str(&format!(
+                "| {number} | `{name}` | {v1} | {douyin} | {meaning} |\n"
+            ));
         }
         expect_file!["../../../docs/reference/errors.md"].assert_eq(&table);
     }
@@ -364,7 +395,10 @@ A failed request returns one of these numbers in the `status_code` field of its 
                 Rejection::InvalidSetting("x".to_owned()),
                 Code::Administration,
             ),
-            (Rejection::LevelTooLow { needed: 1 }, Code::Administration),
+            (
+                Rejection::LevelTooLow { needed: 1 },
+                Code::UpgradeInProgress,
+            ),
             (Rejection::LeapTooLong, Code::Administration),
             (Rejection::KeyReused, Code::IdempotencyKeyReused),
         ] {

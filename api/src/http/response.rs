@@ -20,3 +20,16 @@ pub(crate) fn json(body: impl Into<Body>) -> Response {
     response.headers_mut().insert(CONTENT_TYPE, JSON);
     response
 }
+
+/// Escapes text for an HTML element or a quoted attribute.
+pub(crate) fn escape_html(text: &str) -> String {
+    let entities = [
+        ('&', "&amp;"),
+        ('<', "&lt;"),
+        ('>', "&gt;"),
+        ('"', "&quot;"),
+        ('\'', "&#39;"),
+    ];
+    let escape = |text: String, (letter, entity): (char, &str)| text.replace(letter, entity);
+    entities.into_iter().fold(text.to_owned(), escape)
+}

@@ -33,6 +33,7 @@ use crate::server::{cors, nearest, routes};
 use crate::service::app::App;
 use crate::service::session::POSITION_HEADER;
 use crate::traces::{self, FinishedRequest};
+use crate::v1;
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");
 pub(crate) const OUTCOME_HEADER: HeaderName = HeaderName::from_static("x-yin-outcome");
@@ -93,7 +94,7 @@ where
                 Err(early) => early,
             };
             let steps = info.trace.steps();
-            routes::render_error(info.route, &mut response);
+            routes::render_error(info.is_v1, info.route, &mut response);
             info.add_headers(&app, &mut response, steps);
             // A body of unknown size is still being made, and can fail.
             let is_streamed =
@@ -142,6 +143,7 @@ struct RequestInfo {
     /// The address of a node that is clearly nearer to the client.
     nearest: Option<HeaderValue>,
     origin: Origin,
+    is_v1: bool,
     method: Method,
     version: Version,
     trace: RequestTrace,
@@ -165,6 +167,7 @@ impl RequestInfo {
             id: request_id(app, request.headers()),
             nearest: nearest::nearer_node(app, request, &origin, route),
             origin,
+            is_v1: v1::owns(request.uri().path()),
             method: request.method().clone(),
             version: request.version(),
             trace: RequestTrace::new(started, traced, route),
@@ -385,7 +388,7 @@ mod tests {
             panic!("the secret at {}", "src/user.rs")
         }
         let mut response = response_or_error(pin!(panics()), None).await;
-        routes::render_error(None, &mut response);
+        routes::render_error(false, None, &mut response);
         assert_eq!(response.status(), StatusCode::INTERNAL_SERVER_ERROR);
         let body = response.into_body().collect().await.unwrap().to_bytes();
         let body = String::from_utf8(body.to_vec()).unwrap();

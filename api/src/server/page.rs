@@ -2,7 +2,7 @@
 use std::sync::LazyLock;
 
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -10,6 +10,7 @@ use http::HeaderValue;
 use http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
+use http::request::Parts;
 use sha2::{Digest, Sha256};
 
 use crate::http::address::Origin;
@@ -43,6 +44,8 @@ const FILES: &[(&str, &[u8])] = web_files![
     "vendor/hooks.mjs" "vendor/htm.LICENSE" "vendor/htm.mjs" "vendor/preact.LICENSE"
     "vendor/preact.mjs"
 ];
+
+const CHARSET: &str = r#"<meta charset="utf-8">"#;
 
 /// A URL with [`VERSION`] never gets another content.
 const FOR_EVER: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
@@ -79,20 +82,30 @@ static SCRIPTS: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// `GET /`
-pub(crate) async fn page(State(app): State<App>, request: Request) -> HandlerResult {
-    let headers = request.headers();
-    let origin = Origin::of(request.extensions(), headers, &app.parsed.proxies);
-    let own = BaseUrl::of_request(request.uri(), headers, &origin);
+pub(crate) async fn page(State(app): State<App>, head: Parts) -> HandlerResult {
+    render(&app, &head, None, "")
+}
+
+/// Returns the web app's page with the HTML `tags` in its head. The page has relative URLs, so one that is served
+/// below `/` needs `root`, the relative URL of `/`.
+pub(crate) fn render(app: &App, head: &Parts, root: Option<&str>, tags: &str) -> HandlerResult {
+    let origin = Origin::of(&head.extensions, &head.headers, &app.parsed.proxies);
+    let own = BaseUrl::of_request(&head.uri, &head.headers, &origin);
     let nodes = match &own {
         Some(own) => app.parts.edge.nodes().others(own.as_str()),
         None => Vec::new(),
     };
-    let policy = policy(&nodes, &app.media_base(own));
+    let mut policy = policy(&nodes, &app.media_base(own));
+    let mut html = PAGE.replace("{nodes}", &nodes.join(" "));
+    if let Some(root) = root {
+        policy = policy.replace("base-uri 'none'", "base-uri 'self'");
+        html = html.replacen(CHARSET, &format!("{CHARSET}\n<base href=\"{root}\">"), 1);
+    }
+    let html = html.replacen("</head>", &format!("{tags}</head>"), 1);
     let policy = HeaderValue::try_from(policy).map_err(|error| {
         tracing::error!(%error, "a node's URL is not a valid header value");
         ApiError::from(Code::Internal)
     })?;
-    let html = PAGE.replace("{nodes}", &nodes.join(" "));
     let mut response = sent("index.html", html, ALWAYS_ASK);
     let headers = response.headers_mut();
     headers.insert(CONTENT_SECURITY_POLICY, policy);

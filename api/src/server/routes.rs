@@ -9,14 +9,14 @@ use tower::ServiceBuilder;
 use tower_http::compression::predicate::{Predicate, SizeAbove};
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 
-use crate::douyin;
 use crate::http::error::{ApiError, Code};
 use crate::http::response::Unbuffered;
 use crate::http::route::RouteClass::{File, Health, Read};
 use crate::http::route::{self, Route, Row, Tag, row};
 use crate::server::middleware::Middleware;
-use crate::server::{files, health, nearest, page, probe};
+use crate::server::{files, health, nearest, page, probe, share};
 use crate::service::app::App;
+use crate::{douyin, v1};
 
 /// The routes that belong to no API.
 #[rustfmt::skip]
@@ -26,6 +26,8 @@ fn own_routes() -> Vec<Row<App>> {
         row(Read, Method::GET,  "/edge/probe",            probe::probe),
         row(Read, Method::POST, "/edge/probe",            probe::report),
         row(File, Method::GET,  "/",                      page::page).tag(Tag::Page),
+        row(File, Method::GET,  "/v/{id}",                share::video).tag(Tag::Page),
+        row(File, Method::GET,  "/@{name}",               share::profile).tag(Tag::Page),
         row(File, Method::GET,  "/app/{version}/{*file}", page::file),
         row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media),
         row(File, Method::GET,  "/static/{kind}/{file}",  files::picture),
@@ -46,8 +48,10 @@ pub(crate) fn all() -> &'static [Route] {
         rows.into_iter().map(|row| row.route)
     }
     static ALL: LazyLock<Vec<Route>> = LazyLock::new(|| {
-        let all = routes(douyin::routes()).chain(routes(own_routes()));
-        all.chain(routes(health_routes())).collect()
+        let all = routes(douyin::routes()).chain(routes(v1::routes()));
+        all.chain(routes(own_routes()))
+            .chain(routes(health_routes()))
+            .collect()
     });
     &ALL
 }
@@ -62,6 +66,7 @@ pub(crate) fn router(app: &App) -> Router {
         })
         .layer(compression());
     route::router(douyin::routes(), douyin::state(app.clone()))
+        .merge(route::router(v1::routes(), v1::state(app.clone())))
         .merge(route::router(own_routes(), app.clone()))
         .fallback(async || ApiError::from(Code::PathUnknown))
         .method_not_allowed_fallback(async || ApiError::from(Code::MethodUnknown))
@@ -71,10 +76,14 @@ pub(crate) fn router(app: &App) -> Router {
 }
 
 /// If `response` carries an [`ApiError`], gives it its status and body. Errors are too short to compress.
-pub(crate) fn render_error(route: Option<&Route>, response: &mut Response) {
+pub(crate) fn render_error(is_v1: bool, route: Option<&Route>, response: &mut Response) {
     if let Some(error) = response.extensions_mut().remove::<ApiError>() {
         response.headers_mut().remove(CONTENT_LENGTH);
-        douyin::render_error(&error, route, response);
+        if is_v1 {
+            v1::problem::render(&error, response);
+        } else {
+            douyin::render_error(&error, route, response);
+        }
         response.extensions_mut().insert(error);
     }
 }

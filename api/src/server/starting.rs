@@ -13,6 +13,7 @@ use crate::server::cors;
 use crate::server::health;
 use crate::server::middleware;
 use crate::server::routes;
+use crate::v1;
 
 /// Returns the router of a node that is still starting. Only operators learn what the node waits
 /// for.
@@ -32,7 +33,7 @@ async fn unavailable(method: Method, uri: Uri) -> Response {
     let error = ApiError::new(Code::Unavailable, "this node is starting: use another node");
     let mut response = error.into_response();
     let route = Route::find(routes::all(), &method, uri.path());
-    routes::render_error(route, &mut response);
+    routes::render_error(v1::owns(uri.path()), route, &mut response);
     response
 }
 
@@ -73,6 +74,11 @@ mod tests {
         assert_eq!(ask("/healthz").await.0.status, 200);
         let (head, body) = ask("/readyz").await;
         assert_eq!((head.status.as_u16(), &*body), (503, r#"{"ready":false}"#));
+        let (head, body) = ask("/v1/videos/1").await;
+        assert!(
+            head.status == 503 && body.contains(r#""name":"unavailable""#),
+            "{body}"
+        );
         let (head, body) = ask("/douyin/feed/").await;
         assert_eq!(head.status, 503);
         assert!(body.contains("\"status_code\":5001"), "{body}");

@@ -4,12 +4,15 @@ use std::time::Instant;
 
 use http::request;
 use model::command::{Operation, Reply, RequestId};
+use model::error::Fault;
+use model::id::UserId;
 use model::idempotency::{IdempotencyKey, Idempotent};
 use model::level;
 use model::token::TokenHash;
 use raft::interface::Error as ReplicaError;
 use raft::interface::{Consistency, Proposal, Reading, Written};
 use raft::position::Position;
+use storage::state::SharedView;
 
 use crate::http::address::{ConnectionInfo, Origin};
 use crate::http::base_url::BaseUrl;
@@ -33,6 +36,8 @@ pub(crate) struct Call {
     /// From the `Authorization` header, unless the API has found a token elsewhere.
     pub(crate) credential: Credential,
     base: BaseUrl,
+    /// The URL at which the client reached this node.
+    own: Option<BaseUrl>,
     level: Option<ConsistencyLevel>,
     /// The position that the client sent.
     sent: Option<Position>,
@@ -87,7 +92,8 @@ impl Call {
         };
         let call = Self {
             origin,
-            base: app.media_base(own),
+            base: app.media_base(own.clone()),
+            own,
             credential: UnverifiedToken::bearer(&head.headers)
                 .map_or(Credential::Missing(None), Credential::parse),
             level: ConsistencyLevel::of(&head.headers)?,
@@ -171,11 +177,57 @@ impl Call {
         caller: Caller,
         written: &Written,
     ) -> Result<Reader, ApiError> {
-        match session::consistency(self.level, self.sent, Some(caller.token)) {
+        let reader = match session::consistency(self.level, self.sent, Some(caller.token)) {
             // This node has applied the write.
-            token @ Consistency::Token(_) => self.reader(token).await,
-            _ => self.read_after(written).await,
+            token @ Consistency::Token(_) => self.reader(token).await?,
+            _ => self.read_after(written).await?,
+        };
+        Ok(Reader {
+            caller: Some(caller),
+            ..reader
+        })
+    }
+
+    /// Returns `reader`, or a newer one if it is before the log index `index`.
+    ///
+    /// # Errors
+    /// [`Code::PositionFuture`] if the log does not have that index.
+    pub(crate) async fn catch_up(&self, reader: Reader, index: u64) -> Result<Reader, ApiError> {
+        if index <= reader.position.index {
+            return Ok(reader);
         }
+        let position = Position {
+            index,
+            ..reader.position
+        };
+        let newer = self.reader(Consistency::Session(Some(position))).await?;
+        Ok(Reader {
+            caller: reader.caller,
+            ..newer
+        })
+    }
+
+    /// Runs a query for one object. If that is missing, this node catches up and tries again, because the client
+    /// may have its id from elsewhere, such as a shared link. `local` and `bounded` requests do not wait for that.
+    pub(crate) async fn find<T>(
+        &self,
+        reader: Reader,
+        query: impl Fn(&SharedView, Option<UserId>) -> Result<Option<T>, Fault>,
+    ) -> Result<Option<(Reader, T)>, ApiError> {
+        if let Some(found) = query(&reader.view, reader.viewer())? {
+            return Ok(Some((reader, found)));
+        }
+        if matches!(
+            self.level,
+            Some(ConsistencyLevel::Local | ConsistencyLevel::Bounded(_))
+        ) {
+            return Ok(None);
+        }
+        let reader = Reader {
+            caller: reader.caller,
+            ..self.read_behind_barrier().await?
+        };
+        Ok(query(&reader.view, reader.viewer())?.map(|found| (reader, found)))
     }
 
     /// Returns a view that sees what this request wrote.
@@ -191,6 +243,10 @@ impl Call {
         actor: Option<TokenHash>,
         operation: Operation,
     ) -> Result<Written, ApiError> {
+        // An older leader could not even decode a newer command.
+        if !self.has_level(operation.level()).await? {
+            return Err(Code::UpgradeInProgress.into());
+        }
         let operation = self.with_key(actor, operation).await?;
         let parts = &self.app.parts;
         let proposal = Proposal {
@@ -260,6 +316,20 @@ impl Call {
         &self.base
     }
 
+    /// Returns the prefix of the URLs of pages. Unlike [`Call::base`], it is never a CDN's.
+    pub(crate) fn site(&self) -> &BaseUrl {
+        let public = self.app.parsed.public.as_ref();
+        public.or(self.own.as_ref()).unwrap_or(&self.base)
+    }
+
+    /// Returns whether the cluster has reached the feature level `needed`.
+    pub(crate) async fn has_level(&self, needed: u32) -> Result<bool, ApiError> {
+        Ok(needed == level::INITIAL
+            || level::of(&self.read_locally().await?.view)? >= needed
+            // This node may not have applied the new level yet.
+            || level::of(&self.read_behind_barrier().await?.view)? >= needed)
+    }
+
     /// For a reply that does not fit its command: this node and the leader run different versions.
     pub(crate) fn unexpected(&self, reply: &Reply) -> ApiError {
         tracing::error!(?reply, "unexpected reply to a command");
@@ -276,12 +346,7 @@ impl Call {
         let Some(key) = self.idempotency_key.filter(|_| actor.is_some()) else {
             return Ok(operation);
         };
-        let mut known = self.read_locally().await?;
-        if level::of(&known.view)? < level::IDEMPOTENCY_KEYS {
-            // This node may not have applied the rise of the level yet.
-            known = self.read_behind_barrier().await?;
-        }
-        if level::of(&known.view)? < level::IDEMPOTENCY_KEYS {
+        if !self.has_level(level::IDEMPOTENCY_KEYS).await? {
             return Ok(operation);
         }
         Ok(Operation::Idempotent(Idempotent {

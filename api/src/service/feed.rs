@@ -1,4 +1,4 @@
-//! The feed of all videos, newest first.
+//! Caches for the feed of all videos: the ids of the newest ones, and rendered first pages.
 use std::sync::Arc;
 
 use model::error::Fault;
@@ -7,10 +7,13 @@ use model::id::UserId;
 use model::time::Timestamp;
 use model::video::VideoItem;
 use parking_lot::RwLock;
+use raft::position::Position;
 use storage::state::SharedView;
 
 /// How many ids are cached. Older pages need a scan.
 const NEWEST_MAX: usize = 1_024;
+/// How many variants of the first page an API caches.
+const VARIANTS_MAX: usize = 4;
 
 /// Caches the ids of the newest videos for all requests. One list serves views of any age (see [`Head`]), and
 /// only new videos make it stale.
@@ -39,5 +42,72 @@ impl NewestVideos {
             *cached = Arc::new(cached.advance(view, NEWEST_MAX)?);
         }
         Ok(Arc::clone(&cached))
+    }
+}
+
+/// Caches a rendered page `P` for each variant `K`, such as a base URL, at the newest log position requested.
+pub(crate) struct PageCache<K, P>(RwLock<Vec<(K, Position, Arc<P>)>>);
+
+impl<K, P> Default for PageCache<K, P> {
+    fn default() -> Self {
+        Self(RwLock::default())
+    }
+}
+
+impl<K: Clone + PartialEq, P> PageCache<K, P> {
+    /// Returns the page at `position`, and renders it if it is not cached. Other readers wait meanwhile.
+    pub(crate) fn get(
+        &self,
+        position: Position,
+        key: &K,
+        render: impl FnOnce() -> Result<P, Fault>,
+    ) -> Result<Arc<P>, Fault> {
+        let find = |pages: &[(K, Position, Arc<P>)]| {
+            let found = pages.iter().find(|it| it.1 == position && it.0 == *key);
+            found.map(|it| Arc::clone(&it.2))
+        };
+        if let Some(page) = find(&self.0.read()) {
+            return Ok(page);
+        }
+        let mut pages = self.0.write();
+        if let Some(page) = find(&pages) {
+            return Ok(page);
+        }
+        let page = Arc::new(render()?);
+        let entry = (key.clone(), position, Arc::clone(&page));
+        match pages.iter().position(|it| it.0 == *key) {
+            // A slow reader does not replace a newer page.
+            Some(index) if pages[index].1 > position => {}
+            Some(index) => pages[index] = entry,
+            None => {
+                if pages.len() == VARIANTS_MAX {
+                    pages.remove(0);
+                }
+                pages.push(entry);
+            }
+        }
+        Ok(page)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cache_keeps_the_newest_page_of_a_few_variants() {
+        let cache = PageCache::default();
+        let get = |index, key: usize, page: &'static str| {
+            *cache
+                .get(Position { epoch: 1, index }, &key, || Ok(page))
+                .unwrap()
+        };
+        assert_eq!([get(5, 0, "five"), get(5, 0, "again")], ["five"; 2]);
+        assert_eq!([get(4, 0, "four"), get(5, 0, "again")], ["four", "five"]);
+        assert_eq!([get(6, 0, "six"), get(6, 1, "other")], ["six", "other"]);
+        for key in 0..3 * VARIANTS_MAX {
+            get(6, key, "many");
+        }
+        assert_eq!(cache.0.read().len(), VARIANTS_MAX);
     }
 }

@@ -1,7 +1,9 @@
 //! Registration and login.
 use model::command::{Operation, Reply};
+use model::error::Fault;
 use model::id::UserId;
-use model::user::{self, Login, Register};
+use model::user::{self, Login, Profile, Register};
+use model::view::View;
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
@@ -11,11 +13,27 @@ use crate::service::text::{Input, check_direction, check_line, check_password};
 
 const NAME_CHARACTERS_MAX: usize = 32;
 const PASSWORD_CHARACTERS_MAX: usize = 128;
+/// No existing name or password is longer.
+const INPUT_BYTES_MAX: usize = 4 * PASSWORD_CHARACTERS_MAX;
 
 /// A session that has just begun.
 pub(crate) struct NewSession {
     pub(crate) user: UserId,
     pub(crate) token: String,
+}
+
+/// Returns the profile of the user with this name, which may be any text from a client.
+pub(crate) fn named(
+    view: &impl View,
+    viewer: Option<UserId>,
+    name: &str,
+) -> Result<Option<Profile>, Fault> {
+    // Normalizing a long text is expensive.
+    if name.len() > INPUT_BYTES_MAX {
+        return Ok(None);
+    }
+    let id = user::named(view, name.trim())?;
+    id.map_or(Ok(None), |id| user::profile(view, viewer, id))
 }
 
 /// Validates the name and the password, creates the account, and logs it in.
@@ -68,7 +86,7 @@ pub(crate) async fn login(
         (name, NAME_CHARACTERS_MAX),
         (password, PASSWORD_CHARACTERS_MAX),
     ] {
-        if input.value.len() > 4 * PASSWORD_CHARACTERS_MAX {
+        if input.value.len() > INPUT_BYTES_MAX {
             let message = format!("{} is longer than {most} characters", input.field);
             return Err(ApiError::invalid(Code::TextInvalid, input.field, message));
         }

@@ -60,7 +60,7 @@ pub(crate) async fn publish<F: UploadForm>(
     app: &App,
     request: Request,
     begin: impl FnOnce(&request::Parts) -> Result<F, ApiError>,
-) -> Result<(F, Written), ApiError> {
+) -> Result<(F, Caller, Written), ApiError> {
     let (head, body) = request.into_parts();
     let options = app.options().upload.clone();
     let bytes_max = options.bytes_max.saturating_add(FORM_BYTES_MAX);
@@ -102,7 +102,7 @@ pub(crate) async fn publish<F: UploadForm>(
     let finished = tokio::spawn(async move {
         let written = upload.finish().await;
         drop(slot);
-        written.map(|written| (upload.form, written))
+        written.map(|(caller, written)| (upload.form, caller, written))
     });
     let finished = tokio::select! {
         biased;
@@ -201,7 +201,7 @@ impl<F: UploadForm> Upload<F> {
         }
     }
 
-    async fn finish(&mut self) -> Result<Written, ApiError> {
+    async fn finish(&mut self) -> Result<(Caller, Written), ApiError> {
         let (caller, title) = match self.check() {
             Ok(checked) => checked,
             Err(error) => {
@@ -230,7 +230,7 @@ impl<F: UploadForm> Upload<F> {
         if is_unused {
             stored.remove(&call.app.uploads).await;
         }
-        written
+        Ok((caller, written?))
     }
 
     fn check(&self) -> Result<(Caller, String), ApiError> {

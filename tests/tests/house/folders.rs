@@ -11,7 +11,7 @@ const CRATES: &[(&str, Lines)] = &[
         "api/src/",
         &[
             &["server", "metric_table"],
-            &["douyin"],
+            &["douyin", "v1"],
             &["service"],
             &["upload", "delivery", "edge"],
             &["http", "limits", "traces"],

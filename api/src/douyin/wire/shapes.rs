@@ -115,6 +115,9 @@ fn any_profile() -> impl Strategy<Value = Profile> {
         |(id, name, counts, is_follow)| Profile {
             id: UserId(id),
             name,
+            display_name: String::new(),
+            bio: String::new(),
+            avatar: None,
             follow_count: counts.0,
             follower_count: counts.1,
             is_follow,
@@ -187,6 +190,8 @@ proptest! {
             author: profile.clone(),
             text: text.clone(),
             created,
+            reply_to: None,
+            reply_count: 0,
         };
         let shape = CommentShape {
             id: comment.id,

@@ -1,0 +1,85 @@
+//! The `/v1` API: JSON resources, described by an OpenAPI document that is generated from the handlers.
+//!
+//! There is one file of handlers and types per resource. `docs/reference/v1.md` describes the conventions.
+mod call;
+mod comment;
+mod conversation;
+mod docs;
+mod feed;
+mod openapi;
+mod paging;
+pub(crate) mod problem;
+mod scalar;
+mod site;
+mod user;
+mod video;
+
+use std::sync::{Arc, LazyLock};
+
+use http::Method;
+use utoipa_axum::routes;
+
+use self::openapi::Auth::{Optional, Public, Required};
+use self::openapi::{Endpoint, endpoint};
+use crate::http::route::RouteClass::{File, Read, Upload, Write};
+use crate::http::route::{Row, Tag, row};
+use crate::service::app::App;
+
+/// The state of this API's handlers.
+pub(crate) type V1 = Arc<V1State>;
+
+pub(crate) struct V1State {
+    app: App,
+    first_pages: feed::FirstPages,
+}
+
+/// The route table: limit class, authentication and handler. Method and path come from the handler's
+/// `#[utoipa::path]`.
+#[rustfmt::skip]
+static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
+    endpoint(Read,   Public,   routes!(site::get_site)),
+    endpoint(Read,   Optional, routes!(user::find_users)),
+    endpoint(Read,   Optional, routes!(user::get_user)),
+    endpoint(Read,   Optional, routes!(user::list_followers)),
+    endpoint(Read,   Optional, routes!(user::list_following)),
+    endpoint(Write,  Required, routes!(user::follow_user)),
+    endpoint(Write,  Required, routes!(user::unfollow_user)),
+    endpoint(Upload, Required, routes!(video::upload_video)),
+    endpoint(Read,   Optional, routes!(video::get_video)),
+    endpoint(Write,  Required, routes!(video::update_video)),
+    endpoint(Write,  Required, routes!(video::like_video)),
+    endpoint(Write,  Required, routes!(video::unlike_video)),
+    endpoint(Read,   Optional, routes!(video::list_user_videos)),
+    endpoint(Read,   Optional, routes!(video::list_user_likes)),
+    endpoint(Read,   Optional, routes!(comment::list_comments)),
+    endpoint(Write,  Required, routes!(comment::create_comment)),
+    endpoint(Read,   Optional, routes!(comment::list_replies)),
+    endpoint(Write,  Required, routes!(comment::delete_comment)),
+    endpoint(Read,   Optional, routes!(feed::latest_feed)).tag(Tag::Feed),
+    endpoint(Read,   Required, routes!(conversation::list_conversations)),
+    endpoint(Read,   Required, routes!(conversation::list_messages)),
+    endpoint(Write,  Required, routes!(conversation::send_message)),
+    endpoint(Write,  Required, routes!(conversation::mark_read)),
+]);
+
+pub(crate) fn routes() -> Vec<Row<V1>> {
+    let description = [
+        row(File, Method::GET, "/v1/openapi.json", openapi::serve),
+        row(File, Method::GET, "/v1/docs", docs::serve),
+    ];
+    ENDPOINTS
+        .iter()
+        .map(Endpoint::row)
+        .chain(description)
+        .collect()
+}
+
+pub(crate) fn state(app: App) -> V1 {
+    let first_pages = feed::FirstPages::default();
+    Arc::new(V1State { app, first_pages })
+}
+
+/// Returns whether `path` belongs to this API, even if it has no route.
+pub(crate) fn owns(path: &str) -> bool {
+    path == "/v1" || path.starts_with("/v1/")
+}

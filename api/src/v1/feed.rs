@@ -1,0 +1,115 @@
+//! Feeds. The first page of the latest videos is cached as JSON, without the members that depend on the viewer.
+use bytes::Bytes;
+use model::error::Fault;
+use model::id::{UserId, VideoId};
+use model::marks;
+use model::time::Timestamp;
+use model::video::VideoItem;
+use storage::state::SharedView;
+
+use crate::http::base_url::BaseUrl;
+use crate::http::error::HandlerResult;
+use crate::http::response::json;
+use crate::service::call::Call;
+use crate::service::feed::PageCache;
+use crate::v1::call::{V1Call, write_json};
+use crate::v1::paging::Paging;
+use crate::v1::video::{self, Video, VideoPage};
+
+/// The maximum length of the members that a viewer adds to a video.
+const VIEWER_BYTES: usize = 52;
+
+/// First pages by media base URL, site base URL and limit.
+pub(super) type FirstPages = PageCache<(BaseUrl, BaseUrl, usize), FirstPage>;
+
+pub(super) struct FirstPage {
+    videos: Vec<VideoId>,
+    authors: Vec<UserId>,
+    /// The response without a viewer.
+    text: Bytes,
+    /// For each video, the offset in `text` of the `}}` that closes its author and itself.
+    ends: Vec<usize>,
+}
+
+/// List the videos of all users
+#[utoipa::path(
+    get, path = "/v1/feeds/latest", tag = "feeds", params(Paging),
+    responses((status = 200, description = "Newest first", body = VideoPage))
+)]
+pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
+    let paging = Paging::of(&call)?;
+    let reader = paging.read().await?;
+    let read = |viewer| {
+        let bound = paging.after.map(Timestamp);
+        let mut items = call
+            .app
+            .newest_videos
+            .page(&reader.view, viewer, bound, paging.fetch())?;
+        let last = paging.trim(&mut items).map(|last| last.published.0);
+        Ok::<_, Fault>((items, paging.cursor(&reader, last)))
+    };
+    if paging.after.is_some() {
+        let (items, next_cursor) = read(reader.viewer())?;
+        return video::respond(&call, &reader, items, next_cursor);
+    }
+    let key = (call.base().clone(), call.site().clone(), paging.limit);
+    let page = call.api.first_pages.get(reader.position, &key, || {
+        let (items, next_cursor) = read(None)?;
+        Ok(FirstPage::render(&call, items, next_cursor))
+    })?;
+    Ok(json(match reader.viewer() {
+        Some(viewer) => page.for_viewer(&reader.view, viewer)?,
+        None => page.text.clone(),
+    }))
+}
+
+impl FirstPage {
+    fn render(call: &Call, items: Vec<VideoItem>, next_cursor: Option<String>) -> Self {
+        let (videos, authors) = items.iter().map(|item| (item.id, item.author.id)).unzip();
+        let mut text = Vec::with_capacity((items.len() + 1) << 10);
+        let mut ends = Vec::with_capacity(items.len());
+        text.extend_from_slice(br#"{"items":["#);
+        for item in items {
+            if !ends.is_empty() {
+                text.push(b',');
+            }
+            write_json(&Video::new(call, item, None), &mut text);
+            ends.push(text.len() - "}}".len());
+        }
+        text.push(b']');
+        if let Some(cursor) = next_cursor {
+            text.extend_from_slice(br#","next_cursor":"#);
+            write_json(&cursor, &mut text);
+        }
+        text.push(b'}');
+        Self {
+            videos,
+            authors,
+            text: text.into(),
+            ends,
+        }
+    }
+
+    /// Returns the response for `viewer`. `view` is at this page's position.
+    fn for_viewer(&self, view: &SharedView, viewer: UserId) -> Result<Bytes, Fault> {
+        let followed = marks::follows(view, viewer, &self.authors)?;
+        let follows_you = marks::followed_by(view, viewer, &self.authors)?;
+        let liked = marks::likes(view, viewer, &self.videos)?;
+        let mut text = Vec::with_capacity(self.text.len() + VIEWER_BYTES * self.ends.len());
+        let mut copied = 0;
+        for (index, &end) in self.ends.iter().enumerate() {
+            text.extend_from_slice(&self.text[copied..end]);
+            for (member, flag) in [
+                (r#","followed":"#, followed[index]),
+                (r#","follows_you":"#, follows_you[index]),
+                (r#"},"liked":"#, liked[index]),
+            ] {
+                text.extend_from_slice(member.as_bytes());
+                text.extend_from_slice(if flag { b"true" } else { b"false" });
+            }
+            copied = end + "}".len();
+        }
+        text.extend_from_slice(&self.text[copied..]);
+        Ok(text.into())
+    }
+}

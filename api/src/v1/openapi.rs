@@ -1,0 +1,270 @@
+//! Builds the routes and the OpenAPI document from the same table.
+//!
+//! A handler's `#[utoipa::path]` describes only what is specific to it. Path parameters, common headers,
+//! authentication and the error response are added here.
+use std::sync::LazyLock;
+
+use axum::response::Response;
+use axum::routing::MethodRouter;
+use http::Method;
+use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn, PathItem};
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
+use utoipa::openapi::{self, Content, Info, OpenApi, Ref, RefOr, Required, Schema};
+use utoipa::{PartialSchema, ToSchema};
+use utoipa_axum::router::UtoipaMethodRouter;
+
+use crate::http::response::json;
+use crate::http::route::{Route, RouteClass, Row, Tag};
+use crate::v1::problem::{self, Problem};
+use crate::v1::{ENDPOINTS, V1};
+
+const DESCRIPTION: &str = "Short videos, users, comments and chat. Ids are strings, and times are RFC 3339 in UTC. \
+    Optional members are absent, never null, and later versions may add members. Send the token of a session as \
+    `Authorization: Bearer TOKEN`. A list has `items` and, unless it is the last page, `next_cursor`. Errors are \
+    `application/problem+json` (RFC 9457).";
+const IDEMPOTENCY_KEY: &str = "A unique key of 1 to 255 characters. A retry with the same key within an hour, \
+    on any node, takes effect only once.";
+
+pub(super) static DOCUMENT: LazyLock<OpenApi> = LazyLock::new(document);
+
+/// Whether an endpoint needs a token. A test checks that its handler agrees.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Auth {
+    Public,
+    /// With a token, the response has additional members for the viewer.
+    Optional,
+    Required,
+}
+
+/// A row of the route table.
+pub(super) struct Endpoint {
+    class: RouteClass,
+    tag: Option<Tag>,
+    method: Method,
+    path: String,
+    item: PathItem,
+    schemas: Vec<(String, RefOr<Schema>)>,
+    handler: MethodRouter<V1>,
+}
+
+/// Returns the row for `routes!(handler)`, with a single handler.
+pub(super) fn endpoint(
+    class: RouteClass,
+    auth: Auth,
+    (schemas, mut paths, handler): UtoipaMethodRouter<V1>,
+) -> Endpoint {
+    let (path, mut item) = paths.paths.pop_first().expect("a handler has a path");
+    let operations = [
+        (Method::GET, &mut item.get),
+        (Method::POST, &mut item.post),
+        (Method::PUT, &mut item.put),
+        (Method::PATCH, &mut item.patch),
+        (Method::DELETE, &mut item.delete),
+    ];
+    let found = operations
+        .into_iter()
+        .find_map(|(method, operation)| Some((method, operation.as_mut()?)));
+    let (method, operation) = found.expect("a handler has a method");
+    complete(operation, &path, auth, method != Method::GET);
+    Endpoint {
+        class,
+        tag: None,
+        method,
+        path,
+        item,
+        schemas,
+        handler,
+    }
+}
+
+impl Endpoint {
+    pub(super) fn tag(self, tag: Tag) -> Self {
+        Self {
+            tag: Some(tag),
+            ..self
+        }
+    }
+
+    pub(super) fn row(&'static self) -> Row<V1> {
+        let row = Row {
+            route: Route::new(self.class, self.method.clone(), &self.path),
+            handler: self.handler.clone(),
+        };
+        self.tag.into_iter().fold(row, Row::tag)
+    }
+}
+
+/// Describes a string parameter.
+pub(super) fn parameter(place: ParameterIn, name: &str, description: Option<&str>) -> Parameter {
+    let required = if place == ParameterIn::Path {
+        Required::True
+    } else {
+        Required::False
+    };
+    ParameterBuilder::new()
+        .name(name)
+        .parameter_in(place)
+        .required(required)
+        .description(description)
+        .schema(Some(String::schema()))
+        .build()
+}
+
+/// Adds what all operations have in common.
+fn complete(operation: &mut Operation, path: &str, auth: Auth, is_write: bool) {
+    let names = path
+        .split('/')
+        .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let mut parameters: Vec<_> = names
+        .map(|name| parameter(ParameterIn::Path, name, None).into())
+        .collect();
+    parameters.extend(operation.parameters.take().unwrap_or_default());
+    if is_write && auth == Auth::Required {
+        parameters.push(
+            parameter(
+                ParameterIn::Header,
+                "Idempotency-Key",
+                Some(IDEMPOTENCY_KEY),
+            )
+            .into(),
+        );
+    }
+    operation.parameters = Some(parameters).filter(|all| !all.is_empty());
+
+    let bearer = SecurityRequirement::new("bearer", [""; 0]);
+    operation.security = Some(match auth {
+        Auth::Public => Vec::new(),
+        Auth::Optional => vec![bearer, SecurityRequirement::default()],
+        Auth::Required => vec![bearer],
+    });
+    let content = Content::new(Some(Ref::from_schema_name(Problem::name())));
+    let error = openapi::ResponseBuilder::new()
+        .description("An error")
+        .content(problem::CONTENT_TYPE, content);
+    operation
+        .responses
+        .responses
+        .insert("default".to_owned(), error.into());
+}
+
+fn document() -> OpenApi {
+    let mut info = Info::new("yin", "1");
+    info.description = Some(DESCRIPTION.to_owned());
+    let mut paths = openapi::Paths::new();
+    let mut schemas = vec![(Problem::name().into_owned(), Problem::schema())];
+    Problem::schemas(&mut schemas);
+    for endpoint in &*ENDPOINTS {
+        let item = paths.paths.entry(endpoint.path.clone()).or_default();
+        item.merge_operations(endpoint.item.clone());
+        schemas.extend(endpoint.schemas.iter().cloned());
+    }
+    let components = openapi::ComponentsBuilder::new()
+        .schemas_from_iter(schemas)
+        .security_scheme(
+            "bearer",
+            SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)),
+        );
+    let mut document = OpenApi::new(info, paths);
+    document.components = Some(components.build());
+    document
+}
+
+/// `GET /v1/openapi.json`
+pub(super) async fn serve() -> Response {
+    static TEXT: LazyLock<String> =
+        LazyLock::new(|| DOCUMENT.to_pretty_json().expect("the document is JSON") + "\n");
+    json(TEXT.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Collects the constructs that break client generators. `is_named`: `value` is in `components/schemas`.
+    fn violations(value: &Value, at: &str, is_named: bool, found: &mut Vec<String>) {
+        let members = match value {
+            Value::Object(members) => members,
+            Value::Array(all) => return all.iter().for_each(|it| violations(it, at, false, found)),
+            _ => return,
+        };
+        let forbidden = [
+            "oneOf",
+            "anyOf",
+            "enum",
+            "discriminator",
+            "contentMediaType",
+        ];
+        let mut broken: Vec<_> = forbidden
+            .into_iter()
+            .filter(|it| members.contains_key(*it))
+            .collect();
+        let rules = [
+            (
+                "nullable",
+                value["type"].is_array() || value["type"] == "null",
+            ),
+            ("int32", value["format"] == "int32"),
+            ("inline object", value["type"] == "object" && !is_named),
+            ("open object", value["additionalProperties"] == true),
+            (
+                "no default response",
+                members.contains_key("responses") && value["responses"]["default"].is_null(),
+            ),
+        ];
+        broken.extend(rules.into_iter().filter(|rule| rule.1).map(|rule| rule.0));
+        found.extend(broken.into_iter().map(|rule| format!("{at}: {rule}")));
+        for (name, member) in members {
+            violations(
+                member,
+                &format!("{at}/{name}"),
+                at == "/components/schemas",
+                found,
+            );
+        }
+    }
+
+    #[test]
+    fn the_document_avoids_what_breaks_client_generators() {
+        let mut found = Vec::new();
+        violations(
+            &serde_json::to_value(&*DOCUMENT).unwrap(),
+            "",
+            false,
+            &mut found,
+        );
+        assert_eq!(found, [""; 0]);
+    }
+
+    #[test]
+    fn each_schema_rule_finds_its_violation() {
+        for bad in [
+            json!({"oneOf": []}),
+            json!({"type": "string", "enum": ["a"]}),
+            json!({"type": ["string", "null"]}),
+            json!({"type": "integer", "format": "int32"}),
+            json!({"type": "array", "items": {"type": "object"}}),
+            json!({"additionalProperties": true}),
+            json!({"responses": {"200": {}}}),
+        ] {
+            let mut found = Vec::new();
+            violations(
+                &json!({"components": {"schemas": {"A": bad}}}),
+                "",
+                false,
+                &mut found,
+            );
+            assert_eq!(found.len(), 1, "{bad}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_reference_page_is_current() {
+        let body = axum::body::to_bytes(serve().await.into_body(), usize::MAX)
+            .await
+            .unwrap();
+        expect_test::expect_file!["../../../docs/reference/openapi.json"]
+            .assert_eq(str::from_utf8(&body).unwrap());
+    }
+}

@@ -1,0 +1,44 @@
+//! `/v1/site`: what a client needs to know about this service.
+use model::level;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::http::error::HandlerResult;
+use crate::v1::call::{V1Call, ok};
+
+/// The minimum length of a new password, in characters.
+pub(super) const PASSWORD_CHARACTERS_MIN: usize = 8;
+
+/// The features that depend on the cluster's feature level.
+const FEATURES: [(&str, u32); 4] = [
+    ("accounts", level::ACCOUNTS),
+    ("conversations", level::UNREAD_COUNTS),
+    ("replies", level::REPLIES),
+    ("video_editing", level::VIDEO_EDITING),
+];
+
+/// This service's limits and features.
+#[derive(Serialize, ToSchema)]
+struct Site {
+    name: &'static str,
+    /// The maximum size of a video file.
+    max_upload_bytes: u64,
+    /// The minimum number of characters in a new password.
+    min_password_length: u64,
+    /// The available features. Known values: `accounts`, `conversations`, `email`, `replies`, `video_editing`.
+    /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
+    features: Vec<&'static str>,
+}
+
+/// Get the service's limits and features
+#[utoipa::path(get, path = "/v1/site", tag = "site", responses((status = 200, description = "The site", body = Site)))]
+pub(super) async fn get_site(call: V1Call) -> HandlerResult {
+    let level = level::of(&call.read_locally().await?.view)?;
+    let features = FEATURES.iter().filter(|(_, needed)| level >= *needed);
+    Ok(ok(&Site {
+        name: "yin",
+        max_upload_bytes: call.app.options().upload.bytes_max,
+        min_password_length: PASSWORD_CHARACTERS_MIN as u64,
+        features: features.map(|(name, _)| *name).collect(),
+    }))
+}

@@ -1,0 +1,207 @@
+//! Users and follows.
+use model::error::Fault;
+use model::id::UserId;
+use model::marks;
+use model::relation::{self, Follow, Unfollow};
+use model::user::{self, Profile};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::delivery::url;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service;
+use crate::service::call::Call;
+use crate::service::session::Reader;
+use crate::v1::call::{V1Call, ok};
+use crate::v1::paging::{Paging, page};
+use crate::v1::scalar::Id;
+
+/// A user's public profile.
+#[derive(Serialize, ToSchema)]
+pub(super) struct User {
+    #[schema(value_type = String)]
+    id: Id,
+    /// The unique name with which the user logs in.
+    name: String,
+    /// Empty if the user has not set one.
+    display_name: String,
+    bio: String,
+    avatar_url: String,
+    /// The public page of this profile.
+    share_url: String,
+    follower_count: u64,
+    following_count: u64,
+    video_count: u64,
+    /// The number of videos that this user likes.
+    liked_count: u64,
+    /// The number of likes of this user's videos.
+    received_like_count: u64,
+    /// Whether the viewer follows this user. Absent without a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    followed: Option<bool>,
+    /// Whether this user follows the viewer. Absent without a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    follows_you: Option<bool>,
+}
+
+page!(UserPage of User);
+
+impl User {
+    /// `follows_you` is `None` if there is no viewer.
+    pub(super) fn new(call: &Call, profile: Profile, follows_you: Option<bool>) -> Self {
+        Self {
+            id: Id(profile.id.0),
+            avatar_url: url::avatar(call.base(), &profile),
+            share_url: url::user_page(call.site(), &profile.name),
+            name: profile.name,
+            display_name: profile.display_name,
+            bio: profile.bio,
+            follower_count: profile.follower_count,
+            following_count: profile.follow_count,
+            video_count: profile.work_count,
+            liked_count: profile.favorite_count,
+            received_like_count: profile.total_favorited,
+            followed: follows_you.map(|_| profile.is_follow),
+            follows_you,
+        }
+    }
+
+    /// Converts a profile that was read for the viewer of `reader`.
+    pub(super) fn of(call: &Call, reader: &Reader, profile: Profile) -> Result<Self, Fault> {
+        let follows_you = follows_viewer(reader, &[profile.id], |id| *id)?
+            .next()
+            .flatten();
+        Ok(Self::new(call, profile, follows_you))
+    }
+}
+
+/// Returns for each item whether its user follows the viewer; always `None` without a viewer.
+pub(super) fn follows_viewer<T>(
+    reader: &Reader,
+    items: &[T],
+    user: fn(&T) -> UserId,
+) -> Result<impl Iterator<Item = Option<bool>> + use<T>, Fault> {
+    let marks = match reader.viewer() {
+        Some(viewer) => {
+            let users: Vec<_> = items.iter().map(user).collect();
+            marks::followed_by(&reader.view, viewer, &users)?
+        }
+        None => Vec::new(),
+    };
+    Ok(marks.into_iter().map(Some).chain(std::iter::repeat(None)))
+}
+
+fn respond(
+    call: &Call,
+    reader: &Reader,
+    profiles: Vec<Profile>,
+    next_cursor: Option<String>,
+) -> HandlerResult {
+    let marks = follows_viewer(reader, &profiles, |it| it.id)?;
+    let items = profiles.into_iter().zip(marks);
+    let items = items
+        .map(|(profile, mark)| User::new(call, profile, mark))
+        .collect();
+    Ok(ok(&UserPage { items, next_cursor }))
+}
+
+/// Find a user by name
+///
+/// Case and character width are ignored.
+#[utoipa::path(
+    get, path = "/v1/users", tag = "users",
+    params(("name" = String, Query, description = "The whole name.")),
+    responses((status = 200, description = "A list of at most one user", body = UserPage))
+)]
+pub(super) async fn find_users(call: V1Call) -> HandlerResult {
+    let name = call
+        .query("name")?
+        .ok_or_else(|| ApiError::missing("name"))?;
+    let found = call.find(Code::UserNotFound, |view, viewer| {
+        service::user::named(view, viewer, name)
+    });
+    match found.await {
+        Ok((reader, profile)) => respond(&call, &reader, vec![profile], None),
+        Err(error) if error.code == Code::UserNotFound => Ok(ok(&UserPage {
+            items: Vec::new(),
+            next_cursor: None,
+        })),
+        Err(error) => Err(error),
+    }
+}
+
+/// Get a user
+#[utoipa::path(
+    get, path = "/v1/users/{id}", tag = "users",
+    responses((status = 200, description = "The user", body = User))
+)]
+pub(super) async fn get_user(call: V1Call) -> HandlerResult {
+    let id = call.id("id", UserId)?;
+    let found = call.find(Code::UserNotFound, |view, viewer| {
+        user::profile(view, viewer, id)
+    });
+    let (reader, profile) = found.await?;
+    Ok(ok(&User::of(&call, &reader, profile)?))
+}
+
+/// List a user's followers
+#[utoipa::path(
+    get, path = "/v1/users/{id}/followers", tag = "users", params(Paging),
+    responses((status = 200, description = "Most recent follow first", body = UserPage))
+)]
+pub(super) async fn list_followers(call: V1Call) -> HandlerResult {
+    let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
+    let reader = paging.read().await?;
+    let view = &reader.view;
+    let mut items =
+        relation::followers_before(view, reader.viewer(), id, paging.after, paging.fetch())?
+            .ok_or(Code::UserNotFound)?;
+    let last = paging
+        .trim(&mut items)
+        .map(|last| relation::place(view, last.id, id));
+    let next_cursor = paging.cursor(&reader, last.transpose()?.flatten());
+    respond(&call, &reader, items, next_cursor)
+}
+
+/// List the users that a user follows
+#[utoipa::path(
+    get, path = "/v1/users/{id}/following", tag = "users", params(Paging),
+    responses((status = 200, description = "Most recent follow first", body = UserPage))
+)]
+pub(super) async fn list_following(call: V1Call) -> HandlerResult {
+    let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
+    let reader = paging.read().await?;
+    let view = &reader.view;
+    let mut items =
+        relation::following_before(view, reader.viewer(), id, paging.after, paging.fetch())?
+            .ok_or(Code::UserNotFound)?;
+    let last = paging
+        .trim(&mut items)
+        .map(|last| relation::place(view, id, last.id));
+    let next_cursor = paging.cursor(&reader, last.transpose()?.flatten());
+    respond(&call, &reader, items, next_cursor)
+}
+
+/// Follow a user
+#[utoipa::path(
+    put, path = "/v1/users/{id}/follow", tag = "users",
+    responses((status = 204, description = "You follow the user"))
+)]
+pub(super) async fn follow_user(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let user = call.id("id", UserId)?;
+    call.write_and_respond(caller, Follow { user }).await
+}
+
+/// Unfollow a user
+#[utoipa::path(
+    delete, path = "/v1/users/{id}/follow", tag = "users",
+    responses((status = 204, description = "You do not follow the user"))
+)]
+pub(super) async fn unfollow_user(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let user = call.id("id", UserId)?;
+    call.write_and_respond(caller, Unfollow { user }).await
+}
