@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The node's `[api]` settings. Every field has a default; unknown fields are refused.
+/// The node's `[api]` settings. Every field has a default; unknown fields are rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
@@ -25,13 +25,13 @@ pub struct Options {
     /// Connections at the same time. 0: as many as the process may open files, without those that it needs for
     /// its data.
     pub connections_max: usize,
-    /// Requests that are handled at the same time; further ones are answered 503. One client address gets as
+    /// The concurrency limit for requests; further ones get 503. One client address gets as
     /// many as are free, half of all at most. So does each kind: reads, writes, logins.
     pub requests_max: usize,
-    /// Lists with more than 100 elements that are sent at the same time; further ones are answered 503. One
+    /// The concurrency limit for lists with more than 100 elements; further ones get 503. One
     /// client address gets as many as are free.
     pub lists_max: usize,
-    /// When requests wait longer than this for a thread, writes are answered 503, and at twice this time also
+    /// When requests wait longer than this for a thread, writes get 503, and at twice this time also
     /// reads. 0: none is.
     pub overload_wait_ms: u64,
     /// How long one request may take, except uploads.
@@ -50,18 +50,18 @@ pub struct Options {
     pub list_items_max: usize,
     /// The most friends in one list. It is sorted by message, so it is made in memory.
     pub friends_max: usize,
-    /// The most messages in one answer.
+    /// The maximum number of messages in one response.
     pub chat_messages_max: usize,
     /// The longest wait of a chat poll; `request_timeout_ms` limits it too.
     pub chat_wait_ms_max: u64,
-    /// Chat polls that may wait at the same time; further ones are answered at once. One client address gets
+    /// The concurrency limit for long polls; further ones return immediately. One client address gets
     /// as many as are free.
     pub chat_waiting_max: usize,
     /// A chat poll also returns the user's own messages, for clients that do not show them by themselves.
     pub chat_poll_includes_own: bool,
-    /// `/readyz` answers no while more committed log entries than this are not applied here.
+    /// `/readyz` fails while this node lags by more committed log entries than this.
     pub ready_lag_entries_max: u64,
-    /// `/readyz` answers no if no quorum confirms the leader within this time.
+    /// `/readyz` fails if no quorum confirms the leader within this time.
     pub ready_timeout_ms: u64,
     pub password: PasswordOptions,
     pub upload: UploadOptions,
@@ -77,11 +77,11 @@ pub struct PasswordOptions {
     pub memory_kib: u32,
     pub passes: u32,
     pub lanes: u32,
-    /// Hashes that run at the same time; 0: half of the processors, at least one.
+    /// Concurrent hashes; 0: half of the CPUs, at least one.
     pub parallel_max: usize,
-    /// How long a request waits for its turn before it is answered 503.
+    /// How long a request may be queued before it gets 503.
     pub wait_ms: u64,
-    /// Requests that may wait for their turn.
+    /// The maximum length of the queue.
     pub waiting_max: usize,
 }
 
@@ -93,7 +93,7 @@ pub struct UploadOptions {
     pub bytes_max: u64,
     /// Uploads at the same time; one client address, and one user, gets as many as are free.
     pub parallel_max: usize,
-    /// How long an upload waits for its turn before it is answered 503.
+    /// How long an upload may be queued before it gets 503.
     pub wait_ms: u64,
     /// The longest silence within an upload.
     pub stall_ms: u64,
@@ -103,17 +103,17 @@ pub struct UploadOptions {
     pub timeout_ms: u64,
     /// Bytes of all uploads on this disk for which no valid token has arrived yet.
     pub unproven_bytes_max: u64,
-    /// Covers that are decoded at the same time; 0: half of the processors, at least one.
+    /// Concurrent cover decoders; 0: half of the CPUs, at least one.
     pub covers_parallel_max: usize,
     /// How long an upload waits for a decoder before it gets a generated poster.
     pub cover_wait_ms: u64,
-    /// How long a complete upload waits for a bucket that does not answer, before it is refused.
+    /// How long a complete upload waits for an unavailable bucket before it fails.
     pub bucket_wait_ms: u64,
     /// A blob that no video names is deleted when it is older than this.
     pub orphan_age_s: u64,
 }
 
-/// A rate limit: `burst` requests at once, then `per_second` sustained. `per_second = 0` means no limit.
+/// A rate limit: a burst of `burst` requests, then `per_second` sustained. `per_second = 0` means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rate {
@@ -173,7 +173,7 @@ pub enum WordAction {
     Pass,
     /// It is stored with a `*` for each character of the word.
     Mask,
-    /// It is refused, and the error names the word.
+    /// It is rejected, and the error names the word.
     Refuse,
 }
 

@@ -42,10 +42,10 @@ pub struct FinishedRequest {
     pub route: &'static str,
     /// The HTTP status.
     pub status: u16,
-    /// The `status_code` of the answer; 0: success.
+    /// The error code of the response; 0 means success.
     pub code: u16,
     pub began: Instant,
-    /// Time until the answer began.
+    /// Time until the response began.
     pub took: Duration,
     /// The part of `took` in which a chat poll waited for messages.
     pub waited: Duration,
@@ -75,7 +75,7 @@ pub struct TimedStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrittenEntry {
     pub index: u64,
-    /// How long the leader took to answer.
+    /// How long the leader took to respond.
     pub answered_after: Duration,
 }
 

@@ -27,8 +27,8 @@ const QUICK: Duration = Duration::from_secs(1);
 const SLOW: Duration = Duration::from_secs(4);
 /// All pieces in memory.
 const PIECES_BYTES_MAX: u64 = 512 << 20;
-/// The answer begins after this time even if the first piece is still missing: some players give up when they
-/// see no answer for eight seconds.
+/// The response begins after this time even if the first chunk is missing: some players time out when they
+/// see no response for eight seconds.
 const BEGIN_WITHIN: Duration = Duration::from_secs(5);
 /// How long a player waits for memory, or for a bucket that is down, before its video breaks off.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -13,7 +13,7 @@ use crate::http::error::{Code, HandlerResult};
 use crate::service;
 use crate::service::session::Caller;
 
-/// The field of both answers; null after a deletion.
+/// The field of both responses; null after a deletion.
 const COMMENT: &str = "comment";
 
 /// `POST /douyin/comment/action/`: 1 adds, 2 deletes.

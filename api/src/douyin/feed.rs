@@ -34,7 +34,7 @@ pub(crate) async fn feed(call: DouyinCall) -> HandlerResult {
     Ok(json(body))
 }
 
-/// Returns the view to answer from, and the bound unless all videos are older.
+/// Returns the view to read from, and the bound unless all videos are older.
 ///
 /// If the bound is later than the newest video here, this node may lack videos that the client has seen. Then
 /// this page and all later ones would skip them, so the node catches up first. A view that covers the
@@ -126,7 +126,7 @@ fn page(
     Ok(text.into_bytes())
 }
 
-/// Answers that there are no older videos. `next_time` is the present, so the client starts again at the top.
+/// Responds that there are no older videos. `next_time` is the present, so the client starts again at the top.
 /// It is always later than the newest video, whatever this machine's clock says.
 fn nothing(call: &DouyinCall, reader: &Reader) -> Result<Bytes, ApiError> {
     let newest = feed::newest(&reader.view)?.unwrap_or_default();

@@ -38,12 +38,12 @@ pub(crate) struct FirstPage {
     videos: Vec<VideoId>,
     /// The author of each video.
     authors: Vec<UserId>,
-    /// The whole answer without the flags.
+    /// The whole response without the flags.
     text: Bytes,
     /// Where in `text` the flags belong: for each video whether its author is followed, then whether it is
     /// liked.
     flags: Vec<usize>,
-    /// The answer without a viewer: all flags are false.
+    /// The response without a viewer: all flags are false.
     anonymous: Bytes,
 }
 
@@ -64,7 +64,7 @@ impl FirstPage {
         }
     }
 
-    /// Returns the answer for `viewer`, with the flags from `view`, which is of this page's position.
+    /// Returns the response for `viewer`, with the flags from `view`, which is at this page's position.
     ///
     /// # Errors
     /// When this machine could not read its state.

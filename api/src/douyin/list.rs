@@ -79,7 +79,7 @@ pub(crate) trait Listing: Send + Sync + 'static {
     /// Returns how many elements the whole list has, by its counter.
     fn size(&self, view: &SharedView) -> Result<u64, Fault>;
     /// Returns whether a page can begin behind `element`. It may have left the list. Where the ids give the
-    /// order, every element has a place.
+    /// order, every element has a position.
     fn has_position(&self, _view: &SharedView, _element: u64) -> Result<bool, Fault> {
         Ok(true)
     }
@@ -108,7 +108,7 @@ pub(crate) fn unknown_cursor() -> ApiError {
     ApiError::new(Code::NumberInvalid, why)
 }
 
-/// Answers with a list.
+/// Responds with a list.
 pub(crate) async fn respond<L: Listing>(
     call: &DouyinCall,
     view: SharedView,
@@ -175,7 +175,7 @@ struct Rest<L> {
     _slot: Share<IpAddr>,
 }
 
-/// Why a list broke off in the middle; its client sees a body that ends too soon.
+/// Why a list was interrupted. Its client sees a truncated body.
 #[derive(Debug, thiserror::Error)]
 #[error("the list could not be read completely: {0}")]
 struct BrokenOff(String);

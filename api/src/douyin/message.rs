@@ -33,7 +33,7 @@ pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
 }
 
 /// `GET /douyin/message/chat/`: ascending; with `pre_msg_time` only later messages. With `wait_ms`,
-/// an empty answer waits that long for a message. With `cursor`, the latest messages before that one.
+/// the request waits that long if there is no message. With `cursor`, the latest messages before that one.
 pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
     let peer = call.params.id("to_user_id", UserId)?;
     let after = call.params.moment("pre_msg_time");
@@ -63,7 +63,7 @@ pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
     let found = query.find(&call, reader).await?;
     match wait {
         Some(wait) if found.messages.is_empty() && before.is_none() => {
-            // Polls that wait have places of their own.
+            // Long polls have a separate concurrency limit.
             call.shared.release_slot();
             let trace = call.trace.clone();
             let answer = async move {
@@ -76,7 +76,7 @@ pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
     }
 }
 
-/// The field of the answer.
+/// The field of the response.
 const MESSAGES: &str = "message_list";
 
 /// The messages that a client asks for.

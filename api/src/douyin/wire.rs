@@ -128,7 +128,7 @@ pub(crate) fn write_video(
     json.raw("}");
 }
 
-/// The answer with a page of the feed that is not empty. `flag`: see [`write_video`].
+/// The response with a non-empty page of the feed. `flag`: see [`write_video`].
 pub(crate) fn write_feed(
     items: &[VideoItem],
     context: &RenderContext,
@@ -147,7 +147,7 @@ pub(crate) fn write_feed(
     end_feed(next_time, json);
 }
 
-/// The end of an answer with a page of the feed.
+/// The end of a response with a page of the feed.
 pub(crate) fn end_feed(next_time: Timestamp, json: &mut Json) {
     json.raw("],\"next_time\":");
     json.number(next_time.0);
@@ -208,7 +208,7 @@ fn month_and_day(time: Timestamp, zone: &TimeZone) -> String {
     format!("{:02}-{:02}", day.month(), day.day())
 }
 
-/// The body of a successful answer: the status, then the fields of `fields`.
+/// The body of a successful response: the status, then the fields of `fields`.
 pub(crate) fn success(fields: &impl Serialize) -> Result<Bytes, serde_json::Error> {
     let mut body = BytesMut::with_capacity(1 << 10);
     body.put(SUCCESS.as_bytes());
@@ -224,7 +224,7 @@ pub(crate) fn success(fields: &impl Serialize) -> Result<Bytes, serde_json::Erro
     Ok(body.freeze())
 }
 
-/// The start of a successful answer, up to the value of its first field.
+/// The start of a successful response, up to the value of its first field.
 pub(crate) fn start(name: &str, json: &mut Json) {
     json.raw(SUCCESS);
     json.raw(",\"");
@@ -237,7 +237,7 @@ pub(crate) const LIST_END: &str = "]}";
 /// About the size of an element; a buffer that is too small grows.
 pub(crate) const ITEM_BYTES: usize = 768;
 
-/// The body of a failed answer. `members`: the endpoint's other fields, empty, each after a comma.
+/// The body of an error response. `members`: the endpoint's other fields, empty, each after a comma.
 pub(crate) fn error_body(code: Code, message: &str, members: &str) -> String {
     let message = serde_json::Value::from(message);
     format!(

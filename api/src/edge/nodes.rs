@@ -45,7 +45,7 @@ pub enum UrlSource {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Availability {
     Serving,
-    /// It lives, but it drains, joins or is damaged.
+    /// It is alive, but draining, joining or corrupt.
     Unready,
     /// It gives no sign of life.
     Gone,

@@ -20,7 +20,7 @@ use crate::limits::refusals::BODIES;
 
 /// All bodies in memory together. One client address gets as much as is free.
 pub(crate) const BODIES_BYTES_MAX: u64 = 256 << 20;
-/// How much of a refused body is still read. Many clients look at the answer only after they sent
+/// How much of a rejected body is still read. Many clients read the response only after they have sent
 /// everything, and a closed connection would hide it.
 const DRAIN_BYTES_MAX: usize = 64 << 20;
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ pub(crate) fn is_waiting(headers: &HeaderMap) -> bool {
     headers.contains_key(EXPECT)
 }
 
-/// Reads refused bodies to their end, within limits.
+/// Drains rejected bodies, within limits.
 #[derive(Clone, Debug)]
 pub(crate) struct Drain(Arc<Semaphore>);
 

@@ -145,7 +145,7 @@ pub(crate) struct ApiError {
     pub(crate) field: Option<String>,
     /// For `Retry-After`; every 429 and 503 has one.
     pub(crate) retry_after: Option<Duration>,
-    /// The limit that refused the request, if one did. Operators see it, clients do not.
+    /// The limit that rejected the request, if any. Operators see it; clients do not.
     pub(crate) limit: Option<&'static str>,
 }
 
@@ -172,7 +172,7 @@ impl ApiError {
         }
     }
 
-    /// Names the limit that refused the request.
+    /// Names the limit that rejected the request.
     #[must_use]
     pub(crate) fn by(self, limit: &'static str) -> Self {
         Self {
@@ -300,7 +300,7 @@ impl From<blob::Error> for ApiError {
 }
 
 impl From<Fault> for ApiError {
-    /// The fault is this machine's, so another node can answer.
+    /// The fault is local, so another node can serve the request.
     fn from(fault: Fault) -> Self {
         if is_new_cause("the state") {
             tracing::error!(%fault, "the state cannot be read");

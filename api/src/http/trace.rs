@@ -141,7 +141,7 @@ impl RequestTrace {
         std::mem::take(&mut self.noted().timed)
     }
 
-    /// Notes a position that the answer depends on, and up to when the state there is complete.
+    /// Records a position that the response depends on, and up to when the state there is complete.
     pub(crate) fn saw(&self, position: Position, complete_until: Option<Duration>) {
         let mut noted = self.noted();
         let steps = &mut noted.steps;

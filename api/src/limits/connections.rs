@@ -43,7 +43,7 @@ pub(crate) struct ConnectionLimit {
     pub(crate) refusals: Refusals,
 }
 
-/// All places of one server.
+/// All connection slots of one server.
 pub(crate) struct ConnectionSlots {
     limit: ConnectionLimit,
     proxies: Networks,
@@ -89,9 +89,9 @@ pub(crate) struct Usage {
     /// When its last request began or ended, in milliseconds since the server began.
     last_ms: AtomicU64,
     was_asked: AtomicBool,
-    /// Requests without a complete answer.
+    /// Requests whose response is incomplete.
     requests: AtomicU32,
-    /// Those of them that are answered with a video.
+    /// Those of them that request a video.
     videos: AtomicU32,
     /// Bytes received and sent, plus the work noted on its behalf.
     progress: AtomicU64,
@@ -104,7 +104,7 @@ pub(crate) struct InUse {
     is_video: bool,
 }
 
-/// One connection's place; free again when this is dropped.
+/// One connection's slot, which is released on drop.
 pub(crate) struct ConnectionSlot {
     shared: Arc<SharedConnections>,
     number: u64,
@@ -123,7 +123,7 @@ impl ConnectionSlot {
         Arc::clone(&self.usage)
     }
 
-    /// Returns when another connection needs the place: this one must end.
+    /// Returns when another connection needs the slot, and this one must close.
     pub(crate) async fn cut(&self) {
         self.cut.cancelled().await;
     }
@@ -171,7 +171,7 @@ impl ConnectionSlots {
         }
     }
 
-    /// Takes a place for a connection from `peer`. It may have to close others, which takes a moment.
+    /// Takes a slot for a connection from `peer`. This may first have to close other connections.
     pub(crate) async fn take(&self, peer: IpAddr) -> ConnectionSlot {
         let peer = peer.to_canonical();
         let client = (!self.proxies.contains(peer)).then(|| subnet(peer));
@@ -342,7 +342,7 @@ impl Usage {
     }
 
     /// May it be closed at a stop? Yes with only videos in flight: players fetch the rest elsewhere. With
-    /// nothing in flight, its last answer may still be on its way.
+    /// nothing in flight, its last response may still be in transit.
     pub(crate) fn can_be_cut(&self) -> bool {
         let videos = self.videos.load(Ordering::Relaxed);
         self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || !self.was_asked())

@@ -64,13 +64,13 @@ impl<K: Hash + Eq + Clone> Pool<K> {
         }
     }
 
-    /// Takes one place, if the client may have another one.
+    /// Takes one slot, if the client may have another.
     pub(crate) fn slot(&self, client: Option<K>) -> Option<Share<K>> {
         let mut share = self.share(client);
         share.grow(1).then_some(share)
     }
 
-    /// As [`Pool::place`], but waits until one is free.
+    /// Like [`Pool::slot`], but waits until one is free.
     pub(crate) async fn slot_within(&self, client: Option<K>, wait: Duration) -> Option<Share<K>> {
         self.amount_within(client, 1, wait).await
     }

@@ -20,7 +20,7 @@ const PROBES: usize = 3;
 pub(crate) struct OverloadDetector(Arc<AtomicU64>);
 
 impl OverloadDetector {
-    /// Returns whether a request should be refused if others may wait for `wait_max`. Reads are refused at
+    /// Returns whether to reject a request, given the tolerated wait `wait_max`. Reads are rejected at
     /// twice the wait of writes. Zero: none is.
     pub(crate) fn refuses(&self, is_write: bool, wait_max: Duration) -> bool {
         let wait = Duration::from_micros(self.0.load(Ordering::Relaxed));

@@ -1,7 +1,7 @@
 //! Metrics of the queues in which requests wait for a limited resource.
 use std::time::Instant;
 
-/// The queues of this node in which requests wait for their turn: values of the label `queue`.
+/// The values of the label `queue`.
 pub(crate) const QUEUES: [&str; 4] = [PASSWORDS, UPLOADS, COVERS, LISTS];
 /// Passwords that have to be hashed.
 pub(crate) const PASSWORDS: &str = "passwords";

@@ -71,7 +71,7 @@ struct KeyedLimit {
     widened: Mutex<Option<(NonZeroU32, RateCounts)>>,
 }
 
-/// governor's default clock can run backwards between processors, and then refuses too early.
+/// governor's default clock can run backwards between CPUs, and then rejects too early.
 type RateCounts = RateLimiter<
     LimitKey,
     DefaultKeyedStateStore<LimitKey>,
@@ -83,7 +83,7 @@ type RateCounts = RateLimiter<
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Allowance {
     pub(crate) limit: &'static str,
-    /// The most requests at once.
+    /// The maximum burst of requests.
     burst: u32,
     /// After so many seconds without a request, all of them are allowed again.
     window_s: u32,

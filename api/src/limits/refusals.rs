@@ -12,7 +12,7 @@ use crate::limits::rate_limit::LimitKey;
 
 /// Requests wait too long for this node (`api.overload_wait_ms`).
 pub(crate) const OVERLOAD: &str = "overload";
-/// Too many requests at once (`api.requests_max`).
+/// Too many concurrent requests (`api.requests_max`).
 pub(crate) const REQUESTS_MAX: &str = "requests_max";
 /// Connections that were closed for new ones (`api.connections_max`).
 pub(crate) const CONNECTIONS: &str = "connections";
@@ -23,7 +23,7 @@ pub(crate) const WRONG_PASSWORDS: &str = "wrong_passwords";
 
 /// Counts are forgotten after this time, or after twice as long.
 const WINDOW: Duration = Duration::from_secs(600);
-/// Entries in one window. If more clients are refused, the one with the least refusals makes room. The new one
+/// Entries in one window. When it is full, the client with the fewest rejections is evicted. The new one
 /// goes on with its count, so counts may then be too high, but no frequent client is missed.
 const ENTRIES_MAX: usize = 256;
 
@@ -31,7 +31,7 @@ const ENTRIES_MAX: usize = 256;
 #[derive(Clone, Debug, Default)]
 pub struct Refusals(Arc<Mutex<RefusalWindows>>);
 
-/// How often one limit refused one client.
+/// How often one limit rejected one client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedClient {
     /// The setting in `api.limits`, the path of a route, or the queue that was full.
@@ -67,7 +67,7 @@ impl Refusals {
         *counts.entry(entry).or_insert(replaced) += 1;
     }
 
-    /// Returns those that were refused most, at most `count`.
+    /// Returns the `count` clients that were rejected most often.
     #[must_use]
     pub fn most(&self, count: usize) -> Vec<RefusedClient> {
         let mut windows = self.0.lock();

@@ -14,12 +14,12 @@ use tokio::time::{self, Instant};
 
 use crate::http::address::subnet;
 
-/// A turn counts half after this time, and a quarter after twice this time.
+/// Past usage decays with this half-life.
 const HALF_LIFE: Duration = Duration::from_secs(30);
 /// Counts below this are forgotten.
 const FORGOTTEN: f64 = 0.01;
 
-/// All turns of this node. Clones share them.
+/// Hands out a limited number of permits. Clones share them.
 #[derive(Clone)]
 pub(crate) struct FairScheduler(Arc<SchedulerInner>);
 
@@ -32,18 +32,18 @@ struct SchedulerInner {
 struct Queue {
     at_work: usize,
     waiting: Vec<QueuedCaller>,
-    turns: HashMap<AddressScope, RecentUsage>,
+    usage: HashMap<AddressScope, RecentUsage>,
     forgot: Instant,
 }
 
-/// A request that waits for its turn, in the order of arrival.
+/// A request that waits for a permit, in order of arrival.
 struct QueuedCaller {
     client: Client,
-    /// Dropped without a turn when the request is refused.
-    turn: oneshot::Sender<Permit>,
+    /// Dropped without a permit when the request is rejected.
+    permit: oneshot::Sender<Permit>,
 }
 
-/// Turns are counted by address and by network.
+/// Usage is counted by address and by network.
 type Client = [AddressScope; 2];
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -54,7 +54,7 @@ enum AddressScope {
     Network(IpAddr),
 }
 
-/// How many turns an address or a network had lately. Older ones count less.
+/// How many permits an address or a network had recently, with exponential decay.
 struct RecentUsage {
     count: f64,
     at: Instant,
@@ -73,7 +73,7 @@ pub(crate) fn parallel(configured: usize) -> usize {
 }
 
 impl FairScheduler {
-    /// `parallel` turns at a time, and `waiting_max` requests that wait.
+    /// Allows `parallel` concurrent permits, and `waiting_max` queued requests.
     pub(crate) fn new(parallel: usize, waiting_max: usize) -> Self {
         Self(Arc::new(SchedulerInner {
             parallel,
@@ -81,13 +81,13 @@ impl FairScheduler {
             queue: Mutex::new(Queue {
                 at_work: 0,
                 waiting: Vec::new(),
-                turns: HashMap::new(),
+                usage: HashMap::new(),
                 forgot: Instant::now(),
             }),
         }))
     }
 
-    /// Waits for a turn; `None` when it does not come in time, or when requests of clients with fewer turns
+    /// Waits for a permit. Returns `None` on timeout, or when requests of clients with lower usage
     /// fill the queue.
     pub(crate) async fn next(&self, address: IpAddr, wait: Duration) -> Option<Permit> {
         let client = client(address);
@@ -118,17 +118,17 @@ impl Drop for Permit {
         }
         drop(queue);
         if let Some(next) = next {
-            // If the request no longer waits, the turn comes back and is passed on.
-            drop(next.turn.send(Permit(self.0.clone())));
+            // If the request no longer waits, the permit is dropped and passed on.
+            drop(next.permit.send(Permit(self.0.clone())));
         }
     }
 }
 
 impl Queue {
-    /// Takes the next one out, and counts its turn.
+    /// Dequeues the next request, and counts its permit.
     fn first(&mut self) -> Option<QueuedCaller> {
         let now = Instant::now();
-        self.waiting.retain(|waiting| !waiting.turn.is_closed());
+        self.waiting.retain(|waiting| !waiting.permit.is_closed());
         let load = |waiting: &QueuedCaller| self.load(waiting.client, now);
         let places = self.waiting.iter().map(load).enumerate();
         let (place, _) = places.min_by(|one, other| one.1.total_cmp(&other.1))?;
@@ -137,9 +137,9 @@ impl Queue {
         Some(next)
     }
 
-    /// Queues a request. If the queue is full, it must replace one of a client with more turns.
+    /// Queues a request. If the queue is full, it must replace one of a client with higher usage.
     fn wait(&mut self, client: Client, waiting_max: usize) -> Option<oneshot::Receiver<Permit>> {
-        self.waiting.retain(|waiting| !waiting.turn.is_closed());
+        self.waiting.retain(|waiting| !waiting.permit.is_closed());
         if self.waiting.len() >= waiting_max {
             let now = Instant::now();
             let load = |waiting: &QueuedCaller| self.load(waiting.client, now);
@@ -150,20 +150,20 @@ impl Queue {
             }
             self.waiting.remove(place);
         }
-        let (turn, waiting) = oneshot::channel();
-        self.waiting.push(QueuedCaller { client, turn });
+        let (permit, waiting) = oneshot::channel();
+        self.waiting.push(QueuedCaller { client, permit });
         Some(waiting)
     }
 
     fn load(&self, client: Client, now: Instant) -> f64 {
-        let of = |key| self.turns.get(&key).map_or(0.0, |its| its.left(now));
+        let of = |key| self.usage.get(&key).map_or(0.0, |its| its.left(now));
         client.into_iter().map(of).sum()
     }
 
     fn count(&mut self, client: Client) {
         let now = Instant::now();
         for key in client {
-            let its = self.turns.entry(key).or_insert(RecentUsage {
+            let its = self.usage.entry(key).or_insert(RecentUsage {
                 count: 0.0,
                 at: now,
             });
@@ -172,7 +172,7 @@ impl Queue {
         }
         if now - self.forgot >= HALF_LIFE {
             self.forgot = now;
-            self.turns.retain(|_, its| its.left(now) > FORGOTTEN);
+            self.usage.retain(|_, its| its.left(now) > FORGOTTEN);
         }
     }
 }

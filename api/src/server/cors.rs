@@ -10,14 +10,14 @@ use http::{HeaderMap, HeaderValue, Method};
 
 const ANY_ORIGIN: HeaderValue = HeaderValue::from_static("*");
 
-/// The headers of an answer that a page's script may read.
+/// The response headers that scripts may read.
 const EXPOSED: HeaderValue = HeaderValue::from_static(
     "x-yin-session,x-yin-nearest,x-yin-node,x-yin-outcome,x-request-id,x-yin-staleness-ms,retry-after,\
      ratelimit-policy,ratelimit,etag,accept-ranges,content-range,content-length,content-type",
 );
 
-/// Answers a preflight, in which a browser asks whether a page may send a request. Returns `None` for all other
-/// requests. The answer still needs [`allow_any_origin`].
+/// Responds to a preflight, in which a browser asks whether a page may send a request. Returns `None` for other
+/// requests. The response still needs [`allow_any_origin`].
 pub(crate) fn preflight(method: &Method) -> Option<Response> {
     if method != Method::OPTIONS {
         return None;
@@ -39,7 +39,7 @@ pub(crate) fn preflight(method: &Method) -> Option<Response> {
     Some(response)
 }
 
-/// Lets a page of any origin read the answer with these headers.
+/// Lets a page of any origin read the response with these headers.
 pub(crate) fn allow_any_origin(headers: &mut HeaderMap) {
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, ANY_ORIGIN);
     headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED);

@@ -8,7 +8,7 @@ use crate::http::response::json;
 use crate::service::app::App;
 use crate::service::health::ReadyFor;
 
-/// `GET /healthz`: this process answers.
+/// `GET /healthz`: this process is alive.
 pub(crate) async fn healthz() -> Response {
     (StatusCode::OK, [(CACHE_CONTROL, "no-store")], "ok\n").into_response()
 }
@@ -18,7 +18,7 @@ pub(crate) async fn readyz(State(app): State<App>, asked: Query<ReadyFor>) -> Re
     ready_or_not(app.health.check_for(*asked).await.ready)
 }
 
-/// Answers only yes or no: load, failures and the leader's id would help attackers.
+/// Reports only readiness: load, failures and the leader's id would help attackers.
 pub(crate) fn ready_or_not(is_ready: bool) -> Response {
     let (status, body) = if is_ready {
         (StatusCode::OK, r#"{"ready":true}"#)

@@ -38,7 +38,7 @@ use crate::v1;
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");
 pub(crate) const OUTCOME_HEADER: HeaderName = HeaderName::from_static("x-yin-outcome");
 pub(crate) const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-request-id");
-/// How old the answer can be at most, in milliseconds.
+/// The maximum staleness of the response, in milliseconds.
 pub(crate) const STALENESS_HEADER: HeaderName = HeaderName::from_static("x-yin-staleness-ms");
 
 const REQUEST_ID_CHARACTERS_MAX: usize = 64;
@@ -80,16 +80,16 @@ where
         let in_use = peer.map(|peer| peer.usage.enter(is_media));
         let early = cors::preflight(&info.method).or_else(|| info.redirect(&app, &request));
         // The router's services begin their work only when the future is polled.
-        let answer = match early {
+        let handled = match early {
             Some(early) => Err(early),
             None => Ok(self.handler.call(request)),
         };
         Box::pin(async move {
-            let mut response = match answer {
-                Ok(answer) => {
-                    let answer = pin!(answer.map(IntoResponse::into_response));
-                    let answer = response_or_error(answer, info.timeout(&app));
-                    info.trace.within(answer).await
+            let mut response = match handled {
+                Ok(handled) => {
+                    let handled = pin!(handled.map(IntoResponse::into_response));
+                    let handled = response_or_error(handled, info.timeout(&app));
+                    info.trace.within(handled).await
                 }
                 Err(early) => early,
             };
@@ -111,21 +111,21 @@ where
                 };
                 response = response.map(|body| Body::new(StreamedBody::new(body, request)));
             }
-            // The request is in flight until the last byte of its answer is sent.
+            // The request is in flight until the last byte of its response is sent.
             Ok(response.map(|body| Body::new(GuardedBody::new(body, (in_flight, in_use)))))
         })
     }
 }
 
-/// Returns a handler's answer, or an error if the handler panics or takes longer than `timeout`.
+/// Returns a handler's response, or an error if the handler panics or takes longer than `timeout`.
 async fn response_or_error(
-    answer: impl Future<Output = Response> + Unpin,
+    handled: impl Future<Output = Response> + Unpin,
     timeout: Option<Duration>,
 ) -> Response {
-    let answer = AssertUnwindSafe(answer).catch_unwind();
+    let handled = AssertUnwindSafe(handled).catch_unwind();
     let ended = match timeout {
-        Some(timeout) => tokio::time::timeout(timeout, answer).await,
-        None => Ok(answer.await),
+        Some(timeout) => tokio::time::timeout(timeout, handled).await,
+        None => Ok(handled.await),
     };
     match ended {
         Ok(Ok(response)) => response,
@@ -175,7 +175,7 @@ impl RequestInfo {
         }
     }
 
-    /// Returns how long the handler may take until its answer begins.
+    /// Returns how long the handler may take to begin its response.
     fn timeout(&self, app: &App) -> Option<Duration> {
         let has_timeout = self.route.is_none_or(Route::has_timeout);
         has_timeout.then(|| Duration::from_millis(app.options().request_timeout_ms))
@@ -212,7 +212,7 @@ impl RequestInfo {
         if failed && self.endpoint().is_some_and(Route::is_write) {
             let outcome = match steps.write {
                 WriteStatus::None | WriteStatus::NotApplied => "not_applied",
-                // If the write was applied and only the answer failed, the write must not be called failed.
+                // If the write was applied and only the response failed, the write must not be reported as failed.
                 WriteStatus::Unknown | WriteStatus::Applied => "unknown",
             };
             headers.insert(OUTCOME_HEADER, HeaderValue::from_static(outcome));
@@ -229,11 +229,11 @@ impl RequestInfo {
         }
     }
 
-    /// Returns what the node needs for a trace. `answer` has the HTTP status and the error code.
+    /// Returns what the node needs for a trace. `outcome` is the HTTP status and the error code.
     fn finished(
         &self,
         took: Duration,
-        answer: (u16, u16),
+        outcome: (u16, u16),
         is_exported: bool,
         is_shown: bool,
     ) -> FinishedRequest {
@@ -244,8 +244,8 @@ impl RequestInfo {
             request_id: self.id.to_str().unwrap_or_default().to_owned(),
             method: method_label(&self.method),
             route: self.route.map_or("unknown", |route| route.path),
-            status: answer.0,
-            code: answer.1,
+            status: outcome.0,
+            code: outcome.1,
             began: trace.began(),
             took,
             waited: trace.steps().waited,
@@ -317,7 +317,7 @@ impl RequestInfo {
         );
     }
 
-    /// Counts a request that a limit refused, and logs the first one. A line a minute says how many follow.
+    /// Counts a request that a limit rejected, and logs the first. Later ones are summarized once a minute.
     fn count_refusal(&self, app: &App, limit: &'static str, code: u16, user: Option<UserId>) {
         let address = LimitKey::Address(subnet(self.origin.address));
         let client = user.map_or(address, LimitKey::User);
@@ -334,14 +334,14 @@ impl RequestInfo {
     }
 }
 
-/// Returns how old an answer can be that is complete up to this time. Rounded up.
+/// Returns the maximum staleness of a response that is complete up to this time, rounded up.
 fn staleness(app: &App, complete_until: Option<Duration>) -> HeaderValue {
     match app.parts.replica.age(complete_until) {
         Some(age) => {
             let ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
             HeaderValue::from(ms.saturating_add(1))
         }
-        // No leader has answered this node since it started.
+        // This node has not reached a leader since it started.
         None => HeaderValue::from_static("unknown"),
     }
 }
@@ -363,7 +363,7 @@ fn request_id(app: &App, headers: &HeaderMap) -> HeaderValue {
     })
 }
 
-/// Answers for a handler that panicked, without the cause.
+/// Returns the response for a handler that panicked, without revealing the cause.
 fn panic_response(panic: &(dyn Any + Send)) -> Response {
     let why = panic
         .downcast_ref::<String>()

@@ -33,7 +33,7 @@ struct NearestNodes<'a> {
     nodes: Vec<NearestNode<'a>>,
 }
 
-/// One node in the answer.
+/// One node in the response.
 #[derive(Serialize)]
 struct NearestNode<'a> {
     node: NodeId,
@@ -118,7 +118,7 @@ pub(crate) fn nearer_node(
     origin: &Origin,
     route: Option<&Route>,
 ) -> Option<HeaderValue> {
-    // All that a request costs while the nodes are in one place.
+    // This is the only cost while all nodes are in one location.
     if !app.parts.edge.is_spread() {
         return None;
     }
@@ -145,7 +145,7 @@ pub(crate) fn nearer_node(
     HeaderValue::try_from(&node.url).ok()
 }
 
-/// Returns the answer that sends a client to a nearer node, if the operator wants that, and the request is
+/// Returns a redirect to a nearer node, if redirects are enabled and the request is
 /// for the first page, a video or a cover. All else stays here: many apps do not repeat a POST elsewhere.
 pub(crate) fn redirect(
     app: &App,

@@ -23,7 +23,7 @@ const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-or
 const NODES_MAX: usize = 64;
 const REPORT_BYTES_MAX: usize = 16 << 10;
 
-/// `GET /edge/probe`: answers at once, so that its time is the round trip.
+/// `GET /edge/probe`: responds immediately, so that its latency is the round-trip time.
 pub(crate) async fn probe() -> Response {
     let any = HeaderValue::from_static("*");
     (StatusCode::NO_CONTENT, [(TIMING_ALLOW_ORIGIN, any)]).into_response()

@@ -38,7 +38,7 @@ const FIRST_REQUEST_WITHIN: Duration = Duration::from_secs(15);
 /// Videos that are still being sent this long after the stop are cut off. Players fetch the rest from another
 /// node.
 const VIDEO_GRACE: Duration = Duration::from_secs(3);
-/// About how much of an answer one connection buffers when its client does not read it. Also the longest head
+/// Roughly how much of a response one connection buffers when its client does not read it. Also the longest head
 /// of a request.
 const BUFFER_BYTES: usize = 12 << 10;
 /// The same for the kernel's buffer, without the bytes that fit into the client's own buffer.
@@ -62,7 +62,7 @@ pub struct Bounds {
     https: Option<Https>,
 }
 
-/// A new connection with its place.
+/// A new connection with its slot.
 struct Accepted {
     stream: TcpStream,
     address: SocketAddr,
@@ -203,7 +203,7 @@ async fn track_request(request: Request<Body>, next: Next) -> Response {
     response.map(|body| Body::new(GuardedBody::new(body, in_use)))
 }
 
-/// Serves one connection until it ends. It ends at once when another connection needs its place, or when its
+/// Serves one connection until it ends. It ends immediately when another connection needs its slot, or when its
 /// first request takes too long, the handshake of HTTPS included.
 async fn serve_connection(
     server: &auto::Builder<TokioExecutor>,
@@ -266,7 +266,7 @@ async fn open(
     }
 }
 
-/// Answers the requests of a connection. When the server stops, or the connection is idle for too long, it takes
+/// Serves the requests of a connection. When the server stops, or the connection is idle for too long, it takes
 /// no more of them, and finishes those in flight.
 async fn answer(
     server: &auto::Builder<TokioExecutor>,
@@ -350,12 +350,12 @@ fn http(idle_max: Duration) -> auto::Builder<TokioExecutor> {
     server
 }
 
-/// Accepts the next connection and takes a place for it.
+/// Accepts the next connection and takes a slot for it.
 async fn accept(listener: &TcpListener, slots: &ConnectionSlots) -> io::Result<Accepted> {
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                // Small answers are sent at once. For long ones, the kernel must not buffer megabytes.
+                // Small responses are sent immediately. For long ones, the kernel must not buffer megabytes.
                 let set = stream.set_nodelay(true).and_then(|()| {
                     socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES)
                 });

@@ -40,7 +40,7 @@ impl Tuner {
         self.0.health.clone()
     }
 
-    /// Returns the count of the requests that limits refused.
+    /// Returns the counts of requests that limits rejected.
     #[must_use]
     pub fn refusals(&self) -> Refusals {
         self.0.refusals.clone()
@@ -58,7 +58,7 @@ impl Tuner {
         Importer::new(self.0.clone())
     }
 
-    /// Measures how long requests wait for a thread, until the API is gone. Without it, no request is refused
+    /// Measures how long requests wait for a thread, until the API is dropped. Without it, no request is rejected
     /// for that.
     pub fn measure_waits(&self) -> impl Future<Output = ()> + Send + use<> {
         self.0.waits.measure()

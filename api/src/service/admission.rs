@@ -8,7 +8,7 @@ use crate::service::call::Call;
 use crate::service::session::Caller;
 
 impl Call {
-    /// Checks what can be checked without the body or the state, so that a refusal costs little.
+    /// Checks what can be checked without the body or the state, so that a rejection is cheap.
     ///
     /// # Errors
     /// [`Code::Overloaded`] when requests wait too long for this node, or it gets more than it should.
@@ -21,7 +21,7 @@ impl Call {
         if self.app.waits.refuses(route.is_write(), wait_max) {
             return Err(ApiError::from(Code::Overloaded).by(OVERLOAD));
         }
-        // First the limit of this client alone. So what it refuses uses up nothing that all clients share.
+        // The client's own limit comes first, so that its rejected requests consume no shared limit.
         if let Some(scope) = scope_per_address(route) {
             self.limit_address(scope)?;
         }

@@ -88,7 +88,7 @@ pub struct NodeParts {
 pub struct Load(Arc<AtomicU64>);
 
 impl Load {
-    /// Returns the number of requests without a complete answer.
+    /// Returns the number of requests whose response is incomplete.
     #[must_use]
     pub fn in_flight(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -110,7 +110,7 @@ impl Drop for InFlight {
     }
 }
 
-/// The place of a request that is being handled.
+/// The slot of a request that is being handled.
 pub(crate) struct RequestSlot {
     _of_client: Share<IpAddr>,
     _of_kind: Share<RouteClass>,
@@ -133,7 +133,7 @@ pub(crate) struct AppState {
     pub(crate) connections_max: Arc<AtomicUsize>,
     /// Requests that are being handled, by client.
     slots: Pool<IpAddr>,
-    /// The same requests by kind: logins that wait for a hash, or writes that wait for a leader, leave places
+    /// The same requests by class: logins that wait for a hash, or writes that wait for a leader, leave slots
     /// for reads.
     kinds: Pool<RouteClass>,
     /// How long requests wait for a thread.
@@ -275,7 +275,7 @@ impl App {
         }
     }
 
-    /// Takes a place for a request that has arrived completely.
+    /// Takes a slot for a request that has arrived completely.
     ///
     /// # Errors
     /// [`Code::Overloaded`] when this client already has its share, or this kind of requests.

@@ -302,7 +302,7 @@ impl Call {
         });
     }
 
-    /// Gives the place among the handled requests back, for a request that only waits from now on.
+    /// Releases the request's slot, because it will only wait from now on.
     pub(crate) fn release_slot(&mut self) {
         self.slot = None;
     }
@@ -366,7 +366,7 @@ impl Call {
             if let Some(reading) = self.app.parts.replica.read_at_once(token.hash)? {
                 return self.identify(self.see(reading, wanted), token).await;
             }
-            // An invented token must not cost a question to the leader, or a place in its table.
+            // A forged token must not cost a query to the leader, or an entry in its lease table.
             let local = self.reader(Consistency::Local).await?;
             let local = self.identify(local, token).await?;
             if local.caller.is_none() {

@@ -60,7 +60,7 @@ pub struct Readiness {
     applied_index: u64,
     committed_index: u64,
     lag_entries: u64,
-    /// Writes that this node would have to store are refused.
+    /// Writes that this node would have to store are rejected.
     disk_low: bool,
     /// Videos can't be stored or fetched. The node stays ready, since it serves everything else.
     bucket_unusable: bool,
@@ -93,7 +93,7 @@ impl Health {
         self.settings.borrow().is_some()
     }
 
-    /// Checks the node, and asks the quorum instead of trusting an old answer. Without a quorum it takes
+    /// Checks the node, and queries the quorum instead of trusting an earlier result. Without a quorum it takes
     /// `api.ready_timeout_ms`.
     pub async fn check(&self) -> Readiness {
         self.check_for(ReadyFor::default()).await

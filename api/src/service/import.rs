@@ -13,7 +13,7 @@ use crate::service::app::App;
 use crate::service::password::imported;
 use crate::upload::video::Tee;
 
-/// Hashes take turns by the address of their client. All imports count as one client.
+/// Hashes are scheduled by client address. All imports count as one client.
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// Does for imports what the API does for its clients, with the same limits.
@@ -23,7 +23,7 @@ pub struct Importer(App);
 /// Why something was not taken over.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImportError {
-    /// The data is not valid here: another try gets the same answer.
+    /// The data is invalid, so a retry would fail too.
     #[error("{0}")]
     Refused(String),
     /// This node cannot do it now.

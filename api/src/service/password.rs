@@ -98,14 +98,14 @@ impl Hasher {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         let waiting = QueueTimer::start(PASSWORDS);
-        let turn = self.scheduler.next(address, self.wait).await;
+        let permit = self.scheduler.next(address, self.wait).await;
         drop(waiting);
-        let turn =
-            turn.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(PASSWORDS))?;
-        // The work goes on if its client disconnects, so it keeps its turn.
+        let permit =
+            permit.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(PASSWORDS))?;
+        // The work continues if the client disconnects, so it keeps the permit.
         let held = move || {
             let result = work();
-            drop(turn);
+            drop(permit);
             result
         };
         Ok(seam::run(&self.blocking, held).await?)

@@ -142,7 +142,7 @@ pub(crate) struct Caller {
     pub(crate) token: TokenHash,
 }
 
-/// A view to answer from, and its caller.
+/// A view to read from, and its caller.
 pub(crate) struct Reader {
     pub(crate) view: SharedView,
     pub(crate) position: Position,

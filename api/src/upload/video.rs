@@ -38,7 +38,7 @@ use crate::upload::{Uploads, blob_key};
 const COPY_BYTES: usize = 1 << 20;
 /// The pause before the bucket is asked again.
 const RETRY_EVERY: Duration = Duration::from_millis(500);
-/// How often an upload checks that the disk has room.
+/// An upload checks the free disk space after this many bytes.
 const ROOM_BYTES: u64 = 16 << 20;
 
 /// A video on its way to the spool, and to the bucket too if its sender is known.
@@ -155,7 +155,7 @@ impl UnfinishedBlob {
         Ok(Self { key, writer })
     }
 
-    /// Sends the next bytes. `None` if the bucket does not answer: all bytes follow later, from this disk.
+    /// Sends the next bytes. Returns `None` if the bucket is unavailable: all bytes are then copied later.
     async fn write(mut self, chunk: Bytes) -> Result<Option<Self>, ApiError> {
         match self.writer.write(chunk).await {
             Ok(()) => Ok(Some(self)),
@@ -170,7 +170,7 @@ impl UnfinishedBlob {
 
 /// Why a blob is not in the bucket.
 enum StoreError {
-    /// The bucket does not answer. Perhaps it only restarts.
+    /// The bucket is unavailable, perhaps only for a restart.
     Unavailable(ApiError),
     Final(ApiError),
 }
@@ -318,7 +318,7 @@ impl SpooledVideo {
         Ok(StoredVideo { video, cover })
     }
 
-    /// As [`SpooledVideo::send`]. If the bucket does not answer, tries again for a while, under the same key:
+    /// Like [`SpooledVideo::send`]. While the bucket is unavailable, retries for some time under the same key:
     /// the bytes are the same too.
     async fn send_with_retries(
         &self,
@@ -369,7 +369,7 @@ impl SpooledVideo {
         Ok(content)
     }
 
-    /// Sends all bytes from this disk, unless the video is refused meanwhile.
+    /// Sends all bytes from the spool, unless the video is rejected meanwhile.
     async fn copy(
         &self,
         writer: &mut dyn Writer,

@@ -87,15 +87,8 @@ async fn rejects(api: &Api, route: &str, body: &str, field: &str) {
     assert_eq!(got.json()["errors"][0]["field"], field, "{context}");
 }
 
-#[tokio::test]
-async fn invalid_input_is_named_and_changes_nothing() {
-    let (cluster, anonymous) = start(1).await;
-    let anna = anonymous.register("anna").await;
-    let operations = operations(&anna).await;
-    let applied = || cluster.first().replica.status().applied_index;
-    let before = applied();
-    for operation in &operations {
-        let route = operation.route();
+async fn send_invalid_parameters(api: &Api, operation: &Operation) {
+let route = operation.route();
         for parameter in operation.description["parameters"]
             .as_array()
             .into_iter()
@@ -127,9 +120,21 @@ async fn invalid_input_is_named_and_changes_nothing() {
                 };
                 // The path's parameters are decoded together, so an error names the first.
                 let is_second = value == "%ff" && name == "comment_id";
-                rejects(&anna, &route, "", if is_second { "id" } else { name }).await;
+                rejects(api, &route, "", if is_second { "id" } else { name }).await;
             }
         }
+}
+
+#[tokio::test]
+async fn invalid_input_is_named_and_changes_nothing() {
+    let (cluster, anonymous) = start(1).await;
+    let anna = anonymous.register("anna").await;
+    let operations = operations(&anna).await;
+    let applied = || cluster.first().replica.status().applied_index;
+    let before = applied();
+    for operation in &operations {
+        let route = operation.route();
+        send_invalid_parameters(&anna, operation).await;
         let Some(members) = operation.schema["properties"].as_object() else {
             continue;
         };
@@ -194,7 +199,10 @@ async fn tokens_are_needed_as_documented() {
     };
     for operation in operations(&anonymous.register("anna").await).await {
         let route = operation.route() + "?name=anna";
-        let (without, forged) = (anonymous.call(&route).await, forger.call(&route).await);
+        // Only uploads look at the content type.
+let form = "multipart/form-data; boundary=x";
+let send = |api: &Api| anonymous.client.send(api.request(&route).header("content-type", form));
+let (without, forged) = (send(&anonymous).await, send(&forger).await);
         let schemes = operation.description["security"].as_array().unwrap().len();
         assert_eq!(
             [without.status == 401, forged.status == 401],

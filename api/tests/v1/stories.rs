@@ -63,12 +63,9 @@ async fn users_are_found_and_followed() {
 }
 
 #[tokio::test]
-async fn videos_are_uploaded_edited_and_liked() {
+async fn an_upload_has_a_file_and_a_title_in_any_order() {
     let (cluster, anonymous) = start(1).await;
-    let (anna, berta) = (
-        anonymous.register("anna").await,
-        anonymous.register("berta").await,
-    );
+let anna = anonymous.register("anna").await;
     let file = |bytes: &'static [u8]| Form::new().part("file", Part::bytes(bytes));
     for (form, name, field) in [
         (file(H264), "parameter_missing", "title"),
@@ -95,6 +92,13 @@ async fn videos_are_uploaded_edited_and_liked() {
         .await
         .unwrap();
     assert_eq!(played.headers()["content-type"], "video/mp4");
+}
+
+#[tokio::test]
+async fn videos_are_edited_and_liked() {
+    let (_cluster, anonymous) = start(1).await;
+    let (anna, berta) = (anonymous.register("anna").await, anonymous.register("berta").await);
+    let one = anna.publish("one").await;
     let (two, three) = (anna.publish("two").await, berta.publish("three").await);
     assert_eq!(
         anna.list("/feeds/latest", "/title").await,
@@ -265,7 +269,7 @@ async fn a_strangers_messages_are_unread_until_marked() {
 
 #[tokio::test]
 async fn new_features_wait_for_the_upgrade() {
-    let cluster = Cluster::one().await;
+    let cluster = Cluster::with_level(1, options(), model::level::UNREAD_COUNTS - 1).await;
     let anna = Api::new(cluster.client()).register("anna").await;
     let mark = format!(
         "PUT /conversations/{}/read",
