@@ -15,7 +15,7 @@
 //! 5. object_store repeats a failed attempt up to three times.
 //!
 //! The process must install a TLS provider (`rustls` with ring) before it creates the first `S3Bucket`,
-//! also for plain HTTP. The reasons for these choices are in `storage/decisions`, 0018 to 0021.
+//! also for plain HTTP. For the rationale, see `storage/decisions/0019-uploads-to-the-bucket.md`.
 pub mod bucket;
 mod check;
 pub mod config;
