@@ -1,5 +1,5 @@
-//! `jepsen chaos`: starts a cluster, breaks it under load on a seeded schedule, heals it, reads
-//! everything back, and judges.
+//! `jepsen chaos`: starts a cluster, injects faults under load on a seeded schedule, heals it, reads
+//! everything back, and checks the histories.
 mod converge;
 mod judgement;
 mod watch;

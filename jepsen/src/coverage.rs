@@ -1,4 +1,5 @@
-//! Gates: what must have happened for a run to prove anything. A red gate makes the run *unknown*.
+//! Coverage gates: what must have happened for a run to be meaningful. A failed gate makes the verdict
+//! *unknown*.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! `jepsen distance`: starts nodes in three zones that are far apart, and measures what clients get there.
+//! `jepsen distance`: starts nodes in three distant zones, and measures the behaviour that clients observe.
 //!
-//! Every packet between the zones takes 20 to 90 ms ([`zones`]). Clients live in the zones too ([`place`]). Each
-//! check compares a promise with what it measured ([`finding`]).
+//! The one-way delay between zones is 20 to 90 ms ([`zones`]). Clients also run in the zones ([`place`]).
+//! Each check compares a guarantee with a measurement ([`finding`]).
 mod finding;
 mod lines;
 mod moving;

@@ -1,5 +1,5 @@
-//! Everything that a run leaves behind: what was done to the cluster, what clients saw, what was
-//! measured, and the judgement. The report uses nothing else.
+//! The complete record of a run: injected faults, client histories, measurements and verdicts. The report
+//! uses nothing else.
 //!
 //! Times are nanoseconds since the run began, on the harness's own clock ([`Begun`]).
 use std::collections::BTreeMap;

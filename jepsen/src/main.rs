@@ -1,10 +1,9 @@
-//! Checks whether a cluster keeps its promises. `jepsen chaos` starts a cluster, breaks it and
-//! judges it. `jepsen run` judges a cluster that already runs. `jepsen distance` measures one whose
-//! nodes are far apart.
+//! Checks a cluster's consistency guarantees. `jepsen chaos` starts a cluster and injects faults.
+//! `jepsen run` checks an existing cluster. `jepsen distance` measures a geographically distributed one.
 //!
-//! Read [`chaos`] first: it has the phases of a run. [`world`] is the cluster that is broken,
-//! [`nemesis`] has the faults, [`schedule`] their times, [`workload`] the clients. [`coverage`]
-//! says what must have happened. [`evidence`] has all data of a run, and [`report`] draws it.
+//! Read [`chaos`] first: it contains the phases of a run. [`world`] is the cluster under test, [`nemesis`]
+//! defines the faults, [`schedule`] their timing, and [`workload`] the clients. [`coverage`] defines what
+//! must have happened. [`evidence`] holds the data of a run, and [`report`] renders it.
 //!
 //! Exit codes: 0 no violation found, 1 violation, 2 unknown, 3 the harness failed. `jepsen distance` also ends
 //! with 3 if a check could not be measured.

@@ -1,4 +1,4 @@
-//! Proves that the faults work: shows which are possible here, and injects each one alone.
+//! Verifies fault injection: lists the faults that this machine supports, and injects each in isolation.
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

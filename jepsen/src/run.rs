@@ -1,5 +1,5 @@
-//! `jepsen run`: judges a cluster that already runs. It injects no faults: kill, pause and
-//! disconnect nodes as you like.
+//! `jepsen run`: checks an existing cluster. It injects no faults, but you may kill, pause or disconnect
+//! nodes while it runs.
 use std::path::PathBuf;
 use std::time::Duration;
 

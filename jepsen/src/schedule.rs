@@ -1,8 +1,8 @@
 //! Plans which fault happens when: a pure function of the seed and the kinds of faults.
 //!
-//! After a quiet start there are periods of some seconds. In a quarter of them no fault begins, in
-//! another quarter two, otherwise one. The kinds come from a shuffled deck, so each has its turn
-//! before any comes again.
+//! After a quiet start, the run is divided into periods of a few seconds. No fault starts in a quarter of
+//! them, two start in another quarter, and one starts in the rest. Fault kinds are drawn without
+//! replacement, so each occurs before any repeats.
 use serde::{Deserialize, Serialize};
 
 use harness::rng::Rng;

@@ -1,10 +1,7 @@
 //! The workloads: what clients do. Each has its own history and its own checker.
 //!
-//! Read [`Workload`] first, then [`Load`], which runs all of them at a given rate, then any
-//! workload, for example [`comments`]. Each begins with the promise that it tests.
-//!
-//! A workload `staleness` is planned for when reads advertise a bound: no read may be older than
-//! its bound.
+//! Read [`Workload`] first, then [`Load`], which runs all workloads at a given rate. Each workload, such as
+//! [`comments`], begins with the guarantee that it tests.
 mod blob;
 mod chat;
 mod client;

@@ -1,4 +1,4 @@
-//! Damages files of a node.
+//! Corrupts a node's files.
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt as _;

@@ -1,8 +1,7 @@
 //! Tests of the built binary: real processes, sockets and disks, and real kills.
 //!
-//! The package `harness` starts processes, sends requests like existing apps, and waits for
-//! conditions with a deadline, never for a fixed time. [`cluster`] puts them together to a cluster
-//! for a test. [`hostile`] sends bad input to one.
+//! The package `harness` starts processes, sends requests like existing apps, and waits for conditions with
+//! a deadline. [`cluster`] uses it to build a cluster for a test. [`hostile`] fuzzes such a cluster.
 //!
 //! Two modules need no processes: [`model_runs`] tests the state machine alone, and [`disk_runs`] the
 //! storage engines below it. The package `sim` simulates a whole cluster.

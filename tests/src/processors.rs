@@ -1,5 +1,5 @@
-//! Gives a node one processor, and the test with the bucket the others. So clients that work hard take no
-//! time from the node that they measure.
+//! Pins a node to one CPU, and the test and the bucket to the others, so that clients do not take CPU time
+//! from the node that they measure.
 use harness::process::words;
 
 use crate::cluster::Cluster;

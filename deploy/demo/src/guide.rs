@@ -1,4 +1,4 @@
-//! Prints what to open and try when everything runs.
+//! Prints the URLs and commands to try once the demo is running.
 use crate::cluster::Cluster;
 use crate::layout::{NODES, Part};
 use crate::progress::say;

@@ -1,5 +1,5 @@
-//! Checks that every listed upload has its bytes. An acknowledged upload stays listed, a failed one
-//! is never listed, and a download returns exactly what was stored.
+//! Checks uploads: an acknowledged upload stays listed, a failed one is never listed, and a download
+//! returns exactly the uploaded bytes.
 use std::collections::HashMap;
 
 use crate::history::{ABSENT, Action, Call, Outcome};

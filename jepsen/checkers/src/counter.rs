@@ -1,4 +1,4 @@
-//! Checks that each count was possible at that moment. At rest it must equal the size of its set.
+//! Checks that each count was possible when it was read. At quiescence it must equal the size of its set.
 use std::collections::BTreeMap;
 
 use crate::history::{Action, Call, Outcome};

@@ -1,8 +1,8 @@
 //! Checks the graph of followers from both ends. An edge is in both lists or in neither. Friends
 //! follow each other. Counts must match the edges.
 //!
-//! Two lists need two requests, so they never show the same moment. Instead, each edge is one
-//! register that both lists read. If the lists disagree, no order of its writes explains them.
+//! Two lists need two requests, so they cannot be compared directly. Instead, each edge is a register that
+//! both lists read. If the lists disagree, that register is not linearizable.
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Action, Call, Outcome, View};

@@ -1,8 +1,8 @@
 //! A history is the list of requests that clients sent, with their outcomes.
 //!
-//! The rules are Jepsen's. A process has at most one operation under way. An operation with an
-//! unknown outcome ends in `Info`, and its process is never used again. `Fail` means that the
-//! operation certainly did not happen.
+//! The rules are Jepsen's. A process has at most one operation in flight. An operation with an unknown
+//! outcome ends in `Info`, and its process is never reused. `Fail` means that the operation certainly did
+//! not take effect.
 use serde::{Deserialize, Serialize};
 
 /// The beginning of an operation, or one of its possible ends.

@@ -1,18 +1,18 @@
-//! Judges histories of requests and answers. The checkers do no I/O and read no clock.
+//! Consistency checkers for histories of requests and responses. They perform no I/O and read no clock.
 //!
 //! Read [`history`] first, then any checker:
 //! - [`set_full`]: nothing acknowledged is lost or duplicated;
-//! - [`members`]: elements that are added and removed many times;
-//! - [`counter`]: a count stays within what is possible;
+//! - [`members`]: elements that are added and removed repeatedly;
+//! - [`counter`]: a count stays within its possible bounds;
 //! - [`register`]: each key is linearizable;
 //! - [`ordered_log`]: one total order per conversation;
-//! - [`session`]: a client that changes nodes reads its own writes;
+//! - [`session`]: a client that switches nodes reads its own writes;
 //! - [`graph`]: both ends of an edge agree;
 //! - [`unique`]: one winner per name;
-//! - [`pages`]: paging shows each element once;
-//! - [`blob`]: every listed file has its bytes;
+//! - [`pages`]: pagination returns each element once;
+//! - [`blob`]: every listed file has the right content;
 //! - [`newest_first`]: the order of a list;
-//! - [`refusals`]: no valid request is refused.
+//! - [`refusals`]: no valid request is rejected.
 pub mod blob;
 pub mod counter;
 pub mod graph;

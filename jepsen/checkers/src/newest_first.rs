@@ -1,5 +1,5 @@
-//! Checks that a list shows the newest element first: if `a` was acknowledged before `b` was sent,
-//! `a` stands below `b`.
+//! Checks that a list is ordered newest first: if `a` was acknowledged before `b` was sent, `b` precedes
+//! `a`.
 use std::collections::BTreeMap;
 
 use crate::history::{Action, Call, Outcome};

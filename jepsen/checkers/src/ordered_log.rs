@@ -1,13 +1,13 @@
 //! Checks that each conversation has one total order: no loss, no duplicate, no reordering, the
 //! same for all readers.
 //!
-//! The longest read from the start gives the order, and all others must be prefixes of it. A read
-//! after a cursor must be the matching slice, also if it asks for one sender only. Then the order
-//! is compared with real time. An acknowledged text is in every fresh read that began later, and
-//! before every text that was sent later. Within one sender that means FIFO.
+//! The longest read from the start defines the order, and all other such reads must be prefixes of it. A
+//! read after a cursor must be the matching slice, even if it is filtered by sender. The order must also
+//! agree with real time: an acknowledged text appears in every fresh read that began later, and precedes
+//! every text that was sent later.
 //!
-//! If an API limits the texts of one answer, a full read shows only the latest ones. Its place in
-//! the order follows from the texts that it shares with other reads.
+//! If the API limits the size of a response, a full read returns only the latest texts. Its offset in the
+//! order is derived from its overlap with other reads.
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::history::{Action, Call, Level, Outcome};

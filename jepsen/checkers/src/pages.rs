@@ -1,5 +1,5 @@
-//! Checks paging through a growing list. An element that was there throughout is shown exactly
-//! once, newest first. A failed addition is never shown.
+//! Checks pagination of a growing list. An element that was present throughout is returned exactly once,
+//! newest first. A failed addition is never returned.
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use crate::history::{Action, Call, Outcome};

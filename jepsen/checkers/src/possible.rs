@@ -1,5 +1,4 @@
-//! Says whether an element may have been in a set while a read was under way. This gives the bounds
-//! of every count.
+//! Determines whether an element may have been in a set during a read. This gives the bounds for counts.
 use crate::history::{Call, Outcome};
 
 /// All writes of one flag. The flag begins as *out*.

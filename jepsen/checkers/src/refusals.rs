@@ -1,6 +1,6 @@
-//! Finds valid requests that a node refused, for example because it does not know a token. Clients
-//! of the workloads send only valid requests, so every refusal is a violation. To the other
-//! checkers a refusal is only a request that failed.
+//! Finds valid requests that a node rejected, for example because it did not know a token. Workloads send
+//! only valid requests, so every rejection is a violation. The other checkers treat a rejection as an
+//! ordinary failure.
 use crate::history::{Action, Event, Kind, Level};
 use crate::verdict::Verdict;
 

@@ -1,5 +1,5 @@
-//! Checks that each register is linearizable: one order of its operations must explain all answers
-//! and agree with real time.
+//! Checks that each register is linearizable: one order of its operations must explain all responses and
+//! agree with real time.
 //!
 //! An example. The register begins at 0, and time runs to the right:
 //! ```text
@@ -10,15 +10,14 @@
 //! `write 1` ended before `read 0` began, so it comes first in every order. No later operation
 //! writes 0. So `write 1` and `read 0` contradict each other, and the report names these two. If
 //! `read 0` had begun before `write 1` ended, the order `read 0`, `write 1`, `read 1` would explain
-//! all answers.
+//! all responses.
 //!
-//! The search is Wing & Gong's, as Lowe refined it. It takes an operation that may come first, then
-//! the next one, and goes back when no operation fits. It remembers the states that it tried: the
-//! operations taken and the value. Faults leave many writes with an unknown outcome. Two rules keep
-//! the search small then:
-//! - Such a write is taken only right before a read of its value. Of several with one value the
-//!   earliest is enough, so a state stores only their number.
-//! - A read that fits the current value is taken at once, and never tried elsewhere.
+//! The search is Wing & Gong's algorithm with Lowe's refinements. It linearizes one eligible operation at a
+//! time, backtracks when none fits, and memoizes the visited states. Faults leave many writes with an
+//! unknown outcome, so two rules keep the search small:
+//! - Such a write is linearized only immediately before a read of its value. Among writes of the same value
+//!   the earliest suffices, so a state stores only their count.
+//! - A read that matches the current value is linearized immediately, and never tried elsewhere.
 use std::collections::{BTreeMap, HashSet};
 
 use crate::history::{Action, Call, Outcome};

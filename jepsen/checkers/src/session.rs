@@ -1,13 +1,12 @@
-//! Checks the promises to a client that changes nodes:
+//! Checks the session guarantees for a client that switches nodes:
 //! - read your writes;
 //! - monotonic reads: it never reads an older state than before;
-//! - monotonic writes, writes follow reads: others see its writes in order, and after what it had
-//!   seen.
+//! - monotonic writes and writes follow reads: others see its writes in order, and after what it had read.
 //!
-//! They hold over all logs of a history together. The checker uses only unique texts in append-only
-//! logs. It ignores the positions that a node gives its clients, so a wrong position hides nothing.
-//! Each log must first have one order ([`crate::ordered_log`], which also judges fresh reads). What
-//! a session knows is then one length for each log.
+//! The guarantees span all logs of a history. The checker relies only on unique texts in append-only logs.
+//! It ignores the positions that nodes return, so a wrong position cannot hide a violation. Each log must
+//! first have a total order ([`crate::ordered_log`], which also checks fresh reads). A session's knowledge
+//! is then one prefix length per log.
 use std::collections::{BTreeMap, HashMap};
 
 use crate::history::{Action, Call, Level, Outcome};

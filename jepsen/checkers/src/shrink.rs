@@ -1,8 +1,7 @@
-//! Reduces a contradiction to a few operations that a person can follow.
+//! Shrinks a violation to a few operations that a person can follow.
 //!
-//! Leaving out an operation must never create a contradiction. So only three kinds may go: a read,
-//! a write of a value that no read returns, and a write that was certainly overwritten before any
-//! read.
+//! Removing an operation must never create a violation. Only three kinds may therefore be removed: a read,
+//! a write whose value no read returns, and a write that was certainly overwritten before any read.
 use crate::register::{NEVER, Operation, is_linearizable};
 
 /// After so many tries, the smallest history so far is the result.

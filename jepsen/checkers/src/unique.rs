@@ -1,5 +1,5 @@
-//! Checks names that several clients claim at once. Each name has one winner for good, and only the
-//! winner's password works.
+//! Checks names that several clients register concurrently. Each name has one permanent winner, and only
+//! the winner's password works.
 use std::collections::BTreeMap;
 
 use crate::history::{Action, Call, Grant, Outcome};

@@ -1,12 +1,12 @@
 //! A simulated network between network namespaces. Every packet between members passes one thread,
 //! which can delay, drop, duplicate and reorder it.
 //!
-//! Nothing remains when the process ends: the namespaces are anonymous, and the devices are bound
-//! to its descriptors.
+//! Nothing is left behind when the process exits: the namespaces are anonymous, and the devices are tied to
+//! its file descriptors.
 //!
-//! Read `switch` first: it decides what happens to a packet, without a clock or sockets. `forward`
-//! is the thread that moves packets. `namespace` is a thread that lives in a member's namespace and
-//! starts processes there. `system` has the few calls that need `unsafe`.
+//! Read `switch` first: it decides each packet's fate, without clocks or sockets. `forward` is the thread
+//! that moves packets. `namespace` is the thread that starts processes in a member's namespace. `system`
+//! contains the calls that need `unsafe`.
 mod decision;
 mod forward;
 mod interface;

@@ -1,5 +1,5 @@
-//! The few calls that have no safe wrapper: a network namespace for a thread, requests to network
-//! interfaces, and children that die with this process.
+//! System calls without a safe wrapper: per-thread network namespaces, interface ioctls, and killing
+//! children when this process exits.
 #![allow(
     unsafe_code,
     reason = "unshare, ioctl and pre_exec have no safe face in std or rustix"

@@ -1,5 +1,5 @@
-//! Checks the healed cluster. All nodes must be ready and have applied the same entries. Each
-//! recount must agree, and the bucket must have every video that the state names.
+//! Checks that the healed cluster converges. All nodes must be ready and have applied the same entries,
+//! every recount must match, and the bucket must contain every video that the state refers to.
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Turns the data of a run into evidence with a judgement.
+//! Runs the checkers on the data of a run, and assembles the evidence and the verdict.
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};

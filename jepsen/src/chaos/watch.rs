@@ -1,5 +1,4 @@
-//! Asks every node for its status twice a second, for the report, and notices processes that ended
-//! by themselves.
+//! Polls each node's status twice a second for the report, and detects unexpected process exits.
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

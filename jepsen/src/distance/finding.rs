@@ -1,4 +1,4 @@
-//! What a check has found: a promise, and what was measured.
+//! The result of a check: a guarantee and the corresponding measurement.
 use std::fmt::Write as _;
 use std::time::Duration;
 

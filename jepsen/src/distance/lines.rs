@@ -1,5 +1,5 @@
-//! Bad lines: packets get lost between the zones, and one node comes and goes. Neither is a reason for another
-//! leader, and a node far away keeps up.
+//! Unreliable links: packet loss between zones, and a flapping node. Neither may cause a leader change, and
+//! a distant node must keep up.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Leadership follows the writes: a like gets quicker when most clients are in another zone than the leader.
+//! Leader placement: write latency drops after most clients have moved to a zone other than the leader's.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `GET /edge/nearest`: which node is named to clients of each zone, also after a node died and came back.
+//! `GET /edge/nearest`: which node is recommended in each zone, including after a node fails and returns.
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};

@@ -1,8 +1,8 @@
-//! "Write here, read there": each request goes to another node, while leaders change and a zone is cut off for
-//! a while. No read may miss the write before it.
+//! Read-your-writes across nodes: each request goes to a different node, during leader changes and a zone
+//! partition. No read may miss the preceding write.
 //!
-//! The user of each client follows another user and stops following, in turns. So a read has one right answer.
-//! Half of the clients send their position, the others only their token.
+//! Each client alternately follows and unfollows a user, so each read has one correct result. Half of the
+//! clients send their position, and the others only their token.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

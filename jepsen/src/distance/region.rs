@@ -1,4 +1,4 @@
-//! The cluster under test with its clients: nodes in three zones, a place with clients in each, and users.
+//! The cluster under test: nodes and clients in three zones, and their users.
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! What a client pays that stays at one node, and one that moves. It sends only its token, as existing apps do.
+//! The latency of a client that stays on one node, and of one that switches nodes. Both send only a token,
+//! as existing apps do.
 use std::time::Duration;
 
 use anyhow::{Context, Result};

@@ -1,15 +1,16 @@
-//! "At most so old": each answer says how old it can be (`X-Yin-Staleness-Ms`). A witness checks that.
+//! Bounded staleness: checks the bound that each response reports in `X-Yin-Staleness-Ms`.
 //!
-//! One client writes numbers, and notes when each was acknowledged. Others read the newest number at every node.
-//! An answer that can be 300 ms old has to show what was acknowledged 300 ms before it was asked for:
+//! One client writes increasing numbers and records when each was acknowledged. Others read the latest
+//! number on every node. A response with a bound of 300 ms must include everything acknowledged 300 ms
+//! before the request:
 //!
 //! ```text
 //! written      41      42      43
 //!        ─────▲───────▲───────▲────────────▶ time
-//!                  300 ms before│      │asked: the answer has to show 42 at least
+//!                  300 ms before│      │request: the response must show at least 42
 //! ```
 //!
-//! For some of the time, one zone is cut off. There, the age has to grow.
+//! One zone is partitioned for part of the run. Its reported staleness must grow.
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The map: three zones, and how far they are from each other.
+//! The three zones and the latencies between them.
 use std::time::Duration;
 
 use router::{Link, Member, Network};

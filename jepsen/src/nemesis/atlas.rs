@@ -1,9 +1,8 @@
-//! Records what is being broken now, so that no two faults meet where they would prove nothing.
+//! Tracks the resources affected by active faults, so that faults are not combined in meaningless ways.
 //!
-//! A fault claims what it breaks: nodes by name, [`NETWORK`], [`BUCKET`] or [`LOAD`]. One that
-//! damages synced data also claims [`DATA`], until the cluster has repaired the damage. So at most
-//! one node at a time has lost acknowledged data, and data that a quorum has synced always
-//! survives.
+//! A fault claims what it affects: nodes by name, [`NETWORK`], [`BUCKET`] or [`LOAD`]. A fault that
+//! corrupts synced data also claims [`DATA`] until the cluster has recovered. At most one node at a time
+//! has therefore lost acknowledged data, and data synced by a quorum always survives.
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 

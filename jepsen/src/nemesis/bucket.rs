@@ -1,5 +1,5 @@
-//! An S3 server that is down, hangs, is slow, answers 503 or breaks off. Only uploads and videos
-//! may suffer.
+//! S3 server faults: down, hanging, slow, returning 503, or aborting responses. Only uploads and video
+//! downloads may be affected.
 use std::sync::Arc;
 use std::time::Duration;
 

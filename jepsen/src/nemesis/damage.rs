@@ -1,5 +1,5 @@
-//! Synced data that changes or disappears, on one node at a time, while the others are healthy. So
-//! data that a quorum has synced survives, and the damaged node must notice.
+//! Corrupts or deletes synced data on one node at a time, while the others are healthy. Data synced by a
+//! quorum must survive, and the affected node must detect the corruption.
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! Changes of the membership: nodes join under load, are wiped and join anew, and leadership is
-//! handed over.
+//! Membership changes: nodes join under load, are wiped and rejoin, and leadership is transferred.
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,8 +1,7 @@
-//! Faults: what can be done to a cluster, how the effect is observed, and how it ends.
+//! Faults: how each is injected, how its effect is observed, and how it is healed.
 //!
-//! Installing a [`Nemesis`] (a kind of fault) gives a [`Fault`], which is in effect until it is
-//! healed. The [`atlas`] keeps faults apart that would prove nothing together, and makes sure that
-//! data which a quorum has synced always survives.
+//! Installing a [`Nemesis`] (a kind of fault) returns a [`Fault`], which is active until it is healed. The
+//! [`atlas`] prevents meaningless combinations, and ensures that data synced by a quorum always survives.
 pub(crate) mod atlas;
 mod bucket;
 mod clock;

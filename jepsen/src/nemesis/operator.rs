@@ -1,5 +1,5 @@
-//! Accidents that operators have: machines that move to other addresses, too many open files, a
-//! second cluster on the same bucket. Wiped machines and older copies are in [`super::damage`].
+//! Operational accidents: changed addresses, file descriptor exhaustion, and a second cluster on the same
+//! bucket. Wiped machines and stale copies are in [`super::damage`].
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Power cuts: the disk keeps only what was synced.
+//! Power loss: the disk keeps only synced data.
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! More requests than usual, and a standard error that is never read.
+//! Load spikes, and a standard error pipe that is never read.
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Processes that are killed, stopped for a while, or restarted.
+//! Processes that are killed, paused or restarted.
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How far each node had applied the log, and how far it was behind the furthest one.
+//! Charts of each node's applied index and replication lag.
 use std::collections::BTreeMap;
 
 use super::plot::Plot;

@@ -1,5 +1,4 @@
-//! Joins the events of each fault: when it began and ended, whether it had an effect, and what it
-//! cost.
+//! Combines the events of each fault: its start and end, whether it took effect, and its impact.
 use std::collections::BTreeMap;
 
 use super::outages::{Gap, Recovery, Writes};

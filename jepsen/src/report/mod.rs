@@ -1,8 +1,8 @@
 //! Writes the report of a run: `report.html` for a reader and `verdict.json` for a program.
 //!
-//! It uses nothing but an [`Evidence`], so that an old run can be drawn again. `view` computes the
-//! facts once, with `operations`, `outages` and `faults`. The charts (`plot` and its users) and the
-//! tables only draw them. All foreign text goes through `text::escape`.
+//! The only input is an [`Evidence`], so reports of old runs can be regenerated. `view` computes the data
+//! once, using `operations`, `outages` and `faults`; charts and tables only render it. All untrusted text
+//! goes through `text::escape`.
 mod curves;
 mod faults;
 mod lanes;

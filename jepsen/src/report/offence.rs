@@ -1,9 +1,8 @@
 //! Draws a violation: the few operations that contradict each other, as bars from invocation to
 //! end. Each process has a row, with the faults of that time in the background.
 //!
-//! The order of beginnings and ends matters, but there may be minutes between some of them and
-//! milliseconds between others. So each interval has a width by the logarithm of its length, which
-//! is written below it.
+//! Only the order of events matters, and the intervals between them range from milliseconds to minutes.
+//! Each interval's width is therefore logarithmic in its duration, which is printed below it.
 use std::collections::BTreeMap;
 
 use checkers::history::Outcome;

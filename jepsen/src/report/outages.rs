@@ -1,5 +1,5 @@
-//! Availability: when no write succeeded although clients tried, and how soon one succeeded after a
-//! fault. Also which node led when.
+//! Availability: periods in which no attempted write succeeded, recovery times after faults, and leadership
+//! over time.
 use checkers::history::Outcome;
 
 use super::operations::Operation;

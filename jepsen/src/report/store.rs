@@ -1,5 +1,5 @@
-//! Stores the evidence in `evidence.json` and `nemesis.jsonl`. Each history has a file of its own
-//! (`histories/NAME.jsonl`), which `workload::write` writes.
+//! Stores the evidence in `evidence.json` and `nemesis.jsonl`. `workload::write` writes each history to
+//! `histories/NAME.jsonl`.
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, BufWriter, Write as _};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Prints the run in a few lines for the terminal.
+//! Prints a short summary of the run to the terminal.
 use super::faults::classes;
 use super::tables::gap_length;
 use super::text::{clip, count, duration, number};

@@ -1,5 +1,4 @@
-//! Generates evidence of runs that never happened, shaped like real ones, for the tests of the
-//! report.
+//! Generates realistic synthetic evidence for the report's tests.
 use std::collections::BTreeMap;
 
 use checkers::history::{Action, Event, Kind};

@@ -1,4 +1,4 @@
-//! Tables: the judgement, the faults, the packets of each link, and the nodes' logs.
+//! Tables of verdicts, faults, packets per link, and node logs.
 use std::collections::BTreeMap;
 
 use checkers::verdict::Verdict;

@@ -1,5 +1,4 @@
-//! The page has everything that a reader needs, whatever happened in the run, and foreign text
-//! stays in its element.
+//! The page is complete for every kind of run, and untrusted text is escaped.
 use checkers::history::Kind;
 use checkers::verdict::Verdict;
 

@@ -1,5 +1,4 @@
-//! The judgement in one word and one sentence, with its reasons: never better than the worst single
-//! result.
+//! The overall verdict and its reasons. It is never better than the worst individual result.
 use checkers::history::Kind;
 use checkers::verdict::Verdict;
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
-//! Uploads small videos, some of which break off. Every listed video must have exactly the
-//! published bytes.
+//! Uploads small videos, and aborts some of the uploads. Every listed video must have exactly the published
+//! bytes.
 use std::sync::Arc;
 
 use anyhow::Result;

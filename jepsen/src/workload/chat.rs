@@ -1,6 +1,6 @@
-//! Chat: each conversation has one total order, the same for both sides. No message is lost,
-//! duplicated or reordered. Clients read everything, or poll like the app for messages after the
-//! last one they have. Of a long conversation they read the latest and the first messages.
+//! Chat: both users see the same total order, and no message is lost, duplicated or reordered. Clients read
+//! everything, or poll with a cursor like the app. For a long conversation they read the first and the
+//! latest messages.
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A client does one operation at a time, and records each one.
+//! A client performs one operation at a time, and records each one.
 use std::pin::Pin;
 
 use checkers::history::{Action, Kind};

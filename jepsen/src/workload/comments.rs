@@ -1,5 +1,5 @@
-//! Comments under a video. None that was acknowledged is lost or duplicated, and none that was
-//! deleted comes back. The count matches the list, and so do the pages together.
+//! Comments on a video: no acknowledged comment is lost or duplicated, and no deleted one reappears. The
+//! count and the paginated list must match the full list.
 use std::sync::{Arc, Mutex};
 
 use anyhow::Result;

@@ -1,8 +1,7 @@
-//! The pace is an open loop, so a slow cluster gets no less load.
+//! An open-loop load generator, so that a slow cluster does not reduce the offered load.
 //!
-//! Turns are given at the requested rate, to each workload by its weight. They wait for a free
-//! client, but never more of them than there are clients. Further turns are dropped, and not made
-//! up for later.
+//! Operations are scheduled at the requested rate and assigned to workloads by weight. At most one per
+//! client may be queued. Further operations are dropped, not deferred.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

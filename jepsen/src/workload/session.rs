@@ -1,6 +1,6 @@
-//! Clients change nodes. They carry their position (`X-Yin-Session`), or send only their token, as
-//! existing apps do. They read their own writes and never an older state. With `linearizable` a read
-//! must be fresh. With `local` it may show any state that once existed.
+//! Clients switch nodes, and send either their position (`X-Yin-Session`) or only their token, as existing
+//! apps do. They must get read-your-writes and monotonic reads. A `linearizable` read must be fresh; a
+//! `local` read may return any earlier state.
 //!
 //! The logs are the comments under three videos. They are never deleted, and the newest comes
 //! first.

@@ -1,5 +1,5 @@
-//! Several clients claim a name at the same moment at several nodes. One wins, also after timeouts
-//! and retries. Then only the winner's password works.
+//! Several clients register the same name concurrently on different nodes. Exactly one wins, even with
+//! timeouts and retries, and only the winner's password works.
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! Finds out what this machine allows, without side effects.
+//! Detects this machine's capabilities, without side effects.
 use router::Network;
 
 use super::{mounts, tool};

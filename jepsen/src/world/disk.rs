@@ -1,4 +1,4 @@
-//! A real ext4 file system in an image file. It can lose power, fill up, and be damaged.
+//! A real ext4 file system in an image file, which can lose power, fill up and be corrupted.
 use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};

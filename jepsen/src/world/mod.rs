@@ -1,9 +1,9 @@
 //! The cluster under test: an S3 server and N real nodes. Each has an address, a disk and a clock
 //! that can be made to fail.
 //!
-//! [`Ground`] has what must exist before any thread runs (namespaces), [`World`] the running
-//! cluster. Without root, both consist of plain processes and directories, and the faults that need
-//! more report that.
+//! [`Ground`] holds the namespaces, which must exist before any thread starts. [`World`] is the running
+//! cluster. Without root, both use plain processes and directories, and faults that need root report that
+//! they are unavailable.
 pub(crate) mod abilities;
 pub(crate) mod admin;
 pub(crate) mod config;

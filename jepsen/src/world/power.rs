@@ -1,4 +1,4 @@
-//! Cuts an ext4 file system off its disk. No library in use has a wrapper for this.
+//! Shuts down an ext4 file system without flushing it. None of our dependencies wraps this ioctl.
 use std::fs::File;
 use std::io;
 use std::path::Path;

@@ -1,7 +1,6 @@
-//! A TCP proxy in front of the bucket. It can be down, hang, be slow, answer 503, or break off.
+//! A TCP proxy in front of the bucket. It can be down, hang, be slow, return 503, or abort responses.
 //!
-//! Each change of the mood closes all connections, so that no kept-alive connection continues with
-//! the old mood.
+//! Each mode change closes all connections, so that no keep-alive connection continues in the old mode.
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

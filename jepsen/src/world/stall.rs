@@ -1,5 +1,4 @@
-//! Measures how long this machine makes a thread wait for a processor. An election for lack of
-//! processor time is no broken promise.
+//! Measures this machine's scheduling delay. An election caused by CPU starvation is not a violation.
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Limits a process to a part of a processor, by a control group of version 2 or 1.
+//! Limits a process to a fraction of a CPU, using cgroup v2 or v1.
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,8 @@
-//! Compares this build with an older one: the processor time that the nodes need for a request.
+//! Compares the nodes' CPU time per request between this build and an older one.
 //!
-//! Two clusters run at the same time and get the same requests in turn. The nodes of the new build do everything by
-//! which operators can watch them: they send traces, open the ports for metrics and profiles, find out where clients
-//! are, and their metrics are read every second.
+//! Two clusters run concurrently and receive the same requests alternately. The new build has all
+//! observability features enabled: tracing, the metrics and profiling ports, client geolocation, and a
+//! metrics scrape every second.
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

@@ -1,9 +1,8 @@
-//! Lets a node join the filled cluster on an empty directory. Measures how fast it gets the
-//! snapshot, and how much the clients of the other nodes are slowed down.
+//! Joins an empty node to the loaded cluster. Measures the snapshot transfer rate and its effect on client
+//! latency.
 //!
-//! Reads and likes arrive all the time at a fixed, moderate rate. The same load goes on while quinn
-//! alone moves as many bytes as the snapshot had. So both sides of the ratio share the processors
-//! with the same load.
+//! Reads and likes arrive at a fixed, moderate rate. The baseline transfers the same number of bytes with
+//! plain quinn under the same load, so both sides of the ratio compete equally for CPU time.
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};

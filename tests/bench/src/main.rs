@@ -1,12 +1,10 @@
-//! `make bench`: measures the built binary, and what this machine allows at best.
+//! `make bench`: measures the built binary and the baselines on this machine.
 //!
-//! The bench uses yin like any client. It knows the built binary, its command line and its HTTP
-//! API. Of the workspace it uses `load`, which knows no more. Another program (`fill`, package
-//! micro) writes states directly.
+//! The benchmark uses only the binary's command line and HTTP API, as does `load`. A separate program,
+//! `fill` in the package `micro`, writes states directly.
 //!
-//! Read [`cluster`] for the started processes, [`yardstick`] for the systems to compare with,
-//! [`case`] for the measured operations, [`rounds`] for the order, [`depth`] for much data, and
-//! [`goals`] for the targets.
+//! See [`cluster`] for the processes, [`yardstick`] for the baselines, [`case`] for the measured
+//! operations, [`rounds`] for their order, [`depth`] for large data sets, and [`goals`] for the targets.
 mod case;
 mod cgroup;
 mod cluster;

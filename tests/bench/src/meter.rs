@@ -1,4 +1,4 @@
-//! Reads the resources that servers have used, as the kernel counts them.
+//! Reads the servers' resource usage from the kernel.
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Server processes of the bench, and the folder for their logs.
 //!
-//! They are awaited without a runtime: its threads would share the processors with what is measured.
+//! They are awaited without an async runtime, whose threads would compete with the measured processes.
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;

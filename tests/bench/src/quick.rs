@@ -1,7 +1,6 @@
-//! Makes loading quick, with an S3 server that does not sync and with covers that are decoded once.
+//! Speeds up loading with an S3 server that does not sync, and by decoding the cover only once.
 //!
-//! Neither is measured. Both leave the same data as the built binary alone: the same files, which
-//! its own S3 server uses afterwards, and the same covers.
+//! Loading is not measured. It produces the same files and covers as the unmodified binary.
 use std::fmt::Write as _;
 use std::io;
 use std::net::SocketAddr;

@@ -1,5 +1,4 @@
-//! Measures all cases in turn, several times, so that a disturbance of the machine affects all
-//! cases alike.
+//! Measures all cases in interleaved rounds, so that noise on the machine affects them equally.
 use std::path::Path;
 use std::time::Instant;
 

@@ -1,8 +1,7 @@
-//! Measures clusters of other sizes: whether reads grow with the number of nodes, and what more
-//! nodes cost the writes.
+//! Measures how read throughput and the cost of writes scale with the number of nodes.
 //!
-//! Each node is limited to a part of a processor, so that one machine can stand for several. For
-//! writes, all nodes after the third are learners.
+//! Each node is limited to a fraction of a CPU, so that one machine can represent several. For writes, all
+//! nodes after the third are learners.
 use std::path::Path;
 
 use anyhow::{Context, Result};

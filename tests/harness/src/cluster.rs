@@ -1,7 +1,7 @@
 //! An S3 server and nodes as processes of the built binary.
 //!
-//! This module starts them and asks for their state. Their number and the waiting belong to the
-//! caller: the black-box tests wait with a runtime, the bench without one.
+//! This module starts them and queries their status. The caller does the waiting: the black-box tests use
+//! an async runtime, and the benchmark does not.
 use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

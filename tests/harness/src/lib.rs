@@ -1,7 +1,7 @@
-//! What all programs share that start the built binary and judge it from outside: the black-box
-//! tests, the bench, `jepsen` and the demo.
+//! Shared code for the programs that run the built binary: the black-box tests, the benchmark, `jepsen` and
+//! the demo.
 //!
-//! The package knows the binary's command line and HTTP interfaces, and no crate of the product.
+//! It uses only the binary's command line and HTTP interfaces, and depends on no product crate.
 pub mod client;
 pub mod clock;
 pub mod cluster;

@@ -1,4 +1,4 @@
-//! Small C libraries that change what a process gets from its system.
+//! Small C libraries that are preloaded to intercept a process's libc calls.
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

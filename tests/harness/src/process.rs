@@ -1,4 +1,4 @@
-//! Starts processes that print to a log, and ends only those.
+//! Starts processes with their output redirected to a log, and stops only those.
 use std::borrow::Cow;
 use std::fs::{File, OpenOptions};
 use std::net::SocketAddr;

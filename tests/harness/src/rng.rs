@@ -1,7 +1,6 @@
 //! Random numbers for tests and measurements: the same seed gives the same run on every machine.
 //!
-//! Seeds are kept in tests, track records and reports. So a method must go on to draw the same
-//! numbers in the same order.
+//! Seeds are recorded in tests, track records and reports, so each method's sequence must never change.
 use std::hash::{DefaultHasher, Hasher};
 
 /// A generator of pseudo-random numbers: SplitMix64 (Steele, Lea and Flood, 2014).

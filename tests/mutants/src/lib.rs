@@ -1,4 +1,4 @@
-//! The switch for mutants: bugs that are put in on purpose, to prove that the tests find them.
+//! The switch for mutants: bugs injected deliberately, to show that the tests detect them.
 //!
 //! Each mutant is a patch in this package's folder. `make mutants` applies all of them to a copy of the
 //! repository. There, each bug is behind a call of [`is`], and the environment variable `YIN_MUTANT`

@@ -1,7 +1,7 @@
 //! Prints what requests cost in one node without the network: see [`ratchet`].
 //!
-//! The processor time is that of the thread that answers. `compare.sh` counts instructions and allocations,
-//! and compares them with an older commit.
+//! CPU time is that of the thread that serves the request. `compare.sh` compares instruction and allocation
+//! counts with an older commit.
 use clap::Parser;
 use ratchet::{Kind, Scale, Served, observe};
 

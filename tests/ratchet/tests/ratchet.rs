@@ -1,8 +1,8 @@
 //! Hot paths must not allocate more than before. Times vary on a shared machine; allocation counts
 //! do not.
 //!
-//! `allowed.txt` holds the measured allocations per request. The test fails if a count is more than
-//! a twentieth (5 %) higher. `YIN_RATCHET=set` writes the current counts to the file.
+//! `allowed.txt` holds the measured allocations per request. The test fails if a count is more than 5%
+//! higher. `YIN_RATCHET=set` writes the current counts to the file.
 #![allow(
     clippy::unwrap_used,
     reason = "a test fails by panicking; the lint's own exception covers test functions only"

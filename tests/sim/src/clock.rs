@@ -1,8 +1,7 @@
-//! The simulated time: one number that only the driver moves. The wall clocks of all nodes are
-//! computed from it.
+//! Simulated time: a counter that only the driver advances. All nodes' wall clocks derive from it.
 //!
-//! It is static, because the clock of the process uses it too (`src/bin/sim`). So a process can do
-//! one run only.
+//! It is static, because the process's clock uses it too (`src/bin/sim`). A process can therefore perform
+//! only one run.
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! The simulated network between nodes. Messages arrive late, in another order, after their
 //! sender's death, or never.
 //!
-//! It keeps the guarantees of QUIC: no message is doubled or damaged; log requests, and
-//! the parts of a transfer, keep their order; a dead node has no open connections. Packets arrive
-//! only when the driver says so, between the turns of the nodes.
+//! It keeps QUIC's guarantees: no message is duplicated or corrupted, log requests and the parts of a
+//! transfer stay in order, and a dead node has no open connections. The driver delivers packets only
+//! between node steps.
 mod link;
 mod plug;
 

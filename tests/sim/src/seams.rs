@@ -1,4 +1,5 @@
-//! Implements `api::seam`: random bytes come from the seed, and blocking work runs at once.
+//! Implements the API's injectable dependencies: random bytes come from the seed, and blocking work runs
+//! inline.
 use std::sync::{Mutex, PoisonError};
 
 use api::seam::{BlockingExecutor, Random};

@@ -1,5 +1,5 @@
-//! Draws the properties of a run from its seed: number of nodes, timing, quality of network and
-//! disks, and how often faults come. Limits are small, so that rare code paths run often.
+//! Derives a run's parameters from its seed: node count, timing, network and disk behaviour, and fault
+//! frequency. Limits are small, so that rare code paths run often.
 use harness::rng::Rng;
 use model::id::NodeId;
 use model::level::LATEST;

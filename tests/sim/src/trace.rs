@@ -1,5 +1,5 @@
-//! The trace of a run, one line an event: always hashed, so that two runs can be compared, and
-//! written to a file on request.
+//! The trace of a run, one line per event. It is always hashed, so that runs can be compared, and
+//! optionally written to a file.
 use std::collections::VecDeque;
 use std::fmt;
 use std::fs::File;

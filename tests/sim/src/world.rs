@@ -1,5 +1,5 @@
-//! Drives a run: moves the time forward, lets every node run, causes the faults that the seed
-//! chose, and checks the invariants.
+//! Drives a run: advances time, steps every node, injects the faults that the seed chose, and checks the
+//! invariants.
 mod judge;
 mod machines;
 mod strike;

@@ -1,7 +1,7 @@
 //! Tests the real storage engines on a real directory: see [`tests::disk_runs`].
 //!
-//! Exit codes: 0 no law broke; 1 a law broke (the output names the seed); 2 too little happened to
-//! prove anything; 3 the harness failed.
+//! Exit codes: 0 no violation; 1 a violation (the output names the seed); 2 insufficient coverage; 3 the
+//! harness failed.
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;

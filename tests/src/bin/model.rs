@@ -1,7 +1,6 @@
 //! Tests the state machine alone with thousands of seeds a minute: see [`tests::model_runs`].
 //!
-//! Exit codes: 0 no law broke; 1 a law broke (the output names the seed); 2 too little happened to
-//! prove anything.
+//! Exit codes: 0 no violation; 1 a violation (the output names the seed); 2 insufficient coverage.
 use std::process::ExitCode;
 use std::time::Instant;
 

@@ -1,5 +1,5 @@
-//! Flips one bit in a file of an open state. Afterwards every read is right, or it fails. A state
-//! with a failed read reports the damage, and refuses to open again.
+//! Flips one bit in a file of an open state. Every later read must be correct or fail. After a failed read,
+//! the state must report corruption and fail to reopen.
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

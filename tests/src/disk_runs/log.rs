@@ -1,5 +1,5 @@
-//! Kills a log and then damages its files. When opened, the log must hold everything that was
-//! acknowledged, or report the damage.
+//! Kills a log and corrupts its files. When reopened, the log must contain every acknowledged entry or
+//! report corruption.
 use std::collections::BTreeMap;
 use std::fs;
 use std::future::Future;

@@ -1,9 +1,9 @@
-//! Tests the real storage engines, the segment log and RocksDB, on a real directory. The seed says
-//! what is cut, changed and killed.
+//! Tests the real storage engines, the segment log and RocksDB, on a real directory. The seed determines
+//! what is truncated, corrupted and killed.
 //!
-//! The simulator keeps both in memory, so these tests look for bugs of the engines. [`log`] damages
-//! the log's files, [`flip`] those of an open state; [`state`] kills a process that commits,
-//! [`install`] one that installs snapshots.
+//! The simulator replaces both engines, so these tests cover them. [`log`] corrupts the log's files, and
+//! [`flip`] those of an open state. [`state`] kills a process during commits, and [`install`] during
+//! snapshot installation.
 mod flip;
 pub mod install;
 mod log;

@@ -1,4 +1,4 @@
-//! Damages valid input, as a broken client, a bad line or an attacker would.
+//! Mutates valid input, as a buggy client, a faulty link or an attacker would.
 use harness::rng::Rng;
 
 /// The most changes in one input. Most of it stays valid, so that it gets deep into the reader.

@@ -1,16 +1,15 @@
-//! What a faulty member sends to the cluster port: frames that break the rules, and requests that
-//! every node must refuse.
+//! What a faulty member sends to the cluster port: malformed frames, and requests that every node must
+//! reject.
 //!
-//! Nodes trust a member's commands and its Raft messages. If it says that it leads in a later term,
-//! the leader steps down. If it proposes to retire a node, that node is retired. Such a message
-//! proves nothing about robustness, and randomly changed bytes may form one. So these tests send
-//! nothing that a node could rightly obey:
-//! - Votes and messages of leaders carry the name of another node. A node must read them whole and
-//!   then refuse them. Only the part after the name is changed.
-//! - Commands, membership changes and joins begin with a version or a kind that does not exist.
-//!   Requests for a certificate have random bytes as their key.
-//! - Gossip names another sender, or does not follow the protocol.
-//! - Questions that change nothing are changed anywhere.
+//! Nodes trust a member's commands and Raft messages: it can depose the leader or retire a node. Random
+//! mutations could form such a message, which would prove nothing about robustness. These tests therefore
+//! send nothing that a node could legitimately obey:
+//! - Votes and leader messages claim to be from another node. A node must parse and then reject them. Only
+//!   the part after the sender is mutated.
+//! - Commands, membership changes and joins begin with a nonexistent version or kind. Certificate requests
+//!   have random bytes as their key.
+//! - Gossip names another sender, or violates the protocol.
+//! - Read-only requests are mutated anywhere.
 use harness::rng::Rng;
 use quinn::Connection;
 

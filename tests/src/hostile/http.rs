@@ -1,4 +1,4 @@
-//! Sends raw bytes to a node's HTTP port and checks the answer.
+//! Sends raw bytes to a node's HTTP port and checks the response.
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;

@@ -1,11 +1,11 @@
-//! Sends changed input to a running cluster, over every way into a node.
+//! Fuzzes every input of a running cluster.
 //!
-//! [`requests`] go to the HTTP port, and [`videos`] are uploaded there. The cluster port gets what
-//! [`strangers`] send, and the [`frames`] of a member that breaks the rules. [`bend`] damages the
-//! input, [`watch`] checks the nodes meanwhile, and [`record`] keeps the last inputs.
+//! [`requests`] and [`videos`] go to the HTTP port. The cluster port receives traffic from [`strangers`],
+//! and the [`frames`] of a faulty member. [`bend`] mutates the input, [`watch`] monitors the nodes, and
+//! [`record`] keeps the latest inputs.
 //!
-//! One seed drives all senders. Each has its own random generator, so that it sends the same
-//! whatever the others do. Only tokens and ids differ between runs.
+//! One seed drives all senders. Each has its own random generator, so its output is independent of the
+//! others. Only tokens and ids differ between runs.
 pub mod bend;
 pub mod frames;
 pub mod http;

@@ -1,4 +1,4 @@
-//! Speaks to the cluster port directly: without a certificate, or as a node that has joined.
+//! Connects to the cluster port directly, without a certificate or as a member.
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! Makes damaged videos for uploads: the sample clips with changed boxes, sizes, tables and
-//! pictures.
+//! Generates corrupt videos by mutating the boxes, sizes, tables and frames of the sample clips.
 use std::path::{Path, PathBuf};
 
 use harness::rng::Rng;

@@ -1,7 +1,7 @@
-//! Each alert fires on a live cluster when its cause is there, and goes out again.
+//! Each alert fires on a live cluster when its cause is present, and resolves afterwards.
 //!
-//! Prometheus evaluates the alerts of `deploy/monitoring` in fast motion. What their times are for is tested by
-//! `alerts-test.yaml`.
+//! Prometheus evaluates the alerts of `deploy/monitoring` with shortened durations. `alerts-test.yaml`
+//! tests the real durations.
 mod machine;
 mod nodes;
 mod requests;

@@ -1,4 +1,4 @@
-//! The web app in a browser, as people use it: the scripts in `tests/app` play it.
+//! End-to-end tests of the web app in a browser, driven by the scripts in `tests/app`.
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;

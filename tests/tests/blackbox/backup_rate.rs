@@ -1,7 +1,7 @@
 //! A million records are backed up while clients write. The backup hardly slows them down, and a new cluster has
 //! every record.
 //!
-//! Only with `YIN_LONG=1`. Writes are counted in turns: during a backup, and without one.
+//! Only with `YIN_LONG=1`. Write throughput is measured alternately with and without a backup.
 use std::cell::Cell;
 use std::fmt::Write as _;
 use std::fs;

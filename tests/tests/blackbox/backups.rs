@@ -1,4 +1,4 @@
-//! Backups of a running cluster, and the new clusters that begin with them.
+//! Backups of a running cluster, and clusters restored from them.
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,5 +1,4 @@
-//! The circuit breakers: in front of the bucket, while it hangs, is slow, and comes back; and in front of the
-//! leader, when it is gone.
+//! The circuit breakers for a bucket that hangs, is slow and recovers, and for a missing leader.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! What common clients and players need of a node, beside the answers: patience, links that lead back, and a log
-//! that they do not fill.
+//! What common clients and players need besides correct responses: tolerant timeouts, usable URLs, and no
+//! log flooding.
 use std::time::{Duration, Instant};
 
 use harness::client::{Login, Outcome, answered, clip};

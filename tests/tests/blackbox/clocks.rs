@@ -1,5 +1,5 @@
-//! Wrong clocks, as operators of similar systems reported them. No write may be refused, and the
-//! node must say which clock is wrong.
+//! Wrong clocks, as reported by operators of similar systems. No write may be rejected, and the node must
+//! report which clock is wrong.
 use std::time::{Duration, Instant};
 
 use harness::client::{Login, Outcome, answered, clip, login_of};

@@ -1,4 +1,4 @@
-//! Traces in the real OpenTelemetry Collector. And what requests and memory of a node cost whose collector is dead
+//! Traces in the real OpenTelemetry Collector, and the latency and memory of a node whose collector is down
 //! or hangs.
 use std::path::{Path, PathBuf};
 use std::process::Command;

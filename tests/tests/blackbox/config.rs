@@ -1,4 +1,4 @@
-//! `yin config` changes a setting on all nodes at once, and a node that was away has it when it is back.
+//! `yin config` changes a setting on all nodes, including one that was offline at the time.
 use std::time::{Duration, Instant};
 
 use harness::client::{Login, Outcome, answered, clip};

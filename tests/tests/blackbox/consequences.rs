@@ -1,4 +1,4 @@
-//! Commands about nodes check first that they reach their purpose and do no harm.
+//! Commands that act on nodes first check that they will be effective and safe.
 use harness::cluster::Node;
 use harness::process::{path, words};
 use harness::wait::PATIENCE;

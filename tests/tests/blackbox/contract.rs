@@ -1,5 +1,5 @@
-//! Runs the whole client contract on three nodes. Each request goes to another node, and every
-//! write must be visible there at once.
+//! Runs the whole client contract on three nodes. Each request goes to a different node, and every write
+//! must be visible there immediately.
 use harness::client::{Client, Login, answered, clip};
 use serde_json::Value;
 use tests::cluster::Cluster;

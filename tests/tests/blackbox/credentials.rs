@@ -1,4 +1,4 @@
-//! Certificates and join tokens: which ones are refused, and which ones still work.
+//! Certificates and join tokens: which are rejected, and which remain valid.
 use std::sync::Arc;
 
 use base64::Engine as _;

@@ -1,6 +1,6 @@
-//! Measures what crowds of hostile or slow clients cost the others, side by side with a node without them.
+//! Measures how many hostile or slow clients affect other clients, compared with an undisturbed node.
 //!
-//! Only with `YIN_RELEASE`, on two processors without other work: the node has one, the clients have the other.
+//! Only with `YIN_RELEASE`, on two idle CPUs: one for the node and one for the clients.
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

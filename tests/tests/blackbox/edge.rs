@@ -1,4 +1,4 @@
-//! Every node tells clients which nodes are nearest, and stops naming one that died.
+//! Every node reports the nearest nodes to clients, and stops recommending a failed node.
 use std::time::Duration;
 
 use harness::client::{Client, answered};

@@ -1,5 +1,5 @@
-//! `kill -9` under load: no acknowledged write is lost or doubled, writes resume, and the killed
-//! node catches up.
+//! `kill -9` under load: no acknowledged write is lost or duplicated, writes resume, and the killed node
+//! catches up.
 use std::time::{Duration, Instant};
 
 use harness::wait::{self, PATIENCE};

@@ -1,5 +1,5 @@
-//! Flips one bit in a file of a running node's state. The node must not answer from that data. It
-//! comes back as a learner with data from the others, and no client gets a wrong answer.
+//! Flips one bit in a running node's state. The node must not serve the corrupt data. It rejoins as a
+//! learner, and no client gets a wrong response.
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

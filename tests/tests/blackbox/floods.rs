@@ -1,4 +1,4 @@
-//! A flood of one kind of work leaves the other routes answering: each kind has places of its own.
+//! A flood of one request class does not block other routes: each class has its own concurrency limit.
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};

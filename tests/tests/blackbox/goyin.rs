@@ -1,5 +1,5 @@
-//! `yin import goyin`: data as GoYin leaves it, with all that is wrong in it, is imported twice and shown by the
-//! API.
+//! `yin import goyin`: realistic GoYin data, including its inconsistencies, is imported twice and read
+//! through the API.
 //!
 //! The short test reads dumps. With `YIN_LONG=1`, the long one reads a MariaDB and a Redis with 200,000 relations.
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,5 @@
-//! Bad input and a failing bucket: a clear error, nothing left behind, and the rest works.
+//! Bad input and a failing bucket produce a clear error, leave nothing behind, and do not affect other
+//! requests.
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! A client whose node dies sends its writes to another node, with the same `Idempotency-Key`. Each
-//! of them happens once.
+//! After a node fails, its client retries on another node with the same `Idempotency-Key`. Each write takes
+//! effect once.
 use harness::client::{Client, Login, answered, clip, upload};
 use harness::wait::{self, PATIENCE};
 use model::level::LATEST;

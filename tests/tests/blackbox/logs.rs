@@ -1,5 +1,5 @@
-//! What the log says, and how: each line is a JSON object, errors are errors, and the journal gets priorities.
-//! Operators read the logs of all nodes at any node.
+//! Log content and format: JSON lines, correct levels, and journal priorities. Any node can return the logs
+//! of all nodes.
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;

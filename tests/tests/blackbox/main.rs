@@ -1,4 +1,4 @@
-//! The built binary from outside: several nodes, real faults, the public API.
+//! Black-box tests of the built binary: several nodes, real faults, the public API.
 mod admin;
 mod alerts;
 mod app;

@@ -1,5 +1,5 @@
-//! Sends changed requests, frames and videos, new ones in each run. No node may panic, grow or end
-//! with different data, and normal clients must be served.
+//! Fuzzes requests, frames and videos. No node may panic, leak memory or diverge, and normal clients must
+//! still be served.
 //!
 //! `YIN_HOSTILE_SECONDS` sets the duration. The default is 5 s, or an hour with `YIN_LONG=1`.
 //! `YIN_SEED` repeats what a run sent.

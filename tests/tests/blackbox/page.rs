@@ -1,5 +1,5 @@
-//! The page for operators: what it tells of all nodes, what it shows in a browser while a node dies, and what it
-//! costs a node.
+//! The operator status page: its data for all nodes, its behaviour in a browser while a node fails, and its
+//! CPU cost.
 use std::path::PathBuf;
 use std::time::Duration;
 

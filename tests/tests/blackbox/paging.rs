@@ -1,5 +1,4 @@
-//! Clients that read lists page by page, also when an element is gone meanwhile, or when they keep times in
-//! seconds.
+//! Pagination, including with concurrently removed elements and with cursors in seconds.
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,4 @@
-//! Stored videos play at once, near and far, in whatever form they were uploaded.
+//! Stored videos start playing immediately, at low and high latency, whatever their upload format.
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Profiles of a live node: they name its functions, need their own token, and are made one at a time.
+//! Profiles of a live node: they contain function names, need their own token, and run one at a time.
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! Uploads: many at once, with a client that pages meanwhile, and large ones with little memory.
+//! Uploads: concurrent ones while a client paginates, and large ones with bounded memory.
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a node tells those that send clients to it: balancers, health checks and scripts.
+//! What a node reports to load balancers, health checks and scripts.
 use harness::client::{Outcome, clip};
 use harness::cluster::Node;
 use harness::process::{path, words};

@@ -1,5 +1,5 @@
-//! Clients that send only their token: a client that stays causes no request to another node, and one that
-//! moves reads its own writes.
+//! Clients that send only their token: staying on one node causes no inter-node requests, and switching
+//! nodes preserves read-your-writes.
 use harness::client::{Login, answered};
 use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};

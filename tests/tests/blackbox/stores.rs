@@ -1,4 +1,4 @@
-//! Stores that answer otherwise than AWS, blobs that were damaged there, and keys that a machine gets from AWS.
+//! S3 servers that behave differently from AWS, corrupt blobs, and credentials provided by AWS.
 //!
 //! `tests/stores` does more of this with real servers of other projects.
 use std::net::SocketAddr;

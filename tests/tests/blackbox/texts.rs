@@ -1,4 +1,4 @@
-//! Names, passwords, comments and messages: what is taken, and how it is stored.
+//! Names, passwords, comments and messages: what is accepted, and how it is stored.
 use harness::client::{Client, answered, clip};
 use serde_json::Value;
 use tests::cluster::Cluster;

@@ -1,4 +1,5 @@
-//! Traces over three nodes, as a collector gets them and as `yin trace` shows them. And a collector that hangs.
+//! Traces across three nodes, as a collector receives them and as `yin trace` shows them, including with a
+//! hanging collector.
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};

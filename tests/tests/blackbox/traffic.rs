@@ -1,4 +1,4 @@
-//! `yin traffic` counts each feed once, at the place of its client, also when a node restarts.
+//! `yin traffic` counts each feed request once, at its client's location, even across a node restart.
 use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
 use reqwest::Method;

@@ -1,4 +1,4 @@
-//! A node needs no more memory if nothing reads its metrics.
+//! A node's memory does not grow if its metrics are never scraped.
 use std::time::Duration;
 
 use harness::cluster::{Node, command};

@@ -1,4 +1,4 @@
-//! Checks that `yin verify` finds a counter that was damaged on purpose.
+//! Checks that `yin verify` detects a deliberately corrupted counter.
 use std::path::Path;
 
 use base64::Engine as _;

@@ -1,4 +1,4 @@
-//! Damages histories in ways that no correct store could. Each must be found.
+//! Corrupts histories in ways that no correct store could produce. Each corruption must be detected.
 use std::collections::BTreeMap;
 
 use checkers::history::{ABSENT, Action, Call, Event, Grant, Kind, Level, Outcome, calls};

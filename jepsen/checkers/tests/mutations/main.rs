@@ -1,9 +1,9 @@
-//! Shows that the checkers find what is wrong, and nothing else:
+//! Shows that the checkers have no false positives or false negatives:
 //! - thousands of correct histories from a model store pass;
-//! - every damage that makes a history impossible is found;
-//! - for small histories the verdict is that of brute force.
+//! - every mutation that makes a history impossible is detected;
+//! - for small histories, the verdict matches brute force.
 //!
-//! Read [`store`] first (it makes the histories), then [`damage`].
+//! Read [`store`] first, which generates the histories, then [`damage`].
 #![allow(clippy::unwrap_used, reason = "in a test it is the assertion")]
 
 mod clean;

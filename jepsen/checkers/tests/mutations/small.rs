@@ -1,4 +1,4 @@
-//! Compares the checkers with brute force, on small damaged histories.
+//! Compares the checkers with brute force on small corrupted histories.
 use std::collections::BTreeSet;
 
 use checkers::history::{Action, Call, Event, Kind, Outcome, calls};

@@ -1,4 +1,4 @@
-//! Long histories must be judged quickly, for example those of an hour.
+//! Long histories, such as those of an hour-long run, must be checked quickly.
 use std::time::{Duration, Instant};
 
 use checkers::history::{Action, Event, Kind};

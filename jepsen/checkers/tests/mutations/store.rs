@@ -1,6 +1,6 @@
-//! A store in memory, with overlapping operations of several clients. Each operation takes effect
-//! at one moment between its beginning and its end. Some fail and never take effect. Some get no
-//! answer, whether they took effect or not. Some take effect long after their client gave up.
+//! An in-memory store with concurrent clients. Each operation takes effect at one instant between its
+//! invocation and completion. Some fail and have no effect. Some get no response, whether or not they took
+//! effect, and some take effect long after their client timed out.
 use checkers::history::{Action, Event, Kind};
 use harness::rng::Rng;
 

@@ -1,5 +1,5 @@
-//! One test per fault. Its effect has the expected size, and its count agrees with what the sockets
-//! saw. Before it and after healing, every packet arrives.
+//! One test per fault: the effect has the expected magnitude, and the counters agree with what the sockets
+//! observed. Before the fault and after healing, every packet arrives.
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::{Duration, Instant};

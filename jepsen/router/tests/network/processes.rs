@@ -1,4 +1,4 @@
-//! Processes live in their member's namespace, and die with the network and with the harness.
+//! Processes run in their member's namespace, and are killed when the network or the harness ends.
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, Stdio};

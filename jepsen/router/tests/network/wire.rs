@@ -1,5 +1,4 @@
-//! Measures the network itself. TCP runs over it fast enough that it never limits a test.
-//! `--nocapture` shows the figures.
+//! Checks that the network's TCP throughput never limits a test. `--nocapture` prints the measurements.
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};

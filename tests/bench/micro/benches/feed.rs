@@ -1,4 +1,4 @@
-//! The newest page of the feed: assembled from the state, and as a whole answer of the router.
+//! The first feed page: as a query on the state, and as a complete HTTP response.
 use std::sync::Once;
 
 use divan::Bencher;

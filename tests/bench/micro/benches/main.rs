@@ -1,7 +1,7 @@
 //! Micro-benchmarks: `make bench-micro`. The machine is shared, so compare times of the same run
 //! only.
 //!
-//! `cargo test` runs each benchmark once, without figures.
+//! `cargo test` runs each benchmark once, without measuring.
 mod apply;
 mod feed;
 mod keys;

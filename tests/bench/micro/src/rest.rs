@@ -1,4 +1,4 @@
-//! Reads the processor time of this process and waits until it uses none.
+//! Reads this process's CPU time, and waits until the process is idle.
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};

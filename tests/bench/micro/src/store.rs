@@ -1,5 +1,5 @@
-//! A state that takes commands like the replicated state machine: each round is applied to the last
-//! committed view and committed at once.
+//! A state that applies commands like the replicated state machine: each round is applied to the last
+//! committed view and committed immediately.
 use std::path::Path;
 
 use anyhow::{Result, ensure};

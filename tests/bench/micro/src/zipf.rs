@@ -1,4 +1,4 @@
-//! Random numbers of which small ones are frequent, as users and videos of a real service.
+//! Zipf-distributed random numbers, which model the popularity of users and videos.
 use harness::rng::Rng;
 
 /// Returns a number below `end` (not 0) with about the distribution of Zipf's law with exponent 1.

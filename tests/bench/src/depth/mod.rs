@@ -1,8 +1,7 @@
 //! Measures the cost of requests and the time of a restart with ten million stored objects.
 //!
-//! It runs two nodes of the built binary, each alone in its cluster, one with few objects and one
-//! with many. Both run at the same time and are measured in turn, so that a ratio compares
-//! neighbours in time.
+//! It runs two single-node clusters, one with few objects and one with many. They are measured alternately,
+//! so that each ratio compares measurements close in time.
 mod side;
 
 use std::path::Path;

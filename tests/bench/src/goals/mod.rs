@@ -1,10 +1,9 @@
-//! Judges the goals. Each goal is a ratio within one run, with a bound that was set before anything
-//! was measured.
+//! Evaluates the goals. Each goal is a ratio within one run, with a bound that was set before any
+//! measurement.
 //!
-//! A ratio is computed for each round, with both sides from the same round, and its median is
-//! judged. Example: rounds with 100, 900 and 300 likes/s and 10, 300 and 100 puts/s give the ratios
-//! 10, 3 and 3, so the result is 3. A goal that was not measured stays in the list, with the
-//! reason.
+//! The ratio is computed per round, and its median is compared with the bound. For example, rounds with
+//! 100, 900 and 300 likes/s and 10, 300 and 100 puts/s give the ratios 10, 3 and 3, so the result is 3. A
+//! goal that was not measured is listed with the reason.
 mod list;
 #[cfg(test)]
 mod tests;

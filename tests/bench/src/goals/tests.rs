@@ -1,4 +1,4 @@
-//! Tests the judgement with made-up results.
+//! Tests goal evaluation with synthetic results.
 use super::*;
 use crate::case::LASTING;
 use crate::depth::{Point, Round};

@@ -1,10 +1,8 @@
-//! The lowest cost of a replicated write: an HTTP request writes a record to the logs of three
-//! processes and is answered when a quorum has synced it. There is no consensus, no state and
-//! nothing to read.
+//! A lower bound for a replicated write: an HTTP request appends a record to the logs of three processes,
+//! and completes when a quorum has synced it. There is no consensus and no state.
 //!
-//! One process serves HTTP and keeps a log. Two followers keep theirs and answer over TCP. Each of
-//! the three writes all records that queued during its last sync, and syncs once for them. The
-//! files are filled with zeros beforehand. When they are full, writing starts again at the front.
+//! One process serves HTTP and replicates to two followers over TCP. Each uses group commit on a
+//! preallocated file, and wraps around when the file is full.
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};

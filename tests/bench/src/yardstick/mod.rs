@@ -1,4 +1,4 @@
-//! The systems that yin is compared with, on the same machine and in the same run.
+//! The baselines: systems that yin is compared with, on the same machine and in the same run.
 pub(crate) mod append;
 pub(crate) mod disk;
 pub(crate) mod etcd;

@@ -1,5 +1,5 @@
-//! Bare axum with two answers: a small JSON (`/hello`), and a page of thirty videos that is
-//! serialised again for each request without storage (`/page`).
+//! Plain axum with two endpoints: a small JSON object (`/hello`), and a page of thirty videos that is
+//! serialised for each request, without storage (`/page`).
 use std::net::SocketAddr;
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! The last reads: everything, at every node, after all faults have ended.
+//! The final reads: all data, on every node, after all faults have been healed.
 use std::time::Duration;
 
 use http::Method;

@@ -1,4 +1,4 @@
-//! What operators write to the log: a token for new nodes, and which nodes are admitted or retired.
+//! Administrative commands: creating a join token, and admitting and retiring nodes.
 use std::time::Duration;
 
 use harness::rng::Rng;

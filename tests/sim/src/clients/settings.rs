@@ -1,5 +1,5 @@
-//! An operator that changes how long logins are valid. Each registration reads that when it is applied. If
-//! two nodes applied one by different settings, their states would differ, which an invariant finds.
+//! An operator that changes the login lifetime, which each registration reads when it is applied. If two
+//! nodes used different values, their states would diverge and violate an invariant.
 use std::time::Duration;
 
 use model::command::{Operation, Reply};

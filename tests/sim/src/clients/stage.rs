@@ -1,4 +1,4 @@
-//! Prepares a run: founds the cluster, registers users and publishes videos.
+//! Prepares a run: bootstraps the cluster, registers users and publishes videos.
 use std::time::Duration;
 
 use base64::Engine;

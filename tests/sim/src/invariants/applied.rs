@@ -1,5 +1,4 @@
-//! The applied position of a node only rises. Only a crash may move it back, and never to before
-//! what its state had made durable.
+//! A node's applied index never decreases, except after a crash, and then never below its durable position.
 use std::collections::BTreeMap;
 
 #[derive(Default)]

@@ -1,4 +1,4 @@
-//! The bucket holds the bytes of every video that a state names.
+//! The bucket contains every video that a state refers to.
 use model::key::{self, Key};
 use model::record::Record;
 use model::view::View;

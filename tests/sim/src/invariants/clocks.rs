@@ -1,5 +1,5 @@
-//! No wall clock refuses a request or logs a user out. Neither may happen in a run: no request
-//! takes an hour, and tokens live for 90 days.
+//! A wrong wall clock never causes a request to be rejected or a token to expire. Neither can legitimately
+//! happen in a run: no request takes an hour, and tokens last 90 days.
 
 /// The status codes for "the request took too long, send it again" and "log in again".
 const REFUSED_FOR_TIME: [i64; 2] = [3010, 2002];

@@ -1,4 +1,4 @@
-//! A feature level begins only when every member's build knows it.
+//! A feature level takes effect only when every member's build supports it.
 
 /// Checks the `level` of a state on a node. `known` is the highest level that the node's build
 /// knows.

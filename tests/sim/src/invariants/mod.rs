@@ -1,5 +1,5 @@
-//! The invariants of a run, one in each file. Disks, network and driver report events to [`Watch`].
-//! The first broken invariant ends the run.
+//! The invariants of a run, one per file. The disks, network and driver report events to [`Watch`]. The
+//! first violation ends the run.
 mod applied;
 mod blobs;
 pub(crate) mod clocks;

@@ -1,5 +1,5 @@
-//! A node grants one vote in a term and never goes back. The vote is on its disk before the
-//! candidate hears of it, also across power cuts.
+//! A node grants at most one vote per term, and its vote never regresses. The vote is durable before the
+//! candidate receives it.
 use std::collections::BTreeMap;
 
 use crate::wire::Vote;

@@ -1,5 +1,5 @@
-//! The end of a run: faults stop, the cluster must converge and take writes, and checkers judge the
-//! history.
+//! The end of a run: faults are healed, the cluster must converge and accept writes, and the history is
+//! checked.
 use std::sync::Arc;
 
 use checkers::history::{self, Action, Event, Kind};

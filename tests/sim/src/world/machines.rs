@@ -1,8 +1,7 @@
 //! Machines that come and go while the membership plan chooses the voters.
 //!
-//! In a real node, background tasks do this (`node/src/serve/background.rs`,
-//! `node/src/membership/admission.rs`).
-//! Here the driver exchanges addresses, follows the plan for each leader, and ends retired nodes.
+//! In a real node, background jobs do this. Here the driver exchanges addresses, executes the plan for each
+//! leader, and stops retired nodes.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Causes the faults, and ends them.
+//! Injects and heals faults.
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;

@@ -1,8 +1,8 @@
-//! Checks that the tests find bugs. Each mutant has a finder that must find it, several times with
-//! different seeds, within a budget.
+//! Checks that the tests detect bugs. Each mutant is assigned a *finder*: a test program that must detect
+//! it several times, with different seeds, within a budget.
 //!
-//! Needs binaries with all mutants, which `make mutants` builds. Exit codes: 0 all mutants were found
-//! and the same seeds pass without them; 1 not so; 3 a finder could not run.
+//! Needs the binaries that `make mutants` builds. Exit codes: 0 all mutants were detected and the same
+//! seeds pass without them; 1 otherwise; 3 a finder could not run.
 mod finder;
 mod table;
 

@@ -1,4 +1,4 @@
-//! Nodes that are dead, stand still, or are hard to reach.
+//! Nodes that are dead, paused, or behind a slow link.
 use std::time::Duration;
 
 use futures_util::future::join_all;

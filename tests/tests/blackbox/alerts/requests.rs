@@ -1,5 +1,5 @@
-//! Requests that fail or make the node panic, guessed passwords, a bucket that is down, a certificate that ends, and
-//! what else clients notice.
+//! Client-visible problems: failed requests, panics, password guessing, a bucket outage and an expiring
+//! certificate.
 use std::process::Command;
 
 use futures_util::future::join_all;

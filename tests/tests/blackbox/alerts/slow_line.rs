@@ -1,4 +1,4 @@
-//! A line to a node that can be made slow.
+//! A link to a node with adjustable latency.
 use std::collections::HashMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! One node of hiqlite (SQLite behind openraft) with a small HTTP interface, for the bench to
 //! measure.
 //!
-//! It syncs its log before it acknowledges (`LogSync::Immediate`). Its default syncs every 200 ms,
-//! which promises less than the systems that it is compared with.
+//! It syncs its log before acknowledging (`LogSync::Immediate`). The default syncs every 200 ms, which is a
+//! weaker guarantee than that of the other systems.
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;

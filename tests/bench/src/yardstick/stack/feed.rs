@@ -4,10 +4,9 @@
 //! MariaDB alone needs one round trip. It reads the index of publish times backwards and joins each
 //! of the thirty videos by primary key with its author, the viewer's like and the viewer's follow.
 //!
-//! With Redis there are two round trips. The first gets the videos with authors and counts, which
-//! are the same for all viewers; Redis keeps them for a second as one value. When the value has
-//! expired, one request reads it again and the others wait. The second round trip asks which of
-//! these videos and authors are in the viewer's sets.
+//! With Redis there are two round trips. The first fetches the videos with authors and counts, which Redis
+//! caches for a second as one value. When it expires, one request reloads it while the others wait. The
+//! second checks which videos and authors are in the viewer's sets.
 use std::borrow::Cow;
 
 use anyhow::{Context, Result};

@@ -1,5 +1,5 @@
-//! The usual stack, if it is installed: a service with an async MySQL client, a MariaDB that syncs
-//! every commit but has no replicas, and Redis as its cache.
+//! A conventional stack, if installed: a service with an async MySQL client, an unreplicated MariaDB that
+//! syncs every commit, and Redis as its cache.
 //!
 //! It is configured as an operator would do it on one machine: Unix sockets, prepared statements, a
 //! connection pool and clustered keys. It has two advantages over yin: it authenticates no user,

@@ -1,4 +1,4 @@
-//! The database of the usual stack: tables, the procedure and the data.
+//! The conventional stack's database: tables, stored procedure and data.
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

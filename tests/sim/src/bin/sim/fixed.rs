@@ -1,6 +1,6 @@
-//! Takes the process's randomness and clocks from the seed. The standard library, tokio, rand and
-//! ring all ask libc, and the functions here replace libc's. Otherwise the order of hash maps and
-//! of `select!` would differ between runs.
+//! Makes the process's randomness and clocks deterministic by overriding the libc functions that the
+//! standard library, tokio, rand and ring call. Otherwise hash map order and `select!` would differ between
+//! runs.
 //!
 //! Active only during a run. The parent of many runs uses real time.
 use std::sync::Mutex;

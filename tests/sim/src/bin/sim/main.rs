@@ -1,8 +1,8 @@
 //! `sim`: runs seeds of the simulator, each in its own process, and prints how to repeat a failed
 //! one.
 //!
-//! Exit codes: 0 no violation found, 1 a violation, 2 unknown (too little happened), 3 the
-//! simulator failed.
+//! Exit codes: 0 no violation found, 1 violation, 2 unknown (insufficient coverage), 3 the simulator
+//! failed.
 #[allow(
     unsafe_code,
     reason = "the process's randomness and clocks are replaced at libc's door, which is C"

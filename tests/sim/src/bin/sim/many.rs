@@ -1,4 +1,4 @@
-//! Runs many seeds, each in its own process, some at a time.
+//! Runs many seeds in parallel, each in its own process.
 use std::process::{Command, ExitCode, Output, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};

@@ -1,9 +1,8 @@
 //! Measures what a request costs in model and state when much data is stored: `make bench-depth`.
 //!
-//! It builds states of several sizes command by command, without HTTP and Raft. Then it measures
-//! the processor time per operation on each state in turn. Read [`micro::plan`] for the contents of
-//! a state, [`cases`] for the requests, [`big`] for single large objects, and [`meter`] for the
-//! counters.
+//! It builds states of several sizes command by command, without HTTP and Raft, and measures the CPU time
+//! per operation on each. See [`micro::plan`] for the contents of a state, [`cases`] for the requests,
+//! [`big`] for single large objects, and [`meter`] for the counters.
 mod big;
 mod cases;
 mod meter;

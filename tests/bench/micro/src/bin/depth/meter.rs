@@ -1,4 +1,4 @@
-//! Measures work: processor time of this thread and of all threads, file reads and cache misses.
+//! Measures CPU time per thread and per process, file reads and cache misses.
 use std::path::Path;
 use std::time::Duration;
 
