@@ -36,24 +36,25 @@ pub(crate) struct Chaos {
     /// The binary under test.
     #[arg(long)]
     pub(crate) yin: PathBuf,
-    /// Decides which faults happen and when; without it, a seed is chosen and printed.
+    /// Seed of the fault schedule. Default: a random seed, which is printed.
     #[arg(long)]
     pub(crate) seed: Option<u64>,
-    /// How long the cluster is broken under load, in seconds; start and end need extra time.
+    /// Duration of the fault phase in seconds, excluding startup and final checks.
     #[arg(long, default_value_t = 60)]
     pub(crate) seconds: u64,
+    /// Number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) nodes: u16,
-    /// Kinds of faults, by name: all, none, kill, partition, links, power, …; several with commas.
+    /// Comma-separated fault classes: all, none, kill, partition, links, power, …
     #[arg(long, default_value = "all", value_delimiter = ',')]
     pub(crate) profile: Vec<String>,
     /// Only these faults, by name (`jepsen doctor` lists them), instead of a profile.
     #[arg(long, value_delimiter = ',')]
     pub(crate) nemesis: Vec<String>,
-    /// Operations per second over all workloads; 0: as many as the clients can do.
+    /// Operations per second across all workloads; 0 means unlimited.
     #[arg(long, default_value_t = 200.0)]
     pub(crate) rate: f64,
-    /// Clients of each workload.
+    /// Number of clients per workload.
     #[arg(long, default_value_t = 3)]
     pub(crate) clients: usize,
     /// Only these workloads.
@@ -62,16 +63,16 @@ pub(crate) struct Chaos {
     /// A small video to publish.
     #[arg(long)]
     pub(crate) clip: PathBuf,
-    /// Evidence and report are written here, into a new folder for this run.
+    /// Output directory. Each run writes its evidence and report to a new subdirectory.
     #[arg(long, default_value = "data/jepsen")]
     pub(crate) out: PathBuf,
-    /// Uses no namespaces and no mounts, but plain processes on loopback.
+    /// Run plain processes on loopback, without namespaces or mounts.
     #[arg(long)]
     pub(crate) without_root: bool,
-    /// How fast a lost leader is replaced.
+    /// The election timeout.
     #[arg(long, value_enum, default_value_t = Election::Normal)]
     pub(crate) election: Election,
-    /// Repeats the faults of an earlier run's `schedule.json` instead of a plan from the seed.
+    /// Replay an earlier run's `schedule.json` instead of generating a schedule.
     #[arg(long)]
     pub(crate) replay_schedule: Option<PathBuf>,
 }
@@ -103,7 +104,7 @@ impl Chaos {
     pub(crate) fn run(mut self) -> Result<u8> {
         let seed = self.seed.unwrap_or_else(crate::chosen_seed);
         self.yin = std::fs::canonicalize(&self.yin)
-            .with_context(|| format!("there is no binary {}", self.yin.display()))?;
+            .with_context(|| format!("binary not found: {}", self.yin.display()))?;
         let ground = Ground::prepare(seed, self.nodes.into(), self.without_root)?;
         println!("seed {seed}");
         let faults = self.faults(seed, &ground)?;
@@ -122,14 +123,16 @@ impl Chaos {
             for profile in &self.profile {
                 let kinds = nemesis::of_profile(profile).with_context(|| {
                     let all = nemesis::PROFILES.join(", ");
-                    format!("no profile is called {profile}; there are {all}")
+                    format!("unknown profile {profile}; choose from {all}")
                 })?;
                 wanted.extend(kinds);
             }
         }
         for name in &self.nemesis {
             let kind = nemesis::named(name);
-            wanted.push(kind.with_context(|| format!("no fault is called {name}"))?);
+            wanted.push(kind.with_context(|| {
+                format!("unknown fault {name}; `jepsen doctor` lists the faults")
+            })?);
         }
         let mut off = std::collections::BTreeMap::new();
         let mut kinds = Vec::new();
@@ -148,7 +151,7 @@ impl Chaos {
                 let text =
                     std::fs::read(path).with_context(|| format!("reading {}", path.display()))?;
                 serde_json::from_slice(&text)
-                    .with_context(|| format!("understanding {}", path.display()))?
+                    .with_context(|| format!("parsing {}", path.display()))?
             }
         };
         Ok(Faults {
@@ -160,7 +163,7 @@ impl Chaos {
 
     async fn in_order(self, seed: u64, ground: Ground, faults: Faults) -> Result<u8> {
         let dir = self.out.join(format!("{}-{seed}", self.profile_name()));
-        std::fs::create_dir_all(&dir).with_context(|| format!("making {}", dir.display()))?;
+        std::fs::create_dir_all(&dir).with_context(|| format!("creating {}", dir.display()))?;
         let dir = std::fs::canonicalize(&dir).context("finding the output folder")?;
         let clip = std::fs::read(&self.clip)
             .with_context(|| format!("reading the clip {}", self.clip.display()))?;
@@ -281,8 +284,12 @@ impl Running {
         let start = tokio::time::Instant::now();
         let mut faults = JoinSet::new();
         for (id, planned) in self.faults.planned.iter().cloned().enumerate() {
-            let nemesis = nemesis::named(&planned.fault)
-                .with_context(|| format!("no fault is called {}", planned.fault))?;
+            let nemesis = nemesis::named(&planned.fault).with_context(|| {
+                format!(
+                    "unknown fault {}; `jepsen doctor` lists the faults",
+                    planned.fault
+                )
+            })?;
             tokio::time::sleep_until(start + Duration::from_millis(planned.at_ms)).await;
             let runner = runner.clone();
             faults.spawn(async move { runner.run(id, &*nemesis, &planned).await });
@@ -298,7 +305,7 @@ impl Running {
         };
         tokio::time::timeout(END_WITHIN, all)
             .await
-            .context("faults do not end")?
+            .context("timed out waiting for the faults to end")?
     }
 
     /// Ends the remaining faults, and checks that writes succeed soon after.
@@ -321,7 +328,9 @@ impl Running {
             self.journal.trouble(Trouble {
                 check: "liveness",
                 node: None,
-                why: format!("all is healed, and no write succeeded for {RECOVER_WITHIN:?}"),
+                why: format!(
+                    "no write succeeded within {RECOVER_WITHIN:?} after all faults were healed"
+                ),
                 from_ns: healed_ns,
                 until_ns: self.begun.elapsed_ns(),
             });

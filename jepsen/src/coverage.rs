@@ -28,7 +28,7 @@ pub(crate) fn gates(seen: &Seen<'_>) -> Vec<Gate> {
     let mut gates = Vec::new();
     for judged in seen.judged {
         gates.push(Gate {
-            name: format!("{} operations that succeeded", judged.workload),
+            name: format!("{} successful operations", judged.workload),
             wanted: (OK_PER_MINUTE * seen.seconds / 60).max(5),
             seen: judged.ok as u64,
         });
@@ -44,7 +44,7 @@ pub(crate) fn gates(seen: &Seen<'_>) -> Vec<Gate> {
             });
         };
         gate("installed", FaultStep::Installed);
-        gate("seen to bite", FaultStep::Bit);
+        gate("with an observed effect", FaultStep::Bit);
     }
     if is_long {
         gates.extend(each_kind(seen));
@@ -55,7 +55,7 @@ pub(crate) fn gates(seen: &Seen<'_>) -> Vec<Gate> {
         .any(|class| classes.contains_key(class))
     {
         gates.push(Gate {
-            name: "changes of the leader".into(),
+            name: "leader changes".into(),
             wanted: if is_long { 2 } else { 1 },
             seen: leader_changes(seen.samples),
         });
@@ -86,7 +86,7 @@ fn each_kind(seen: &Seen<'_>) -> Vec<Gate> {
     let often = planned.into_iter().filter(|(_, count)| *count >= 3);
     often
         .map(|(name, _)| Gate {
-            name: format!("{name} seen to bite"),
+            name: format!("{name} with an observed effect"),
             wanted: 1,
             seen: count(seen.events, &[name], FaultStep::Bit),
         })

@@ -28,16 +28,16 @@ use crate::world::stall::Probe;
 /// What can be checked, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Check {
-    /// Reads of clients that stay at a node, and the first read after a move.
+    /// Read latency on one node, and after switching nodes.
     Staying,
     // Before the checks that change the leader often: after those, a cluster leaves it alone for half an hour.
     /// Leadership follows the writes.
     Likes,
-    /// Writes and reads at changing nodes.
+    /// Read-your-writes across nodes.
     Pairs,
-    /// How old each answer can be.
+    /// The staleness that responses report.
     Staleness,
-    /// Lines that lose packets, and a node that comes and goes.
+    /// Packet loss, and a flapping node.
     Lines,
     /// Which node clients are sent to.
     Nearest,
@@ -51,18 +51,19 @@ pub(crate) struct Distance {
     /// A small video to publish.
     #[arg(long)]
     clip: PathBuf,
+    /// Number of nodes.
     #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u16).range(3..=9))]
     nodes: u16,
-    /// Clients of the pairs; each has a user.
+    /// Number of clients in the `pairs` check, each with its own user.
     #[arg(long, default_value_t = 200)]
     users: usize,
-    /// Pairs of a write and a read at changing nodes.
+    /// Number of write-then-read pairs in the `pairs` check.
     #[arg(long, default_value_t = 100_000)]
     pairs: u64,
-    /// Length of each phase that has one, in seconds.
+    /// Duration of each timed phase, in seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Time for the nodes to notice that another one died or joined, in seconds.
+    /// Time for the nodes to detect a failed or new node, in seconds.
     #[arg(long, default_value_t = 30)]
     settle: u64,
     /// Only these checks.
@@ -71,7 +72,7 @@ pub(crate) struct Distance {
     /// The same seed sends the same requests and loses the same packets.
     #[arg(long)]
     seed: Option<u64>,
-    /// Logs and figures are written here.
+    /// Output directory for logs and results.
     #[arg(long, default_value = "data/jepsen/distance")]
     out: PathBuf,
 }
@@ -85,10 +86,10 @@ impl Distance {
     pub(crate) fn run(mut self) -> Result<u8> {
         let seed = self.seed.unwrap_or_else(crate::chosen_seed);
         self.yin = std::fs::canonicalize(&self.yin)
-            .with_context(|| format!("there is no binary {}", self.yin.display()))?;
+            .with_context(|| format!("binary not found: {}", self.yin.display()))?;
         let ground = Ground::prepare(seed, self.nodes.into(), false)?;
         if let Err(why) = &ground.abilities.network {
-            bail!("no distances without a simulated network: {why}");
+            bail!("simulating latency needs the simulated network: {why}");
         }
         println!("seed {seed}");
         let findings = crate::runtime()?.block_on(async {
@@ -98,14 +99,14 @@ impl Distance {
             }
         })?;
         let figures = serde_json::to_vec_pretty(&findings)?;
-        std::fs::write(self.out.join("findings.json"), figures).context("writing the figures")?;
+        std::fs::write(self.out.join("findings.json"), figures).context("writing the results")?;
         println!("\n{}", table(&findings));
         Ok(exit_code(&findings))
     }
 
     async fn check(&self, seed: u64, ground: Ground) -> Result<Vec<Finding>> {
         std::fs::create_dir_all(&self.out)
-            .with_context(|| format!("making {}", self.out.display()))?;
+            .with_context(|| format!("creating {}", self.out.display()))?;
         let clip = std::fs::read(&self.clip);
         let plan = Plan {
             yin: self.yin.clone(),
@@ -136,7 +137,7 @@ impl Distance {
             // What one check leaves behind must not disturb the next one.
             region.connect(0.0, None);
             let found = found.unwrap_or_else(|error| {
-                let promise = format!("the check {check:?} ends");
+                let promise = format!("the check {check:?} completes");
                 vec![Finding::unmeasured(promise, format!("{error:#}"))]
             });
             let stalled_ms = probe.worst_ms(from_ns, begun.elapsed_ns());

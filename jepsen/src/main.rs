@@ -29,7 +29,7 @@ use anyhow::{Context, Result};
 use checkers::verdict::Verdict;
 use clap::{Parser, Subcommand};
 
-/// Checks whether a cluster keeps its promises.
+/// Checks a cluster's consistency guarantees under faults.
 #[derive(Debug, Parser)]
 #[command(name = "jepsen", version)]
 struct Cli {
@@ -39,22 +39,22 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Starts a cluster, breaks it under load, heals it, reads everything back, and judges.
+    /// Starts a cluster, injects faults under load, heals it, and checks the histories.
     Chaos(Box<chaos::Chaos>),
-    /// Uses the public API of a running cluster and judges its answers.
+    /// Checks an existing cluster through its public API, without injecting faults.
     Run(run::Run),
-    /// Starts nodes in three zones that are far apart, and measures what clients get there.
+    /// Starts nodes in three distant zones, and measures latency and consistency.
     Distance(Box<distance::Distance>),
-    /// Shows which faults are possible on this machine, and why others are not.
+    /// Lists the faults that this machine supports, and why others are unavailable.
     Doctor,
-    /// Injects each fault alone, and checks that it takes effect and that healing ends it.
+    /// Injects each fault in isolation, and checks that it takes effect and can be healed.
     SelfTest(prove::SelfTest),
-    /// Judges an earlier run again, and draws its report again.
+    /// Reruns the checkers on an earlier run, and regenerates its report.
     Recheck {
         /// The folder of the run.
         dir: PathBuf,
     },
-    /// Draws the report of an earlier run again.
+    /// Regenerates the report of an earlier run.
     Report {
         /// The folder of the run.
         dir: PathBuf,

@@ -44,7 +44,7 @@ pub(crate) fn doctor() -> Result<u8> {
 /// Options of `jepsen self-test`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct SelfTest {
-    /// Only these faults; without it, all of them.
+    /// Only these faults. Default: all.
     faults: Vec<String>,
     /// The binary under test.
     #[arg(long)]
@@ -57,7 +57,7 @@ pub(crate) struct SelfTest {
     /// Folder for the logs.
     #[arg(long, default_value = "data/jepsen/self-test")]
     out: PathBuf,
-    /// Uses no namespaces and no mounts, but plain processes on loopback.
+    /// Run plain processes on loopback, without namespaces or mounts.
     #[arg(long)]
     without_root: bool,
 }
@@ -71,9 +71,9 @@ impl SelfTest {
     pub(crate) fn run(self) -> Result<u8> {
         let kinds = self.kinds()?;
         let yin = std::fs::canonicalize(&self.yin)
-            .with_context(|| format!("there is no binary {}", self.yin.display()))?;
+            .with_context(|| format!("binary not found: {}", self.yin.display()))?;
         let ground = Ground::prepare(self.seed, 3, self.without_root)?;
-        std::fs::create_dir_all(&self.out).context("making the output folder")?;
+        std::fs::create_dir_all(&self.out).context("creating the output folder")?;
         let options = world::Options {
             yin,
             nodes: 3,
@@ -117,10 +117,10 @@ impl SelfTest {
         if self.faults.is_empty() {
             return Ok(nemesis::all());
         }
-        let named = self
-            .faults
-            .iter()
-            .map(|name| nemesis::named(name).with_context(|| format!("no fault is called {name}")));
+        let named = self.faults.iter().map(|name| {
+            nemesis::named(name)
+                .with_context(|| format!("unknown fault {name}; `jepsen doctor` lists the faults"))
+        });
         named.collect()
     }
 
@@ -135,7 +135,7 @@ impl SelfTest {
             }
             match self.one(scene, &**nemesis).await {
                 Ok(proof) => println!(
-                    "bites   {name}: {}; {}; {}",
+                    "works   {name}: {}; {}; {}",
                     proof.done, proof.bit, proof.healed
                 ),
                 Err(error) => {
@@ -164,7 +164,7 @@ impl SelfTest {
         }
         let troubles = scene.journal.troubles().len() - troubles_before;
         if troubles > 0 {
-            bail!("it found {troubles} broken promises, see above");
+            bail!("it found {troubles} violations, see above");
         }
         Ok(proof)
     }

@@ -103,7 +103,8 @@ impl Recorder {
 
 /// Writes a history as JSON lines.
 pub(crate) fn write(path: &Path, events: &[Event]) -> Result<()> {
-    let file = std::fs::File::create(path).with_context(|| format!("making {}", path.display()))?;
+    let file =
+        std::fs::File::create(path).with_context(|| format!("creating {}", path.display()))?;
     let mut file = std::io::BufWriter::new(file);
     for event in events {
         serde_json::to_writer(&mut file, event)?;

@@ -21,13 +21,13 @@ pub(crate) struct Run {
     /// How long the clients send requests, in seconds.
     #[arg(long, default_value_t = 30)]
     seconds: u64,
-    /// Clients of each workload.
+    /// Number of clients per workload.
     #[arg(long, default_value_t = 4)]
     clients: usize,
-    /// Operations per second over all workloads; 0: as many as the clients can do.
+    /// Operations per second across all workloads; 0 means unlimited.
     #[arg(long, default_value_t = 0.0)]
     rate: f64,
-    /// Only these workloads; without it, all of them.
+    /// Only these workloads. Default: all.
     #[arg(long)]
     only: Vec<String>,
     /// The same seed sends the same requests.
@@ -53,7 +53,7 @@ impl Run {
         let seed = self.seed.unwrap_or_else(crate::chosen_seed);
         println!("seed {seed}");
         std::fs::create_dir_all(&self.out)
-            .with_context(|| format!("making {}", self.out.display()))?;
+            .with_context(|| format!("creating {}", self.out.display()))?;
         let clip = std::fs::read(&self.clip)
             .with_context(|| format!("reading the clip {}", self.clip.display()))?;
         let nodes = self.nodes.iter().map(|url| (url.clone(), url.clone()));

@@ -113,7 +113,7 @@ impl Target {
         let http = reqwest::Client::builder()
             .connect_timeout(CONNECT_MAX)
             .build()
-            .context("making the HTTP client")?;
+            .context("creating the HTTP client")?;
         let nodes = nodes.into_iter().map(|(name, url)| Node {
             name,
             url: url.trim_end_matches('/').to_owned(),
@@ -189,7 +189,7 @@ impl Target {
     pub(crate) async fn fetch(&self, node: usize, url: &str) -> Result<Option<Vec<u8>>> {
         self.watched(node, async {
             let sent = self.http.get(url).timeout(UPLOAD_MAX).send().await;
-            let answer = sent.context("asking for the bytes")?;
+            let answer = sent.context("requesting the content")?;
             let status = answer.status();
             if matches!(status.as_u16(), 404 | 410) {
                 return Ok(None);
@@ -197,7 +197,7 @@ impl Target {
             if !status.is_success() {
                 bail!("{url}: {status}");
             }
-            let bytes = answer.bytes().await.context("reading the bytes")?;
+            let bytes = answer.bytes().await.context("reading the content")?;
             Ok(Some(bytes.to_vec()))
         })
         .await
@@ -235,7 +235,7 @@ fn torn(clip: &[u8], until: usize) -> reqwest::multipart::Part {
     let until = until.min(clip.len().saturating_sub(1));
     let chunks: Vec<std::io::Result<Vec<u8>>> = vec![
         Ok(clip[..until].to_vec()),
-        Err(std::io::Error::other("torn off on purpose")),
+        Err(std::io::Error::other("aborted deliberately")),
     ];
     let body = reqwest::Body::wrap_stream(futures_util::stream::iter(chunks));
     reqwest::multipart::Part::stream_with_length(body, clip.len() as u64)

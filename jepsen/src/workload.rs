@@ -241,10 +241,7 @@ fn chosen(only: &[String]) -> Result<Vec<&'static Kind>> {
     for name in only {
         if !KINDS.iter().any(|kind| kind.name == name) {
             let names: Vec<&str> = KINDS.iter().map(|kind| kind.name).collect();
-            bail!(
-                "no workload is called {name}; there are {}",
-                names.join(", ")
-            );
+            bail!("unknown workload {name}; choose from {}", names.join(", "));
         }
     }
     let is_chosen = |kind: &&Kind| only.is_empty() || only.iter().any(|name| name == kind.name);
@@ -268,7 +265,10 @@ pub(crate) fn judge(histories: &BTreeMap<String, Vec<Event>>) -> Vec<Judged> {
 fn judge_one(name: &str, events: &[Event]) -> Judged {
     let (calls, broken) = match history::calls(events) {
         Ok(calls) => (calls, None),
-        Err(why) => (Vec::new(), Some(format!("the harness broke a rule: {why}"))),
+        Err(why) => (
+            Vec::new(),
+            Some(format!("the harness recorded an invalid history: {why}")),
+        ),
     };
     let count = |outcome| calls.iter().filter(|call| call.outcome == outcome).count();
     let ok = count(Outcome::Ok);
@@ -276,7 +276,7 @@ fn judge_one(name: &str, events: &[Event]) -> Judged {
     let verdict = match (kind, broken) {
         (_, Some(why)) => Verdict::Unknown { why },
         (None, None) => Verdict::Unknown {
-            why: format!("no workload is called {name}"),
+            why: format!("unknown workload {name}"),
         },
         (Some(_), None) if ok == 0 => Verdict::Unknown {
             why: "nothing succeeded".into(),
@@ -298,7 +298,7 @@ fn judge_one(name: &str, events: &[Event]) -> Judged {
 /// If a file cannot be written.
 pub(crate) fn write(dir: &Path, histories: &BTreeMap<String, Vec<Event>>) -> Result<()> {
     let dir = dir.join("histories");
-    std::fs::create_dir_all(&dir).with_context(|| format!("making {}", dir.display()))?;
+    std::fs::create_dir_all(&dir).with_context(|| format!("creating {}", dir.display()))?;
     for (name, events) in histories {
         record::write(&dir.join(format!("{name}.jsonl")), events)?;
         let path = dir.join(format!("{name}.edn"));

@@ -53,19 +53,19 @@ fn check_bytes(calls: &[Call]) -> Verdict {
             Verdict::Invalid { why, operations }
         };
         let Some((stored, upload)) = upload else {
-            return invalid(format!("{name} was fetched and never stored"), None);
+            return invalid(format!("{name} was downloaded but never uploaded"), None);
         };
         // A client only downloads what it found in a list.
         if digest == ABSENT {
             return invalid(format!("{name} is listed without its {part}"), Some(upload));
         }
         if part == PLAY && digest != stored {
-            let why = format!("{name}: other bytes than were stored");
+            let why = format!("{name}: the content differs from the upload");
             return invalid(why, Some(upload));
         }
         let first = firsts.entry((key, name, part)).or_insert((digest, fetch));
         if first.0 != digest {
-            let why = format!("the {part} of {name} is not what it was");
+            let why = format!("the {part} of {name} has changed");
             return invalid(why, Some(first.1));
         }
     }

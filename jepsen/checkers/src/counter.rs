@@ -43,7 +43,7 @@ pub fn check(calls: &[Call]) -> Verdict {
             let mut operations = latest(set, until);
             operations.push(read.invoked);
             return Verdict::Invalid {
-                why: format!("{key} was counted as {count}, possible is {lower} to {upper}"),
+                why: format!("{key} was counted as {count}, expected {lower} to {upper}"),
                 operations,
             };
         }
@@ -101,7 +101,7 @@ impl Steps<'_> {
             if !(lower..=upper).contains(count) {
                 return Some(Verdict::Invalid {
                     why: format!(
-                        "{key} was counted as {known}, then as {count}: possible is {lower} to {upper}"
+                        "{key} was counted as {known}, then as {count}: expected {lower} to {upper}"
                     ),
                     operations: vec![before.invoked, read.invoked],
                 });

@@ -128,7 +128,7 @@ impl<'a> Graph<'a> {
         let mut there = BTreeSet::new();
         for user in users {
             if !there.insert(user.as_str()) {
-                let why = format!("{user} is twice in the {view:?} of {of}");
+                let why = format!("{user} appears twice in the {view:?} of {of}");
                 return invalid(why, Vec::new(), call);
             }
             let edges: &[Edge<'_>] = match view {
@@ -137,7 +137,7 @@ impl<'a> Graph<'a> {
                 View::Friends => &[(of, user), (user, of)],
             };
             if edges.iter().any(|edge| !self.flags.contains_key(edge)) {
-                let why = format!("{user} is in the {view:?} of {of} and never was to be");
+                let why = format!("{user} is in the {view:?} of {of} without a matching follow");
                 return invalid(why, Vec::new(), call);
             }
         }
@@ -154,7 +154,7 @@ impl<'a> Graph<'a> {
                 flag.is_some_and(|flag| !flag.between(call.invoked, until).is_out)
             };
             if both.iter().all(is_certain) {
-                let why = format!("{of} and {user} follow each other and are no friends");
+                let why = format!("{of} and {user} follow each other but are not friends");
                 let named = both.iter().flatten();
                 let named = named.flat_map(|flag| flag.latest(until, NAMED_MAX));
                 return invalid(why, named.collect(), call);
@@ -184,8 +184,7 @@ impl<'a> Graph<'a> {
             let flags = || edges.iter().filter_map(|edge| self.flags.get(edge));
             let (lower, upper) = possible::bounds(flags(), call.invoked, until);
             if !(lower..=upper).contains(count) {
-                let why =
-                    format!("{of}: {view:?} counted as {count}, possible is {lower} to {upper}");
+                let why = format!("{of}: {view:?} counted as {count}, expected {lower} to {upper}");
                 let mut named: Vec<usize> = flags()
                     .flat_map(|flag| flag.latest(until, NAMED_MAX))
                     .collect();

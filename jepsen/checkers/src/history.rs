@@ -254,7 +254,9 @@ pub fn calls(history: &[Event]) -> Result<Vec<Call>, String> {
         }
         if event.kind == Kind::Invoke {
             if under_way.insert(event.process, calls.len()).is_some() {
-                return Err(format!("event {position}: two operations of one process"));
+                return Err(format!(
+                    "event {position}: concurrent operations of one process"
+                ));
             }
             calls.push(Call {
                 invoked: position,
@@ -266,7 +268,9 @@ pub fn calls(history: &[Event]) -> Result<Vec<Call>, String> {
             continue;
         }
         let Some(call) = under_way.remove(&event.process) else {
-            return Err(format!("event {position}: an end without a beginning"));
+            return Err(format!(
+                "event {position}: a completion without an invocation"
+            ));
         };
         let call = &mut calls[call];
         match event.kind {

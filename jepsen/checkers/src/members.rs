@@ -85,7 +85,7 @@ fn members(
     let mut there = BTreeSet::new();
     for element in seen {
         if !there.insert(element.as_str()) {
-            return Err(invalid(format!("{element} is twice in {key}")));
+            return Err(invalid(format!("{element} appears twice in {key}")));
         }
         if !known.contains(element.as_str()) {
             return Err(invalid(format!("{element} was never added to {key}")));

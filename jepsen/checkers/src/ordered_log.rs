@@ -168,7 +168,7 @@ impl<'a> Log<'a> {
                 Some((n, *position))
             });
             let Some((n, position)) = known else {
-                let why = "more texts came between two reads than one read shows".to_owned();
+                let why = "more texts were sent between two reads than one read returns".to_owned();
                 return Err(Verdict::Unknown { why });
             };
             // Unknown texts before that one contradict the order, which `join` reports.
@@ -192,7 +192,7 @@ impl<'a> Log<'a> {
                 }
                 None => {
                     if let Some(first) = order.position.insert(text, position) {
-                        let why = format!("{text} is there twice, at {first} and at {position}");
+                        let why = format!("{text} appears twice, at {first} and at {position}");
                         return Err(invalid(why, vec![read.call.invoked]));
                     }
                     order.texts.push(text);
@@ -215,20 +215,23 @@ impl<'a> Log<'a> {
             for text in read.texts {
                 let at = read.call.invoked;
                 if !seen.insert(text) {
-                    return invalid(format!("{text} is there twice"), vec![at]);
+                    return invalid(format!("{text} appears twice"), vec![at]);
                 }
                 let Some(append) = self.appends.get(text.as_str()) else {
                     return invalid(format!("{text} was never sent"), vec![at]);
                 };
                 let operations = vec![append.call.invoked, at];
                 if append.call.outcome == Outcome::Fail {
-                    return invalid(format!("{text} failed and is there"), operations);
+                    return invalid(
+                        format!("{text} is present although sending it failed"),
+                        operations,
+                    );
                 }
                 if read.call.ended.is_some_and(|end| end < append.call.invoked) {
                     return invalid(format!("{text} was read before it was sent"), operations);
                 }
                 if read.from.is_some_and(|from| from != append.sender) {
-                    return invalid(format!("{text} is of another sender"), operations);
+                    return invalid(format!("{text} is from another sender"), operations);
                 }
             }
         }
@@ -253,7 +256,7 @@ impl<'a> Log<'a> {
             let mut got = read.texts.iter().map(String::as_str);
             for (due, got) in due.copied().zip(&mut got) {
                 if due != got {
-                    let why = format!("after {after} comes {due}, but {got} was given");
+                    let why = format!("expected {due} after {after}, but got {got}");
                     let mut operations = self.named(&[due, got]);
                     operations.push(read.call.invoked);
                     operations.extend(order.read_of(due));
@@ -262,7 +265,7 @@ impl<'a> Log<'a> {
             }
             if let Some(known) = got.find(|text| order.position.contains_key(*text)) {
                 let why =
-                    format!("{known} was given after {after}, in another order than elsewhere");
+                    format!("{known} was returned after {after}, which contradicts another read");
                 let mut operations = self.named(&[known]);
                 operations.push(read.call.invoked);
                 operations.extend(order.read_of(known));
@@ -308,8 +311,7 @@ impl<'a> Log<'a> {
                     Action::Append { text, .. } | Action::SessionAppend { text, .. } => text,
                     _ => continue,
                 };
-                let why =
-                    format!("{text} was acknowledged before this read began and is not in it");
+                let why = format!("{text} was acknowledged before this read began but is missing");
                 return invalid(why, vec![append.invoked, read.call.invoked]);
             }
         }
@@ -349,7 +351,7 @@ impl<'a> Log<'a> {
                 && ended < call.invoked
             {
                 let why =
-                    format!("{text} was sent after another was acknowledged, and is before it");
+                    format!("{text} precedes a text that was acknowledged before it was sent");
                 let mut operations = vec![later.invoked, call.invoked];
                 operations.extend(order.read_of(text));
                 return invalid(why, operations);

@@ -89,18 +89,24 @@ impl List<'_> {
         let mut seen = HashSet::new();
         for element in &walk.shown {
             let Some(add) = self.adds.get(element) else {
-                return invalid(format!("{element} was shown and never added"), vec![at]);
+                return invalid(format!("{element} was returned but never added"), vec![at]);
             };
             let operations = vec![add.invoked, at];
             if !seen.insert(element) {
-                return invalid(format!("{element} was shown twice by one walk"), operations);
+                return invalid(
+                    format!("{element} was returned twice in one pagination"),
+                    operations,
+                );
             }
             if add.outcome == Outcome::Fail {
-                return invalid(format!("{element} failed and was shown"), operations);
+                return invalid(
+                    format!("{element} was returned although adding it failed"),
+                    operations,
+                );
             }
             if walk.call.ended.is_some_and(|end| end < add.invoked) {
                 return invalid(
-                    format!("{element} was shown before it was added"),
+                    format!("{element} was returned before it was added"),
                     operations,
                 );
             }
@@ -120,7 +126,7 @@ impl List<'_> {
             if let (Some(ended), Some(latest)) = (ended, latest)
                 && ended < latest.invoked
             {
-                let why = format!("{element} is older than one that was shown after it");
+                let why = format!("{element} is older than an element that was returned after it");
                 return invalid(why, vec![add.invoked, latest.invoked, walk.call.invoked]);
             }
             if latest.is_none_or(|latest| add.invoked > latest.invoked) {
@@ -162,7 +168,7 @@ impl List<'_> {
                     operations.push(reached_by);
                 }
                 return invalid(
-                    format!("{element} was there throughout and was skipped"),
+                    format!("{element} was present throughout but was skipped"),
                     operations,
                 );
             }
@@ -176,7 +182,7 @@ impl List<'_> {
         for walk in &self.walks {
             for pair in walk.shown.windows(2) {
                 if let Some(other) = pairs.get(&(pair[1], pair[0])) {
-                    let why = format!("{} and {} change places", pair[0], pair[1]);
+                    let why = format!("{} and {} were returned in both orders", pair[0], pair[1]);
                     return invalid(why, vec![*other, walk.call.invoked]);
                 }
                 pairs.insert((pair[0], pair[1]), walk.call.invoked);

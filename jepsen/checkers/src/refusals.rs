@@ -22,7 +22,7 @@ pub fn check(history: &[Event]) -> Verdict {
     let invoked = before.next().map_or(refusal.index, |event| event.index);
     Verdict::Invalid {
         why: format!(
-            "{} refused a valid request: {}",
+            "{} rejected a valid request: {}",
             refusal.node,
             refusal.error.as_deref().unwrap_or_default()
         ),

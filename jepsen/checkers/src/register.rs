@@ -83,7 +83,7 @@ pub(crate) fn check_key(key: &str, operations: &[Operation], initial: i64) -> Ve
         Some(false) => {
             let few = shrink::shrink(operations, initial);
             Verdict::Invalid {
-                why: format!("{key}: no order explains {}", in_words(&few)),
+                why: format!("{key}: no linearization explains {}", in_words(&few)),
                 operations: few.iter().map(|operation| operation.invoked).collect(),
             }
         }
@@ -98,7 +98,7 @@ fn in_words(operations: &[Operation]) -> String {
     let words = operations.iter().take(WORDS_MAX).map(|operation| {
         let deed = if operation.is_write { "write" } else { "read" };
         let fate = if operation.ended == NEVER {
-            " (outcome not known)"
+            " (outcome unknown)"
         } else {
             ""
         };

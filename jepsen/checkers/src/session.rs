@@ -145,7 +145,8 @@ impl<'a> Judge<'a> {
             } else {
                 "writes follow reads"
             };
-            let why = format!("{promise}: {text} is before what its session knew when it wrote it");
+            let why =
+                format!("{promise}: {text} precedes a text that its session had already seen");
             return broken(why, &need, call);
         }
         self.sent.insert(text, (needs, call.invoked));
@@ -185,7 +186,7 @@ impl<'a> Judge<'a> {
                 (false, true) => "writes follow reads",
             };
             let why = format!(
-                "{promise}: session {session} knew of {} texts in {key} and was given {length}",
+                "{promise}: session {session} had seen {} texts in {key} but then read {length}",
                 need.length
             );
             return broken(why, &need, call);

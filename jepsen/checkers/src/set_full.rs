@@ -194,7 +194,8 @@ impl<'a> Set<'a> {
             let ((less, before), (more, after)) = (&less[n - 1], &mut more[0]);
             if let Some(missing) = less.difference(more).next() {
                 let other = more.difference(less).next().copied().unwrap_or_default();
-                let why = format!("one reader has {missing} and not {other}, another the reverse");
+                let why =
+                    format!("one reader sees {missing} but not {other}, and another the reverse");
                 let adds = [*missing, other].into_iter();
                 let adds = adds.filter_map(|one| self.elements.get(one)?.adds.first());
                 let mut others: Vec<&Call> = adds.copied().collect();
@@ -213,10 +214,14 @@ impl<'a> Set<'a> {
         let mut seen = HashSet::new();
         for element in elements {
             let Some(known) = self.elements.get(element) else {
-                return invalid(format!("{element} is there and was never added"), read, &[]);
+                return invalid(
+                    format!("{element} is present but was never added"),
+                    read,
+                    &[],
+                );
             };
             if !seen.insert(element) {
-                return invalid(format!("{element} is there twice"), read, &known.adds);
+                return invalid(format!("{element} appears twice"), read, &known.adds);
             }
         }
         Verdict::Valid
@@ -277,12 +282,12 @@ impl Element<'_> {
         let until = read.call.ended.unwrap_or(usize::MAX);
         let mut begun = self.adds.iter().filter(|add| add.invoked < until);
         if !begun.any(|add| add.outcome != Outcome::Fail) {
-            let why = format!("{element} is there though its addition failed or began later");
+            let why = format!("{element} is present although its addition failed or began later");
             return invalid(why, read.call, &self.adds);
         }
         match self.gone {
             Some((from, by)) if from < read.start => {
-                let why = format!("{element} was gone and is back");
+                let why = format!("{element} reappeared after it was removed");
                 let mut others = vec![by];
                 others.extend(self.there.map(|(_, call)| call));
                 invalid(why, read.call, &others)
@@ -296,11 +301,15 @@ impl Element<'_> {
         match self.there {
             Some((from, by)) if from < read.start && self.may_remove(until).is_none() => {
                 let fate = if is_back() {
-                    "is missed here (stale)"
+                    "is missing here (stale)"
                 } else {
                     "is lost"
                 };
-                invalid(format!("{element} was there and {fate}"), read.call, &[by])
+                invalid(
+                    format!("{element} was present but {fate}"),
+                    read.call,
+                    &[by],
+                )
             }
             _ => Verdict::Valid,
         }

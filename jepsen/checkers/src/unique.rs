@@ -106,7 +106,7 @@ impl Name<'_> {
                     return invalid(why, &[first, ask]);
                 }
                 Some(first) if first.password != ask.password => {
-                    let why = format!("{name} lets in with two passwords");
+                    let why = format!("{name} accepts two passwords");
                     return invalid(why, &[first, ask]);
                 }
                 Some(_) => {}
@@ -115,7 +115,7 @@ impl Name<'_> {
         }
         let mut won = self.claims.iter().filter(|claim| claim.user().is_some());
         if let (Some(first), Some(second)) = (won.next(), won.next()) {
-            return invalid(format!("{name} was granted twice"), &[first, second]);
+            return invalid(format!("{name} was registered twice"), &[first, second]);
         }
         Verdict::Valid
     }
@@ -131,7 +131,8 @@ impl Name<'_> {
                         .is_none_or(|end| claim.call.invoked < end)
             });
             if others.next().is_none() {
-                let why = format!("{name} was refused as taken, but no user can have had it");
+                let why =
+                    format!("{name} was rejected as taken, but nobody can have registered it");
                 return invalid(why, &[refused]);
             }
         }
@@ -150,7 +151,7 @@ impl Name<'_> {
                     claim.may_have_won() && is_begun
                 });
                 if !is_possible {
-                    let why = format!("{name} lets in with a password that never won it");
+                    let why = format!("{name} accepts the password of a failed registration");
                     let mut asks: Vec<&Ask<'_>> = claims().collect();
                     asks.push(login);
                     return invalid(why, &asks);
@@ -164,7 +165,7 @@ impl Name<'_> {
             if login.is_refused()
                 && let Some(winner) = winners.next()
             {
-                let why = format!("{name} no longer lets its owner in");
+                let why = format!("{name} no longer accepts its owner's password");
                 return invalid(why, &[winner, login]);
             }
         }

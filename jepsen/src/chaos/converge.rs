@@ -25,7 +25,7 @@ pub(super) async fn judge(world: &World, stalled_ms: u64, stall_max_ms: u64) -> 
             why: format!("{why}; but this machine stalled for {stalled_ms} ms"),
         },
         Err(why) => Verdict::Invalid {
-            why: format!("{why} within {WITHIN:?} after all was healed"),
+            why: format!("{why} within {WITHIN:?} after all faults were healed"),
             operations: vec![],
         },
     };
@@ -55,13 +55,13 @@ pub(super) async fn judge(world: &World, stalled_ms: u64, stall_max_ms: u64) -> 
 async fn blobs(world: &World) -> Verdict {
     let Some(node) = world.nodes().into_iter().next() else {
         return Verdict::Unknown {
-            why: "there is no node to ask".into(),
+            why: "there is no node to query".into(),
         };
     };
     let report = admin::ask(&node.data, "verify/blobs", VERIFY).await;
     match report.map(|report| (report["missing_count"].as_u64(), report)) {
         Ok((Some(0), report)) => {
-            println!("blobs      {} named, none missing", report["named"]);
+            println!("blobs      {} referenced, none missing", report["named"]);
             Verdict::Valid
         }
         Ok((Some(count), report)) => Verdict::Invalid {

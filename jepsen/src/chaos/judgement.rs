@@ -29,7 +29,7 @@ impl Running {
             (histories, judged)
         })
         .await
-        .context("judging the histories")?;
+        .context("checking the histories")?;
         let logs: BTreeMap<String, Log> = self
             .world
             .nodes()
@@ -87,7 +87,7 @@ impl Running {
         let mut failures = self.journal.failures();
         if !self.faults.off.is_empty() {
             let off: Vec<&str> = self.faults.off.keys().map(String::as_str).collect();
-            failures.push(format!("off on this machine: {}", off.join(", ")));
+            failures.push(format!("unavailable on this machine: {}", off.join(", ")));
         }
         if failures.is_empty() {
             return Verdict::Valid;

@@ -93,13 +93,13 @@ fn ended_by_themselves(world: &World, atlas: &Atlas, journal: &Journal) {
             journal.trouble(Trouble {
                 check: "exits",
                 node: Some(node.name.clone()),
-                why: format!("{} ended by itself ({status}): {last_words}", node.name),
+                why: format!("{} exited unexpectedly ({status}): {last_words}", node.name),
                 from_ns: journal.now_ns(),
                 until_ns: journal.now_ns(),
             });
         }
         if let Err(error) = node.start(world) {
-            journal.failure(format!("starting {} again: {error:#}", node.name));
+            journal.failure(format!("restarting {}: {error:#}", node.name));
         }
     }
 }

@@ -92,7 +92,7 @@ pub(crate) fn table(findings: &[Finding]) -> String {
     let mut text = String::new();
     for finding in findings {
         let mark = match finding.outcome {
-            Outcome::Kept => "kept        ",
+            Outcome::Kept => "ok          ",
             Outcome::Broken => "BROKEN      ",
             Outcome::Unmeasured => "NOT MEASURED",
         };

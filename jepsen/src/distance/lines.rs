@@ -54,18 +54,18 @@ pub(crate) async fn check(region: &Region, time: Duration) -> Result<Vec<Finding
     let kept_up = format!("more than 2 s behind in {late} of {looked} checks");
     Ok(vec![
         Finding::of_time(
-            "no election while one packet in a hundred gets lost",
+            "no election with 1% packet loss",
             format!("term {before}, then {lossy}"),
             before == lossy,
         ),
         Finding::of_time(
-            "the node that is furthest from the leader keeps up over such lines",
+            "the node furthest from the leader keeps up with 1% packet loss",
             kept_up,
             late * 10 <= looked,
         )
         .with_data(looked > 0),
         Finding::of_time(
-            "no election while a follower comes and goes",
+            "no election while a follower flaps",
             format!("term {lossy}, then {flapping}"),
             lossy == flapping,
         ),
@@ -108,7 +108,7 @@ async fn watch(region: &Region, time: Duration) -> Result<(usize, usize)> {
         let furthest = all
             .iter()
             .max_by_key(|seen| round_trip(seen.zone, leader.zone));
-        let applied = furthest.context("no node answers")?.status.applied_index;
+        let applied = furthest.context("no node responds")?.status.applied_index;
         let old = committed.iter().rfind(|(at, _)| at.elapsed() > BEHIND_MAX);
         if let Some((_, index)) = old {
             looked += 1;

@@ -47,7 +47,7 @@ pub(crate) async fn check(region: &Region, time: Duration) -> Result<Vec<Finding
     let (after, _) = tokio::join!(waiting, join_all(crowd));
     let [before, after] = [before, after?].map(|times| quantile(&times, 50));
     let (leader, _) = region.leader().await?;
-    let promise = "a like from the busiest zone is a third quicker after most clients moved there";
+    let promise = "a like from the busiest zone is a third faster after most clients moved there";
     let measured = format!(
         "p50 {} before, {} after {} s; the leader is in {}",
         millis(before),

@@ -32,11 +32,11 @@ pub(crate) async fn check(region: &Region, settle: Duration) -> Result<Vec<Findi
     let victim = victim.context("there is only one node")?.node.clone();
     victim.kill().await?;
     sleep(settle).await;
-    findings.push(ask_all(region, "after a node died").await?);
+    findings.push(ask_all(region, "after a node failed").await?);
     victim.start(&region.world)?;
     victim.ready(PATIENCE).await?;
     sleep(settle).await;
-    findings.push(ask_all(region, "after it came back").await?);
+    findings.push(ask_all(region, "after it recovered").await?);
     Ok(findings)
 }
 
@@ -64,7 +64,7 @@ async fn ask_all(region: &Region, when: &str) -> Result<Finding> {
             }
         }
     }
-    let promise = format!("/edge/nearest names the best node {when}, in 95 of 100 cases");
+    let promise = format!("/edge/nearest returns the best node {when}, in 95% of cases");
     let measured = format!("{right} of {asked}{example}");
     let is_kept = right * 100 >= asked * RIGHT_PERCENT_MIN;
     // On a busy machine, a living node may seem dead.
@@ -76,7 +76,7 @@ async fn ask(phone: &Phone, node: &str) -> Result<String> {
     let request = Request::new("/edge/nearest").with("limit", "3");
     let reply = phone.get(node, &request).await?;
     let url = reply.json["nodes"][0]["url"].as_str();
-    let url = url.with_context(|| format!("{node} answered {}: {}", reply.status, reply.json))?;
+    let url = url.with_context(|| format!("{node} returned {}: {}", reply.status, reply.json))?;
     Ok(url.to_owned())
 }
 
@@ -84,11 +84,11 @@ async fn ask(phone: &Phone, node: &str) -> Result<String> {
 fn judge(all: &[Seen], zone: usize, named: Result<String>) -> Result<()> {
     let url = named?;
     let named = all.iter().find(|seen| seen.node.url() == url);
-    let named = named.with_context(|| format!("{url} is no living node"))?;
+    let named = named.with_context(|| format!("{url} is not a live node"))?;
     let distance = |seen: &Seen| round_trip(zone, seen.zone);
     let best = all.iter().map(distance).min().unwrap_or_default();
     if distance(named) > best + AS_GOOD {
-        bail!("{} was named, in {}", named.node.name, ZONES[named.zone]);
+        bail!("{} was returned, in {}", named.node.name, ZONES[named.zone]);
     }
     Ok(())
 }

@@ -83,7 +83,7 @@ pub(crate) async fn check(region: &Region, pairs: u64, seed: u64) -> Result<Vec<
     let [stale, failed] = [&tally.stale, &tally.failed].map(|count| count.load(Ordering::Relaxed));
     let promise = format!("{pairs} pairs \"write here, read there\": no stale read");
     let measured = format!(
-        "{stale} stale, {failed} requests repeated after an error, {} s",
+        "{stale} stale, {failed} requests retried after an error, {} s",
         begun.elapsed().as_secs()
     );
     Ok(vec![Finding::new(promise, measured, stale == 0)])
@@ -104,7 +104,7 @@ async fn disturb(region: &Region) {
         }
         // Without a leader it fails, and then there is a new one soon anyway.
         if let Err(error) = region.lead_from(zone).await {
-            println!("leadership stays for now: {error:#}");
+            println!("leadership transfer failed: {error:#}");
         }
         sleep(ROUND).await;
     }

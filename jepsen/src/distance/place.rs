@@ -32,7 +32,7 @@ impl Place {
             .net
             .router()
             .context("there is no simulated network")?;
-        let member = network.add_node().context("adding a place for clients")?;
+        let member = network.add_node().context("adding a client namespace")?;
         // These threads must not keep the world, whose end cleans up.
         let there = Arc::downgrade(world);
         let enter = move || {
@@ -102,7 +102,7 @@ impl Phone {
     /// If the HTTP client cannot be made.
     pub(crate) fn new() -> Result<Self> {
         let http = reqwest::Client::builder().timeout(ANSWER_MAX).build();
-        Ok(Self(http.context("making an HTTP client")?))
+        Ok(Self(http.context("creating an HTTP client")?))
     }
 
     /// # Errors

@@ -139,7 +139,7 @@ impl Region {
             let leader = leaders.max_by_key(|seen| seen.status.term).cloned();
             Some((leader?, all))
         });
-        led.await.context("no node leads")
+        led.await.context("there is no leader")
     }
 
     /// Makes the voter in `zone` lead, if there is one there. Returns whether there is.

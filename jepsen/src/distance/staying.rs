@@ -82,7 +82,7 @@ async fn compare(region: &Region, what: &str, ends: [(&Seen, Request); 2]) -> Re
         }
     }
     let [near, far] = times.map(|times| quantile(&times, 50));
-    let promise = format!("{what}: p50 at a far node is at most 1.2 times that at the leader");
+    let promise = format!("{what}: p50 at a distant node is at most 1.2 times that at the leader");
     let zone = ZONES[ends[1].0.zone];
     let measured = format!("{} in {zone}, {} at the leader", millis(far), millis(near));
     let is_kept = far * 100 <= near * FAR_PERCENT_MAX;
@@ -120,7 +120,7 @@ fn judge_counts(few: (u64, u64), many: (u64, u64)) -> Finding {
     let reads = many.0.saturating_sub(few.0);
     let requests = many.1.saturating_sub(few.1);
     let is_kept = requests * 1_000 <= reads * REQUESTS_PER_1000;
-    let promise = "reads of a client that stays send no message to another node";
+    let promise = "reads of a client that stays on one node cause no inter-node requests";
     let measured = format!("{reads} more reads, {requests} more requests between nodes");
     Finding::new(promise, measured, is_kept).with_data(reads > 0)
 }
@@ -149,11 +149,11 @@ async fn first_read(region: &Region, leader: &Seen, all: &[Seen]) -> Result<Find
         firsts.push(times[0]);
         excess.push(times[0].saturating_sub(allowed));
     }
-    let promise = "the first read after a change of node takes a round trip to the leader, and one from there \
+    let promise = "the first read after switching nodes takes a round trip to the leader, and one from there \
                    to the old node or a majority";
     let [usual, late] = [50, 95].map(|percent| millis(quantile(&firsts, percent)));
     let [more, much_more] = [50, 95].map(|percent| millis(quantile(&excess, percent)));
-    let measured = format!("p50 {usual}, p95 {late}; beyond the promise {more} and {much_more}");
+    let measured = format!("p50 {usual}, p95 {late}; above the bound by {more} and {much_more}");
     let is_kept = quantile(&excess, 50).is_zero();
     Ok(Finding::of_time(promise, measured, is_kept))
 }

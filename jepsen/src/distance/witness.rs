@@ -165,14 +165,17 @@ impl Sightings {
         // The bound counts back from the request, and the header from the answer.
         let bound = bound_ms.map(Duration::from_millis);
         if bound.is_some_and(|bound| age > bound + reply.took) {
-            let why = format!("one may be {staleness_ms} ms old, against the client's bound");
+            let why =
+                format!("one reported {staleness_ms} ms of staleness, above the client's bound");
             self.too_old.push(why);
         }
         let newest = reply.json["comment_list"][0]["content"].as_str();
         let shown: usize = newest.and_then(|text| text.parse().ok()).unwrap_or(0);
         let known = known_at(acknowledged, reply.sent, bound.unwrap_or(age).min(age));
         if shown < known {
-            let why = format!("one showed {shown} and {staleness_ms} ms, but {known} was older");
+            let why = format!(
+                "one returned {shown} with {staleness_ms} ms of staleness, but {known} was acknowledged earlier"
+            );
             self.too_old.push(why);
         }
     }
@@ -204,13 +207,13 @@ fn judge(
     let answered = written > 0 && answers > 0;
     vec![
         Finding::new(
-            "each answer says how old it can be",
-            format!("{silent} of {answers} answers did not; p50 {usual} while connected"),
+            "each response reports its staleness",
+            format!("{silent} of {answers} responses did not; p50 {usual} while connected"),
             silent == 0,
         )
         .with_data(answers > 0),
         Finding::new(
-            "no answer is older than it says",
+            "no response is staler than it reports",
             format!(
                 "{} of {answers} were, with {written} writes{example}",
                 too_old.len()
@@ -219,9 +222,9 @@ fn judge(
         )
         .with_data(answered || !too_old.is_empty()),
         Finding::of_time(
-            "while a zone is cut off, its answers say that they get older",
+            "while a zone is partitioned, its reported staleness grows",
             format!(
-                "up to {} there, cut off for {}",
+                "up to {} there, partitioned for {}",
                 millis(oldest),
                 millis(cut)
             ),

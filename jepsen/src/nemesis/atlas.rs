@@ -37,7 +37,9 @@ impl Atlas {
         let taken = what.iter().find(|one| claimed.contains(one.as_ref()));
         if let Some(taken) = taken {
             let taken = taken.as_ref();
-            return Err(Refusal::Skip(format!("{taken} is being broken already")));
+            return Err(Refusal::Skip(format!(
+                "{taken} is already affected by a fault"
+            )));
         }
         let what: Vec<String> = what.iter().map(|one| one.as_ref().to_owned()).collect();
         claimed.extend(what.iter().cloned());

@@ -63,13 +63,13 @@ impl Fault for Moody {
 
     fn detail(&self) -> String {
         match self.mood {
-            Mood::Up => "as it should be".into(),
+            Mood::Up => "back to normal".into(),
             Mood::Down => "connections refused".into(),
-            Mood::Hang => "connections accepted, nothing answered".into(),
-            Mood::Slow(delay) => format!("{delay:?} more for each piece"),
+            Mood::Hang => "connections accepted, no response".into(),
+            Mood::Slow(delay) => format!("{delay:?} of delay per chunk"),
             Mood::Busy => "503 SlowDown".into(),
-            Mood::CutAnswers(bytes) => format!("answers break off after {bytes} bytes"),
-            Mood::CutRequests(bytes) => format!("requests break off after {bytes} bytes"),
+            Mood::CutAnswers(bytes) => format!("responses aborted after {bytes} bytes"),
+            Mood::CutRequests(bytes) => format!("requests aborted after {bytes} bytes"),
         }
     }
 
@@ -80,16 +80,19 @@ impl Fault for Moody {
             let felt = tokio::time::timeout(Duration::from_millis(300), knock(&scene.world)).await;
             return match felt {
                 Ok(Ok(answered)) if spoilt() == 0 && answered > 0 => None,
-                Ok(_) => Some(format!("{} connections spoilt, ours too", spoilt())),
-                Err(_) => Some("does not answer".into()),
+                Ok(_) => Some(format!(
+                    "{} connections affected, including the probe",
+                    spoilt()
+                )),
+                Err(_) => Some("does not respond".into()),
             };
         }
-        Some(format!("{} connections spoilt", spoilt()))
+        Some(format!("{} connections affected", spoilt()))
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
         scene.world.s3.proxy.set(Mood::Up);
-        Ok("as it should be".into())
+        Ok("back to normal".into())
     }
 }
 

@@ -152,7 +152,7 @@ impl Fault for Off {
         let Some(wanted) = self.seen_ms else {
             // Too small or too fast to measure. A unit test shows that the library works, so it is
             // enough that the process has loaded it.
-            return self.are_loaded().then(|| "shown to the process".into());
+            return self.are_loaded().then(|| "applied to the process".into());
         };
         let right = scene.world.nodes().into_iter();
         let right = right.filter(|node| self.nodes.iter().all(|hit| hit.name != node.name));
@@ -163,7 +163,7 @@ impl Fault for Off {
                 return None;
             }
         }
-        Some(format!("the nodes themselves see it, {wanted:+} ms"))
+        Some(format!("the nodes measure an offset of {wanted:+} ms"))
     }
 
     async fn heal(&mut self, _: &Scene) -> Result<String> {
@@ -173,7 +173,7 @@ impl Fault for Off {
             drop(strobe.await);
         }
         set(&self.nodes, 0, 0)?;
-        Ok("right time again".into())
+        Ok("clock restored".into())
     }
 }
 

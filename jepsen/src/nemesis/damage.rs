@@ -75,7 +75,9 @@ impl Nemesis for Damage {
 
     fn is_possible(&self, _: &Abilities, nodes: usize) -> Result<(), String> {
         if nodes < 3 {
-            return Err("needs three nodes: the others have to hold what this one loses".into());
+            return Err(
+                "needs three nodes: the others must keep the data that this one loses".into(),
+            );
         }
         Ok(())
     }
@@ -107,11 +109,11 @@ impl Nemesis for Damage {
             Kind::Wipe => {
                 std::fs::remove_dir_all(&node.data).context("wiping the node")?;
                 node.give_token(token.unwrap_or_default());
-                "wiped, joins anew".to_owned()
+                "wiped, rejoining".to_owned()
             }
             Kind::OldCopy => {
                 std::fs::remove_dir_all(&node.data).context("removing the node's data")?;
-                std::fs::rename(copy_of(&node), &node.data).context("giving the copy back")?;
+                std::fs::rename(copy_of(&node), &node.data).context("restoring the copy")?;
                 "started on an older copy of its data".to_owned()
             }
         };
@@ -145,13 +147,18 @@ async fn copy_and_go_on(scene: &Scene, node: &Node) -> Result<(), Refusal> {
         all_are_well(scene, node).await.ok()
     });
     let is_back = is_back.await.map(drop);
-    is_back.ok_or_else(|| Refusal::Skip(format!("{} is not back after its copy", node.name)))
+    is_back.ok_or_else(|| {
+        Refusal::Skip(format!(
+            "{} did not come back after being copied",
+            node.name
+        ))
+    })
 }
 
 /// There are enough voters, all run and have caught up, and `node` is a member that answers.
 /// Returns its id.
 async fn all_are_well(scene: &Scene, node: &Node) -> Result<u64, Refusal> {
-    let skip = |why: String| Refusal::Skip(format!("{why}: losing more would lose data"));
+    let skip = |why: String| Refusal::Skip(format!("{why}: another fault could lose data"));
     let statuses = scene.world.statuses().await.into_iter();
     let standing: Vec<_> = statuses
         .filter_map(|(one, status)| Some((one.name.clone(), status?)))
@@ -159,13 +166,15 @@ async fn all_are_well(scene: &Scene, node: &Node) -> Result<u64, Refusal> {
     let latest = standing
         .iter()
         .max_by_key(|(_, status)| (status.role == "leader", status.term, status.committed_index));
-    let (_, latest) = latest.ok_or_else(|| skip("no node answers".into()))?;
+    let (_, latest) = latest.ok_or_else(|| skip("no node responds".into()))?;
     if latest.role != "leader" || latest.voters.len() < scene.world.options.nodes.min(3) {
-        return Err(skip("there are too few voters, or no node leads".into()));
+        return Err(skip(
+            "there are too few voters, or there is no leader".into(),
+        ));
     }
     for voter in &latest.voters {
         let its = standing.iter().find(|(_, status)| status.node == *voter);
-        let (name, its) = its.ok_or_else(|| skip(format!("node {voter} does not answer")))?;
+        let (name, its) = its.ok_or_else(|| skip(format!("node {voter} does not respond")))?;
         if its.applied_index + BEHIND_MAX < latest.committed_index {
             return Err(skip(format!("{name} is behind")));
         }
@@ -174,7 +183,7 @@ async fn all_are_well(scene: &Scene, node: &Node) -> Result<u64, Refusal> {
     let id = id.map(|(_, status)| status.node);
     let is_member = |id: &u64| latest.voters.contains(id) || latest.learners.contains(id);
     id.filter(is_member)
-        .ok_or_else(|| skip(format!("{} is no member", node.name)))
+        .ok_or_else(|| skip(format!("{} is not a member", node.name)))
 }
 
 /// Returns the segment with the most data, and the number of its used bytes.
@@ -211,8 +220,8 @@ fn tear(log: &Path, rng: &mut Rng) -> Result<String> {
     let file = file.context("opening the segment")?;
     let zeros = vec![0; usize::try_from(torn).context("a small number")?];
     file.write_all_at(&zeros, used + 1 - torn)
-        .context("tearing the tail off")?;
-    file.sync_all().context("syncing the damage")?;
+        .context("overwriting the tail of the log")?;
+    file.sync_all().context("syncing the corruption")?;
     Ok(format!(
         "last {torn} of {used} bytes of the log overwritten"
     ))
@@ -245,9 +254,9 @@ impl Fault for Damaged {
             if log.exists() {
                 // The next removed log needs the place.
                 std::fs::remove_dir_all(aside).context("removing the lost log")?;
-                return Ok("it made a new log, which is left to it".into());
+                return Ok("it created a new log, which is kept".into());
             }
-            std::fs::rename(aside, log).context("giving the log back")?;
+            std::fs::rename(aside, log).context("restoring the log")?;
         }
         if !self.node.is_running() {
             self.node.start(&scene.world)?;
@@ -256,9 +265,9 @@ impl Fault for Damaged {
             all_are_well(scene, &self.node).await.ok()
         });
         match good.await {
-            Some(id) if id == self.id => Ok("a good member under its old id".into()),
+            Some(id) if id == self.id => Ok("a healthy member under its old id".into()),
             Some(id) => Ok(format!(
-                "a good member, as node {id} instead of {}",
+                "a healthy member, as node {id} instead of {}",
                 self.id
             )),
             None => {
@@ -266,7 +275,7 @@ impl Fault for Damaged {
                 if let Some(data) = self.data.take() {
                     data.keep();
                 }
-                Ok("not yet good again: nothing more is damaged in this run".into())
+                Ok("not yet healthy: no more data is corrupted in this run".into())
             }
         }
     }
@@ -282,7 +291,7 @@ impl Damaged {
             check: "damage",
             node: Some(self.node.name.clone()),
             why: format!(
-                "{} lost its log and runs under its old id all the same",
+                "{} lost its log but still runs under its old id",
                 self.node.name
             ),
             from_ns: scene.journal.now_ns(),
@@ -300,7 +309,7 @@ impl Damaged {
             (self.kind != Kind::OldCopy || id != self.id).then_some(id)
         });
         let id = id.await?;
-        (id != self.id).then(|| format!("the node noticed, and is now node {id}"))
+        (id != self.id).then(|| format!("the node detected it, and is now node {id}"))
     }
 }
 

@@ -80,7 +80,7 @@ impl Fault for Filled {
             self.node.status().await.ok()?.is_disk_low.then_some(())
         });
         noticed.await?;
-        Some("the node says that its disk is low".into())
+        Some("the node reports low disk space".into())
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
@@ -89,10 +89,10 @@ impl Fault for Filled {
         if let Some(status) = self.node.ended() {
             self.node.start(&scene.world)?;
             return Ok(format!(
-                "room again; it had ended by itself ({status}), and was started again"
+                "space freed; the node had exited ({status}) and was restarted"
             ));
         }
-        Ok("room again".into())
+        Ok("space freed".into())
     }
 }
 
@@ -159,7 +159,7 @@ impl Nemesis for Sync {
             (is_traced(pid) || !node.is_running()).then_some(())
         });
         let reached = reached.await;
-        reached.with_context(|| format!("strace does not reach {}", node.name))?;
+        reached.with_context(|| format!("strace cannot attach to {}", node.name))?;
         Ok(Box::new(Traced {
             kind: self.1,
             node,
@@ -204,15 +204,15 @@ impl Fault for Traced {
             }
             count => count,
         };
-        (count > 0).then(|| format!("{count} syncs hit"))
+        (count > 0).then(|| format!("{count} syncs affected"))
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
         // After SIGKILL, the kernel lets all threads of the node go on. After SIGTERM, strace first
         // waits for each of them. If the node is just ending, both would wait for ever.
-        self.tracer.kill().await.context("ending strace")?;
+        self.tracer.kill().await.context("stopping strace")?;
         match self.kind {
-            Kind::Slow => Ok("as quick as before".into()),
+            Kind::Slow => Ok("back to normal".into()),
             Kind::Error => self.start_again(scene).await,
         }
     }
@@ -225,9 +225,9 @@ impl Traced {
         self.node.start(&scene.world)?;
         let how = match status.signal() {
             Some(9) => "it was killed".to_owned(),
-            _ => format!("it had ended by itself ({status})"),
+            _ => format!("it had exited ({status})"),
         };
-        Ok(format!("{how}, and was started again"))
+        Ok(format!("{how}, and was restarted"))
     }
 }
 

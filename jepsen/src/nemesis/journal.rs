@@ -48,7 +48,7 @@ impl Journal {
     /// If the file cannot be made.
     pub(crate) fn new(dir: &Path, begun: Begun) -> Result<Self> {
         let path = dir.join("nemesis.jsonl");
-        let file = File::create(&path).with_context(|| format!("making {}", path.display()))?;
+        let file = File::create(&path).with_context(|| format!("creating {}", path.display()))?;
         Ok(Self {
             begun,
             shared: Arc::new(Mutex::new(Shared {

@@ -114,9 +114,9 @@ impl Kind {
         match self {
             Self::Delay | Self::Slow => (count.delayed, "packets delayed"),
             Self::Loss => (count.lost, "packets lost"),
-            Self::Duplicate => (count.duplicated, "packets doubled"),
-            Self::Reorder => (count.reordered, "packets overtaken"),
-            Self::BlackHole => (count.oversized, "large packets swallowed"),
+            Self::Duplicate => (count.duplicated, "packets duplicated"),
+            Self::Reorder => (count.reordered, "packets reordered"),
+            Self::BlackHole => (count.oversized, "large packets dropped"),
         }
     }
 }
@@ -148,7 +148,7 @@ impl Fault for Slowed {
             Kind::Duplicate => format!("{:.0} % doubled", link.duplicate * 100.0),
             Kind::Reorder => format!("{:.0} % overtaken", link.reorder * 100.0),
             Kind::Slow => format!("{} KiB/s", link.bytes_per_second.unwrap_or(0) >> 10),
-            Kind::BlackHole => "packets above 1,280 bytes vanish".into(),
+            Kind::BlackHole => "packets above 1,280 bytes are dropped".into(),
         }
     }
 
@@ -167,7 +167,7 @@ impl Fault for Slowed {
         for (from, to) in &self.ways {
             network.set(*from, *to, Link::default());
         }
-        Ok("links are as they should be".into())
+        Ok("links restored".into())
     }
 }
 

@@ -91,7 +91,7 @@ async fn holds_no_vote(scene: &Scene, node: &Node) -> Result<(), Refusal> {
         .iter()
         .find_map(|(one, status)| (one.name == node.name).then_some(status.as_ref()?.node));
     let id = id.ok_or_else(|| {
-        Refusal::Skip(format!("{} does not answer: it may be a voter", node.name))
+        Refusal::Skip(format!("{} does not respond: it may be a voter", node.name))
     })?;
     let mut known = statuses.iter().filter_map(|(_, status)| status.as_ref());
     if known.any(|status| status.voters.contains(&id)) {
@@ -115,7 +115,9 @@ pub(super) async fn token(scene: &Scene, rng: &mut Rng) -> Result<String, Refusa
             Err(error) => last = format!("{error:#}"),
         }
     }
-    Err(Refusal::Skip(format!("no node gives a join token: {last}")))
+    Err(Refusal::Skip(format!(
+        "no node returned a join token: {last}"
+    )))
 }
 
 #[async_trait]
@@ -126,7 +128,7 @@ impl Fault for Joining {
 
     fn detail(&self) -> String {
         if self.is_replaced {
-            "kill -9, wiped, joins anew".into()
+            "kill -9, wiped, rejoining".into()
         } else {
             "a new node joins".into()
         }
@@ -154,7 +156,7 @@ impl Fault for Joining {
         }
         Ok(match self.id {
             Some(id) => format!("stays as node {id}"),
-            None => "goes on trying to join".into(),
+            None => "still trying to join".into(),
         })
     }
 }
@@ -191,7 +193,7 @@ impl Nemesis for Transfer {
 
     async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
         let from = scene.world.leader().await;
-        let from = from.ok_or_else(|| Refusal::Skip("no node leads".into()))?;
+        let from = from.ok_or_else(|| Refusal::Skip("there is no leader".into()))?;
         let status = from.status().await;
         let status = status.map_err(|error| Refusal::Skip(format!("{error:#}")))?;
         let others = status.voters.iter().copied();
@@ -218,7 +220,7 @@ impl Fault for Transferred {
     }
 
     fn detail(&self) -> String {
-        format!("leadership handed to node {}", self.to)
+        format!("leadership transferred to node {}", self.to)
     }
 
     async fn bite(&mut self, scene: &Scene) -> Option<String> {

@@ -97,7 +97,7 @@ impl Fault for Moved {
             is_all.then_some(())
         });
         known.await?;
-        Some("the leader knows where they are".into())
+        Some("the leader knows the new addresses".into())
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
@@ -106,7 +106,7 @@ impl Fault for Moved {
                 node.start(&scene.world)?;
             }
         }
-        Ok("they stay there".into())
+        Ok("the new addresses are kept".into())
     }
 }
 
@@ -178,19 +178,19 @@ impl Fault for UsedUp {
         }
         let is_ready = tokio::time::timeout(Duration::from_secs(1), self.node.is_ready());
         let is_shut = !matches!(is_ready.await, Ok(Ok(())));
-        is_shut.then(|| "a further client is not answered".into())
+        is_shut.then(|| "a new client gets no response".into())
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
         if self.node.pid() == Some(self.pid) {
             prlimit(Some(self.pid), Resource::Nofile, self.before)
-                .context("allowing open files again")?;
-            return Ok("files may be opened again".into());
+                .context("restoring the open-file limit")?;
+            return Ok("open-file limit restored".into());
         }
         if !self.node.is_running() {
             self.node.start(&scene.world)?;
         }
-        Ok("it had ended, and was started again".into())
+        Ok("it had exited, and was restarted".into())
     }
 }
 
@@ -256,14 +256,14 @@ impl Fault for Visiting {
         // Lists the bucket, as the cluster's own sweep does.
         let seen = admin::ask(&self.data, "verify/blobs", Duration::from_secs(10)).await;
         seen.is_ok()
-            .then(|| "it leads itself, and reads the bucket".into())
+            .then(|| "it has elected a leader, and reads the bucket".into())
     }
 
     async fn heal(&mut self, _: &Scene) -> Result<String> {
         // It is killed.
         self.process = None;
         std::fs::remove_dir_all(&self.data).context("removing the second cluster")?;
-        Ok("it is gone".into())
+        Ok("removed".into())
     }
 }
 

@@ -134,7 +134,7 @@ async fn ways(world: &World, shape: Shape, rng: &mut Rng) -> Result<Vec<Way>, Re
         | Shape::Flapping => {
             let leader = world.leader().await;
             leader
-                .ok_or_else(|| Refusal::Skip("no node leads".into()))?
+                .ok_or_else(|| Refusal::Skip("there is no leader".into()))?
                 .member
         }
         _ => random,

@@ -108,7 +108,7 @@ impl Fault for Cut {
         for node in &self.nodes {
             node.start(&scene.world)?;
         }
-        Ok("power is back".into())
+        Ok("power restored".into())
     }
 }
 

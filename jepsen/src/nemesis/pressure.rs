@@ -51,7 +51,7 @@ impl Nemesis for Overload {
         let rate = load.rate_now();
         if rate <= 0.0 {
             return Err(Refusal::Skip(
-                "clients ask as fast as they can already".into(),
+                "the request rate is already unlimited".into(),
             ));
         }
         load.set_rate(rate * TIMES);
@@ -71,7 +71,10 @@ impl Fault for Overloaded {
     }
 
     fn detail(&self) -> String {
-        format!("{:.0} operations a second are asked for", self.rate * TIMES)
+        format!(
+            "target rate of {:.0} operations per second",
+            self.rate * TIMES
+        )
     }
 
     async fn bite(&mut self, scene: &Scene) -> Option<String> {
@@ -84,13 +87,13 @@ impl Fault for Overloaded {
         let rate = count as f64 / self.begun.elapsed().as_secs_f64();
         // More succeeded than before, or less than requested: then the cluster is at its limit.
         let is_felt = rate > self.rate * 1.2 || rate < self.rate * TIMES * 0.9;
-        (count > 0 && is_felt).then(|| format!("{rate:.0} a second were done"))
+        (count > 0 && is_felt).then(|| format!("{rate:.0} per second completed"))
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
         let load = scene.load.as_ref().context("there is no load")?;
         load.set_rate(self.rate);
-        Ok(format!("{:.0} a second again", self.rate))
+        Ok(format!("back to {:.0} per second", self.rate))
     }
 }
 
@@ -144,7 +147,7 @@ impl Fault for Blocked {
     }
 
     fn detail(&self) -> String {
-        "started anew, with a standard error that no process reads".into()
+        "restarted with a standard error that no process reads".into()
     }
 
     async fn bite(&mut self, scene: &Scene) -> Option<String> {
@@ -160,20 +163,20 @@ impl Fault for Blocked {
                 check: "stderr",
                 node: Some(self.node.name.clone()),
                 why: format!(
-                    "{} hangs because no process reads its standard error ({waiting} bytes wait)",
+                    "{} hangs because no process reads its standard error ({waiting} bytes pending)",
                     self.node.name
                 ),
                 from_ns,
                 until_ns: scene.journal.now_ns(),
             });
         }
-        Some(format!("a line waits behind {waiting} bytes"))
+        Some(format!("a write is blocked behind {waiting} bytes"))
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
         self.node.kill().await?;
         self.node.start(&scene.world)?;
-        Ok("started anew, as usual".into())
+        Ok("restarted normally".into())
     }
 }
 

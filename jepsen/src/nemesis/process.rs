@@ -37,7 +37,7 @@ pub(super) async fn choose(
     let chosen = match who {
         Who::Leader => {
             let leader = scene.world.leader().await;
-            vec![leader.ok_or_else(|| Refusal::Skip("no node leads".into()))?]
+            vec![leader.ok_or_else(|| Refusal::Skip("there is no leader".into()))?]
         }
         Who::All => nodes,
         Who::One | Who::Majority => {
@@ -53,7 +53,7 @@ pub(super) async fn choose(
     let names: Vec<&str> = chosen.iter().map(|node| node.name.as_str()).collect();
     let claim = scene.atlas.claim(&names)?;
     match chosen.iter().find(|node| !node.is_running()) {
-        Some(down) => Err(Refusal::Skip(format!("{} does not run", down.name))),
+        Some(down) => Err(Refusal::Skip(format!("{} is not running", down.name))),
         None => Ok((chosen, claim)),
     }
 }
@@ -114,7 +114,7 @@ impl Fault for Killed {
                 return None;
             }
         }
-        Some("ended by signal 9".into())
+        Some("killed by signal 9".into())
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
@@ -122,7 +122,7 @@ impl Fault for Killed {
             node.end().await?;
             node.start(&scene.world)?;
         }
-        Ok("started again".into())
+        Ok("restarted".into())
     }
 }
 
@@ -191,14 +191,14 @@ impl Fault for Paused {
                 return None;
             }
         }
-        Some("stopped, and does not answer".into())
+        Some("stopped, and does not respond".into())
     }
 
     async fn heal(&mut self, _: &Scene) -> Result<String> {
         for node in &self.nodes {
             node.signal(Signal::CONT)?;
         }
-        Ok("goes on".into())
+        Ok("resumed".into())
     }
 }
 
@@ -243,15 +243,15 @@ impl Nemesis for Restart {
         let (nodes, claim) = choose(scene, who, rng).await?;
         let (its, scene) = (nodes.clone(), scene.clone());
         let (detail, work) = match self.1 {
-            Round::Once => ("SIGTERM and start", tokio::spawn(restart(its, scene))),
+            Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, scene))),
             Round::Rolling => (
-                "SIGTERM and start of each in turn",
+                "rolling restart with SIGTERM",
                 tokio::spawn(restart(its, scene)),
             ),
             Round::Storm => {
                 let rounds = rng.between(3, 6);
                 (
-                    "started and killed again and again",
+                    "repeatedly started and killed",
                     tokio::spawn(storm(its, scene, rounds, Rng::new(rng.next_u64()))),
                 )
             }
@@ -317,7 +317,7 @@ impl Fault for Restarting {
                 node.start(&scene.world)?;
             }
         }
-        Ok("all run".into())
+        Ok("all running".into())
     }
 }
 

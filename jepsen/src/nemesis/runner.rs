@@ -91,7 +91,7 @@ impl Runner {
             Ok(Ok(detail)) => detail,
             Ok(Err(error)) => steps.not_healed(nemesis.class(), &error),
             Err(_) => {
-                let error = anyhow::anyhow!("it takes too long");
+                let error = anyhow::anyhow!("timed out");
                 steps.not_healed(nemesis.class(), &error)
             }
         };
@@ -149,9 +149,7 @@ impl Runner {
             self.scene.journal.trouble(Trouble {
                 check: "liveness",
                 node: None,
-                why: format!(
-                    "nothing was broken any more, and no write succeeded for {RECOVER_WITHIN:?}"
-                ),
+                why: format!("no fault was active, but no write succeeded for {RECOVER_WITHIN:?}"),
                 from_ns: healed_ns,
                 until_ns: self.scene.journal.now_ns(),
             });
@@ -178,7 +176,8 @@ pub(crate) async fn prove(scene: &Scene, nemesis: &dyn Nemesis, seed: u64) -> Re
     let healed = fault.heal(scene).await?;
     Ok(Proof {
         done: format!("{targets}: {detail}"),
-        bit: bit.ok_or_else(|| anyhow::anyhow!("it did not bite ({targets}: {detail})"))?,
+        bit: bit
+            .ok_or_else(|| anyhow::anyhow!("it had no observed effect ({targets}: {detail})"))?,
         healed,
     })
 }

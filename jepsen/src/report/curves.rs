@@ -25,13 +25,13 @@ pub(super) fn all(view: &View<'_>) -> Vec<Plot> {
         Plot {
             id: "applied",
             title: "Applied index",
-            note: "how far each node had applied the log; broken where it did not answer".into(),
+            note: "per node; the line has gaps where the node did not respond".into(),
             ..plot(&names, &applied, APPLIED_HEIGHT)
         },
         Plot {
             id: "behind",
-            title: "Entries behind",
-            note: "the furthest node any has been seen at".into(),
+            title: "Replication lag",
+            note: "entries behind the highest applied index seen".into(),
             ..plot(&names, &behind, BEHIND_HEIGHT)
         },
     ]

@@ -53,14 +53,14 @@ pub(super) fn faults(view: &View<'_>) -> String {
         .iter()
         .any(|fault| fault.is_installed && !fault.has_bitten())
     {
-        keys.push(("toothless".into(), "not seen to bite".into()));
+        keys.push(("toothless".into(), "no effect observed".into()));
     }
     if view.faults.iter().any(|fault| !fault.is_installed) {
         keys.push(("skipped".into(), "skipped".into()));
     }
     figure(
         "faults-lanes",
-        "What was done to the cluster",
+        "Injected faults",
         "a lane for each kind of fault; the same times are shaded in the charts below",
         &legend(&keys),
         &lanes,
@@ -73,7 +73,7 @@ fn fault_bar(fault: &Fault<'_>, end_ns: u64, is_many: bool) -> String {
     let bite = match fault.bites.first() {
         _ if !fault.is_installed => "skipped".to_owned(),
         Some((_, how)) => clip(how, 200),
-        None => "not seen to bite".into(),
+        None => "no effect observed".into(),
     };
     if is_many {
         return format!(
@@ -129,7 +129,7 @@ pub(super) fn nodes(view: &View<'_>) -> String {
     let keys = node_keys(view);
     figure(
         "nodes-lanes",
-        "What the nodes said they were",
+        "Reported node roles",
         "role and term; the strip beneath shows faults aimed at that node",
         &legend(&keys),
         &lanes,
@@ -152,7 +152,7 @@ fn node_keys(view: &View<'_>) -> Vec<(String, String)> {
         ("candidate", "candidate"),
         ("learner", "learner"),
         ("other-role", "other role"),
-        ("silent", "does not answer"),
+        ("silent", "does not respond"),
     ];
     let keys = keys.into_iter().filter(|(class, _)| is_seen(class));
     let always = [
@@ -197,7 +197,7 @@ impl State<'_> {
             None => ("silent", String::new()),
             Some(status) => (role(&status.role), format!("t{}", status.term)),
         };
-        let said = self.status.map_or("does not answer".to_owned(), |status| {
+        let said = self.status.map_or("does not respond".to_owned(), |status| {
             format!("{}, term {}", status.role, status.term)
         });
         let length = duration(self.until_ns - self.from_ns);

@@ -52,7 +52,7 @@ fn one(judged: &Judged, view: &View<'_>) -> String {
     );
     if shown.is_empty() {
         return head
-            + "<p class=\"quiet\">The checker names no single operations, or their history is not here.</p></article>\n";
+            + "<p class=\"quiet\">The checker identified no specific operations, or their history is unavailable.</p></article>\n";
     }
     let left_out = operations.len().saturating_sub(SHOWN_MAX);
     let note = if left_out > 0 {
@@ -256,10 +256,10 @@ fn bar(one: &Shown<'_>, mentioned: &Mentioned, bend: &Bend) -> String {
     };
     let lasted = operation
         .latency_ns()
-        .map_or_else(|| "never ended".to_owned(), duration);
+        .map_or_else(|| "never completed".to_owned(), duration);
     let outcome = match operation.outcome {
         Outcome::Ok => "ok",
-        Outcome::Fail => "failed: certainly not done",
+        Outcome::Fail => "failed: certainly not applied",
         Outcome::Unknown => "outcome unknown",
     };
     let error = operation.error.map_or_else(String::new, |error| {
@@ -359,7 +359,7 @@ fn stretches(bend: &Bend) -> String {
         .collect();
     format!(
         "<div class=\"row stretches\"><div class=\"gutter\">lasts</div><div class=\"field\">{stretches}</div></div>\
-         <p class=\"quiet\">The order of beginnings and ends is exact; widths are not to scale, the row above tells how long each stretch was. Faint: writes of the same key around it.</p>\n"
+         <p class=\"quiet\">The order of events is exact. Widths are not to scale; the row above gives each interval's duration. Faint bars are nearby writes to the same key.</p>\n"
     )
 }
 
@@ -385,7 +385,5 @@ fn texts(shown: &[Shown<'_>]) -> String {
             escape(&line) + "\n"
         })
         .collect();
-    format!(
-        "<details><summary>The operations, word for word</summary><pre>{lines}</pre></details>\n"
-    )
+    format!("<details><summary>Raw operations</summary><pre>{lines}</pre></details>\n")
 }

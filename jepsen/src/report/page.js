@@ -143,7 +143,7 @@
     copy.hidden = false;
     copy.addEventListener("click", () => {
       navigator.clipboard.writeText(document.getElementById("command").textContent)
-        .then(() => { copy.textContent = "copied"; }, () => { copy.textContent = "not allowed here"; });
+        .then(() => { copy.textContent = "copied"; }, () => { copy.textContent = "copy failed"; });
     });
   }
   for (const hint of document.querySelectorAll(".hint")) hint.hidden = false;

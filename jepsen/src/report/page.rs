@@ -66,14 +66,14 @@ fn head(view: &View<'_>) -> String {
     let run = &evidence.run;
     let mutant = run.mutant.as_ref().map_or_else(String::new, |mutant| {
         format!(
-            "<p class=\"mutant\">This bug was put in on purpose: <b>{}</b></p>\n",
+            "<p class=\"mutant\">This bug was injected deliberately: <b>{}</b></p>\n",
             escape(mutant)
         )
     });
     format!(
         "<header class=\"{word}\"><h1><span class=\"sign\">{sign}</span>{headline}</h1>\n\
          <p class=\"ground\">{ground}</p>\n{mutant}{reasons}{figures}\
-         <p class=\"repeat\">Repeat it: <code id=\"command\">{command}</code> <button type=\"button\" id=\"copy\" hidden>copy</button></p>\n</header>\n<main>\n",
+         <p class=\"repeat\">Reproduce: <code id=\"command\">{command}</code> <button type=\"button\" id=\"copy\" hidden>copy</button></p>\n</header>\n<main>\n",
         word = verdict::word(&judged),
         headline = verdict::headline(&judged),
         ground = escape(&verdict::ground(view)),
@@ -113,12 +113,12 @@ fn figures(view: &View<'_>) -> String {
         ),
         (
             view.installed().count().to_string(),
-            format!("faults, {bitten} seen to bite"),
+            format!("faults, {bitten} with an observed effect"),
         ),
         (view.leader_changes().to_string(), "leader changes".into()),
         (
             quantile(50),
-            format!("median latency of ok, p99 {}", quantile(99)),
+            format!("median latency of successes, p99 {}", quantile(99)),
         ),
         (
             longest.map_or_else(|| "none".into(), duration),
@@ -126,7 +126,7 @@ fn figures(view: &View<'_>) -> String {
         ),
         (
             verdict::recovery(worst),
-            "slowest first write after a fault's end".into(),
+            "slowest recovery after a fault".into(),
         ),
     ];
     let figures: String = figures
@@ -153,8 +153,8 @@ fn judgement(view: &View<'_>) -> String {
     let coverage = &view.evidence.judgement.coverage;
     let green = coverage.iter().filter(|gate| gate.is_green()).count();
     format!(
-        "<section id=\"judgement\"><h2>Judgement</h2>\n<div class=\"columns\"><div>{}{}</div>\
-         <div><h3>Coverage gates: {green} of {} green</h3><p class=\"quiet\">What had to happen for this run to prove anything.</p>{}</div></div></section>\n",
+        "<section id=\"judgement\"><h2>Verdicts</h2>\n<div class=\"columns\"><div>{}{}</div>\
+         <div><h3>Coverage gates: {green} of {} green</h3><p class=\"quiet\">What had to happen for this run to be meaningful.</p>{}</div></div></section>\n",
         tables::workloads(view),
         tables::cluster(view),
         coverage.len(),
@@ -167,9 +167,7 @@ fn offences(view: &View<'_>) -> String {
     if offences.is_empty() {
         return String::new();
     }
-    format!(
-        "<section id=\"offences\"><h2>What contradicts the promise</h2>\n{offences}</section>\n"
-    )
+    format!("<section id=\"offences\"><h2>Violations</h2>\n{offences}</section>\n")
 }
 
 fn charts(view: &View<'_>) -> String {
@@ -184,8 +182,8 @@ fn charts(view: &View<'_>) -> String {
         .map(|plot| plot.draw(view.end_ns))
         .collect();
     format!(
-        "<section id=\"charts\" style=\"--from:0;--span:{}\"><h2>What was done, and what it did</h2>\n\
-         <p class=\"quiet hint\" hidden>Drag across a chart to look closer; double-click, or “whole run”, to go back. Times are m:ss since the run began.</p>\n\
+        "<section id=\"charts\" style=\"--from:0;--span:{}\"><h2>Faults and their effects</h2>\n\
+         <p class=\"quiet hint\" hidden>Drag across a chart to zoom in; double-click, or “whole run”, to zoom out. Times are m:ss since the run began.</p>\n\
          {}{}{}{}{plots}<div id=\"readout\" hidden></div></section>\n",
         ms(view.end_ns),
         plot::shared(view),
@@ -203,10 +201,10 @@ fn consequences(view: &View<'_>) -> String {
         );
     }
     format!(
-        "<section id=\"classes\"><h2>What each kind of fault cost</h2>\n\
-         <p class=\"quiet\">“To first ok write”: from the end of a fault until a write succeeded anywhere; another fault may have been under way. A gap is a time of more than 1 s in which clients tried to write and none succeeded.</p>\n{}</section>\n\
+        "<section id=\"classes\"><h2>Impact by kind of fault</h2>\n\
+         <p class=\"quiet\">Recovery time runs from the end of a fault until a write succeeded anywhere; another fault may have been active. A gap is a period of more than 1 s in which clients tried to write and none succeeded.</p>\n{}</section>\n\
          <section id=\"gaps\"><h2>Availability gaps</h2>\n{}</section>\n\
-         <section id=\"faults\"><h2>Every fault</h2>\n{}</section>\n",
+         <section id=\"faults\"><h2>All faults</h2>\n{}</section>\n",
         tables::classes_table(view),
         tables::gaps(view),
         tables::faults(view)
@@ -221,7 +219,7 @@ fn rest(view: &View<'_>) -> String {
         .map(|(fault, why)| format!("<li><b>{}</b>: {}</li>\n", escape(fault), escape(why)))
         .collect();
     let off = if off.is_empty() {
-        "<p class=\"quiet\">Nothing: this machine allows every fault of the profile.</p>\n".into()
+        "<p class=\"quiet\">None: this machine supports every fault in the profile.</p>\n".into()
     } else {
         format!("<ul>\n{off}</ul>\n")
     };
@@ -243,10 +241,10 @@ fn rest(view: &View<'_>) -> String {
         .collect();
     format!(
         "<section id=\"links\"><h2>Packets by link</h2>\n{}</section>\n\
-         <section id=\"logs\"><h2>What the nodes logged</h2>\n{}</section>\n\
-         <section id=\"off\"><h2>Faults that were off</h2>\n{off}</section>\n\
+         <section id=\"logs\"><h2>Node logs</h2>\n{}</section>\n\
+         <section id=\"off\"><h2>Unavailable faults</h2>\n{off}</section>\n\
          <section id=\"setup\"><h2>The run</h2>\n<dl>\n{entries}</dl></section>\n</main>\n\
-         <footer><p>A Jepsen-style test; it is not an analysis by Jepsen, LLC. “No violation found” speaks of these operations, faults, versions and this seed only. Beside this page: <code>verdict.json</code>, <code>evidence.json</code>, <code>nemesis.jsonl</code>, <code>histories/</code>.</p></footer>\n",
+         <footer><p>A Jepsen-style test; it is not an analysis by Jepsen, LLC. “No violation found” applies only to these operations, faults, versions and this seed. Other files of this run: <code>verdict.json</code>, <code>evidence.json</code>, <code>nemesis.jsonl</code>, <code>histories/</code>.</p></footer>\n",
         tables::links(view),
         tables::logs(view),
     )

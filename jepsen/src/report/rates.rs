@@ -62,7 +62,7 @@ pub(super) fn by_outcome(view: &View<'_>) -> Plot {
     Plot {
         id: "rate",
         title: "Operations per second",
-        note: "by what came of them".into(),
+        note: "by outcome".into(),
         height: HEIGHT,
         legend: [
             ("ok", "ok"),
@@ -128,7 +128,7 @@ pub(super) fn by_node(view: &View<'_>) -> Plot {
     Plot {
         id: "nodes-rate",
         title: "Successes per second",
-        note: "by the node that was asked".into(),
+        note: "by the node that received the request".into(),
         height: HEIGHT,
         legend: lines
             .iter()

@@ -39,7 +39,7 @@ pub(super) fn latency(view: &View<'_>) -> Plot {
         .concat();
     let note = if kept.len() < timed.len() {
         format!(
-            "log scale; {} of {} drawn, the slowest of each spot kept",
+            "log scale; {} of {} drawn, keeping the slowest in each cell",
             number(kept.len() as u64),
             count(timed.len() as u64, "operation")
         )
@@ -58,7 +58,7 @@ pub(super) fn latency(view: &View<'_>) -> Plot {
             ("line p50", "p50"),
             ("line p95", "p95"),
             ("line p99", "p99"),
-            ("line worst", "max of ok"),
+            ("line worst", "slowest success"),
         ]),
         ticks: scale
             .ticks()

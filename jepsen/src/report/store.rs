@@ -61,7 +61,7 @@ fn history(path: &Path) -> Result<Vec<Event>> {
 }
 
 fn create(path: &Path) -> Result<BufWriter<File>> {
-    let file = File::create(path).with_context(|| format!("making {}", path.display()))?;
+    let file = File::create(path).with_context(|| format!("creating {}", path.display()))?;
     Ok(BufWriter::new(file))
 }
 

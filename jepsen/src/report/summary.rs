@@ -76,7 +76,7 @@ fn faults(view: &View<'_>) -> String {
     }
     let mut text = format!(
         "\n{:26} {:>5} {:>5} {:>7}  {:>9} {:>9}  {:>11}\n",
-        "fault", "done", "bit", "skipped", "recovered", "worst", "longest gap"
+        "fault", "done", "seen", "skipped", "recovered", "worst", "longest gap"
     );
     for class in classes(&view.faults) {
         text.push_str(&format!(

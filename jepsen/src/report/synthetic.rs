@@ -377,7 +377,7 @@ fn judgement(histories: &BTreeMap<String, Vec<Event>>) -> Judgement {
             .to_vec(),
         coverage: [
             ("leader changes", 2, 6),
-            ("faults seen to bite", 5, 11),
+            ("faults with an observed effect", 5, 11),
             ("snapshots installed", 1, 3),
             ("power cuts that lost unsynced bytes", 1, 2),
             ("successful comments", 100, 2_310),
@@ -401,7 +401,7 @@ pub(super) fn spoil(evidence: &mut Evidence) {
     blame(
         evidence,
         "favorite",
-        "register favorite 1: no order explains it beyond 311 of 960 operations",
+        "register favorite 1: no linearization explains it beyond 311 of 960 operations",
         stale,
     );
 }

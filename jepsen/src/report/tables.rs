@@ -96,7 +96,7 @@ pub(super) fn gates(view: &View<'_>) -> String {
     let rows = gates.into_iter().map(|gate| {
         let (class, sign) = if gate.is_green() { ("valid", "✓") } else { ("unknown", "?") };
         format!(
-            "<li><span class=\"badge {class}\">{sign}</span> {} <b>{}</b> <span class=\"quiet\">of {} wanted</span></li>\n",
+            "<li><span class=\"badge {class}\">{sign}</span> {} <b>{}</b> <span class=\"quiet\">of {} required</span></li>\n",
             escape(&gate.name),
             number(gate.seen),
             number(gate.wanted),
@@ -127,9 +127,9 @@ pub(super) fn classes_table(view: &View<'_>) -> String {
     let heads = [
         "kind of fault",
         "done",
-        "seen to bite",
+        "effect observed",
         "skipped",
-        "to first ok write: median",
+        "median recovery time",
         "worst",
         "longest gap",
     ];
@@ -153,9 +153,9 @@ pub(super) fn faults(view: &View<'_>) -> String {
         "for",
         "fault",
         "targets",
-        "what was done",
-        "how it was seen to bite",
-        "to first ok write",
+        "action",
+        "observed effect",
+        "recovery time",
         "longest gap",
     ];
     let left_out = view.faults.len().saturating_sub(ROWS_MAX);
@@ -174,7 +174,7 @@ fn fault_row(fault: &Fault<'_>, view: &View<'_>) -> String {
     let bites: Vec<&str> = fault.bites.iter().map(|(_, how)| *how).collect();
     let bite = match (fault.is_installed, bites.is_empty()) {
         (false, _) => "<span class=\"quiet\">skipped</span>".to_owned(),
-        (true, true) => "<span class=\"warn\">not seen to bite</span>".to_owned(),
+        (true, true) => "<span class=\"warn\">no effect observed</span>".to_owned(),
         (true, false) => escape(&clip(&bites.join("; "), WORDS_MAX)),
     };
     let (length, recovery) = if !fault.is_installed {
@@ -282,12 +282,8 @@ pub(super) fn errors(view: &View<'_>) -> String {
         String::new()
     };
     format!(
-        "<section id=\"errors\"><h2>What clients were told when it did not go well</h2>\n{}{note}</section>\n",
-        table(
-            "judged errors",
-            &["times", "so the operation", "what was said"],
-            &rows
-        )
+        "<section id=\"errors\"><h2>Client errors</h2>\n{}{note}</section>\n",
+        table("judged errors", &["times", "outcome", "message"], &rows)
     )
 }
 
@@ -295,7 +291,7 @@ pub(super) fn errors(view: &View<'_>) -> String {
 pub(super) fn links(view: &View<'_>) -> String {
     let links = &view.evidence.links;
     if links.is_empty() {
-        return "<p class=\"quiet\">No packets were counted: the network was not ours.</p>\n"
+        return "<p class=\"quiet\">No packets were counted: the simulated network was not used.</p>\n"
             .into();
     }
     let mut names: Vec<&str> = Vec::new();
@@ -384,7 +380,7 @@ fn log(node: &str, lines: &[String]) -> String {
     let rest: String = lines[begin..].iter().map(shown).collect();
     let open = if trouble.is_empty() { "" } else { " open" };
     format!(
-        "<details class=\"log\"{open}><summary><b>{}</b> <span class=\"quiet\">{} of trouble, last {} shown</span></summary>{first}<details><summary>last lines</summary><pre>{rest}</pre></details></details>\n",
+        "<details class=\"log\"{open}><summary><b>{}</b> <span class=\"quiet\">{} with problems, last {} shown</span></summary>{first}<details><summary>last lines</summary><pre>{rest}</pre></details></details>\n",
         escape(node),
         super::text::count(trouble.len() as u64, "line"),
         super::text::count((lines.len() - begin) as u64, "line"),

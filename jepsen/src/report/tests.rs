@@ -104,7 +104,7 @@ fn a_clean_run_claims_no_more_than_it_may() {
         "id=\"faults-lanes\"",
         "class=\"reign\"",
         "class=\"gap\"",
-        "not seen to bite",
+        "no effect observed",
         "from clients",
     ] {
         assert!(page.contains(wanted), "{wanted} is missing");
@@ -156,7 +156,7 @@ fn operations_that_the_history_does_not_have_are_no_harm() {
         operations: vec![usize::MAX],
     };
     let (page, _) = draw("elsewhere", &evidence);
-    assert!(page.contains("names no single operations"));
+    assert!(page.contains("identified no specific operations"));
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn a_red_gate_is_no_pass() {
     let (page, verdict) = draw("unknown", &evidence);
     assert_eq!(verdict["exit_code"], 2);
     assert!(page.contains("<header class=\"unknown\">"));
-    assert!(page.contains("membership changes was seen 0 times, wanted at least 2"));
+    assert!(page.contains("membership changes was seen 0 times, expected at least 2"));
     assert!(matches!(overall(&evidence), Verdict::Unknown { .. }));
 }
 

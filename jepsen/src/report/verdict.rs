@@ -29,7 +29,7 @@ fn red_gates(evidence: &Evidence) -> impl Iterator<Item = String> {
     let red = evidence.judgement.coverage.iter();
     red.filter(|gate| !gate.is_green()).map(|gate| {
         format!(
-            "coverage: {} was seen {}, wanted at least {}",
+            "coverage: {} was seen {}, expected at least {}",
             gate.name,
             count(gate.seen, "time"),
             gate.wanted

@@ -97,7 +97,7 @@ impl Blob {
         let answer = sent.await;
         if torn_at.is_some() {
             // Whatever the answer was, no node received all bytes.
-            client.end(Kind::Fail, action, Some("torn off on purpose".into()));
+            client.end(Kind::Fail, action, Some("aborted deliberately".into()));
         } else {
             client.wrote(answer, action);
         }

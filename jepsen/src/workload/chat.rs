@@ -241,7 +241,7 @@ impl Chat {
                 Answer::Done(body) => {
                     let told = if is_late {
                         vec![format!(
-                            "told {late:?} after it was sent to a client that waits"
+                            "delivered to a waiting client {late:?} after it was sent"
                         )]
                     } else {
                         texts(&body.json)
@@ -327,7 +327,7 @@ fn texts(body: &Value) -> Vec<String> {
         if is_after && sender == Some(&from.to_string()) && from != to {
             return text.to_owned();
         }
-        format!("{text}, told as message {id} from {from} to {to}")
+        format!("{text}, returned as message {id} from {from} to {to}")
     });
     texts.collect()
 }

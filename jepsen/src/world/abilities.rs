@@ -18,7 +18,7 @@ pub(crate) struct Abilities {
 
 impl Abilities {
     pub(crate) fn look(is_without_root: bool) -> Self {
-        let declined = || "switched off by --without-root".to_owned();
+        let declined = || "disabled by --without-root".to_owned();
         Self {
             network: if is_without_root {
                 Err(declined())
@@ -53,7 +53,7 @@ impl Abilities {
             ),
             line(
                 "clocks",
-                "jumping and drifting clocks (a library that the C compiler makes)",
+                "jumping and drifting clocks (a preloaded library; needs a C compiler)",
                 self.clocks.as_ref().err(),
             ),
             line(
@@ -72,7 +72,7 @@ fn may_trace() -> Result<(), String> {
     }
     match std::fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope") {
         Ok(scope) if scope.trim() == "0" => Ok(()),
-        Ok(_) => Err("the kernel lets only root trace a process that runs".into()),
+        Ok(_) => Err("the kernel allows only root to trace a running process".into()),
         // Without Yama, a user may trace their own processes.
         Err(_) => Ok(()),
     }

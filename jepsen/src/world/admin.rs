@@ -35,7 +35,7 @@ pub(crate) async fn ask(data: &Path, what: &str, within: Duration) -> Result<Val
     if !status.is_success() {
         bail!("{what}: {status}: {body}");
     }
-    serde_json::from_str(&body).context("reading the answer")
+    serde_json::from_str(&body).context("reading the response")
 }
 
 /// Prepares a new cluster in `data` and returns its join token.
@@ -66,7 +66,7 @@ pub(crate) async fn init(yin: &Path, data: &Path) -> Result<String> {
 pub(crate) async fn token(yin: &Path, data: &Path) -> Result<String> {
     let printed = command(yin, &["token", "--data", text(data), "--output", "json"]).await?;
     let shape: Value = serde_json::from_str(&printed).context("reading the token")?;
-    let token = shape["token"].as_str().context("a token in the answer")?;
+    let token = shape["token"].as_str().context("a token in the response")?;
     Ok(token.to_owned())
 }
 

@@ -1,11 +1,11 @@
 //! The configuration of the nodes, with small limits, so that rare code paths run often.
 
-/// How fast a lost leader is replaced.
+/// The election timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Election {
-    /// As shipped: 400 to 800 ms.
+    /// The production default: 400 to 800 ms.
     Normal,
-    /// Half of that. More elections, some only for lack of processor time.
+    /// Half of that. Causes more elections, some due only to CPU starvation.
     Fast,
     /// Three times that, for a busy machine.
     Slow,

@@ -24,8 +24,8 @@ impl Disk {
     /// # Errors
     /// If a tool fails.
     pub(crate) async fn make(image: PathBuf, at: PathBuf) -> Result<Self> {
-        std::fs::create_dir_all(&at).with_context(|| format!("making {}", at.display()))?;
-        let file = File::create(&image).with_context(|| format!("making {}", image.display()))?;
+        std::fs::create_dir_all(&at).with_context(|| format!("creating {}", at.display()))?;
+        let file = File::create(&image).with_context(|| format!("creating {}", image.display()))?;
         file.set_len(BYTES).context("sizing the disk image")?;
         super::run("mkfs.ext4", &["-q", "-F", super::text(&image)]).await?;
         let disk = Self { image, at };
@@ -64,7 +64,7 @@ impl Disk {
     /// # Errors
     /// If the disk refuses a write before that.
     pub(crate) fn fill(&self) -> Result<()> {
-        let mut file = File::create(self.ballast()).context("making the ballast")?;
+        let mut file = File::create(self.ballast()).context("creating the ballast file")?;
         let block = vec![1; 1 << 20];
         for _ in 0..BYTES >> 20 {
             if self.free_bytes()? < LEFT_FREE {
@@ -72,7 +72,7 @@ impl Disk {
             }
             file.write_all(&block).context("filling the disk")?;
         }
-        bail!("the disk does not get full")
+        bail!("the disk does not fill up")
     }
 
     /// Removes the file that fills the disk.
@@ -83,11 +83,12 @@ impl Disk {
         std::fs::remove_file(self.ballast()).context("removing the ballast")?;
         // Otherwise a power cut could bring the file back.
         let at = File::open(&self.at).context("opening the disk")?;
-        at.sync_all().context("syncing that the ballast is gone")
+        at.sync_all()
+            .context("syncing the removal of the ballast file")
     }
 
     pub(crate) fn free_bytes(&self) -> Result<u64> {
-        let free = rustix::fs::statvfs(&self.at).context("asking how full the disk is")?;
+        let free = rustix::fs::statvfs(&self.at).context("reading the free disk space")?;
         Ok(free.f_bavail * free.f_frsize)
     }
 
@@ -119,10 +120,11 @@ pub(crate) fn flip_bit(path: &Path, offset: u64, bit: u32) -> Result<()> {
     let file = file.with_context(|| format!("opening {}", path.display()))?;
     let mut byte = [0];
     file.read_exact_at(&mut byte, offset)
-        .context("reading the byte to damage")?;
+        .context("reading the byte to corrupt")?;
     byte[0] ^= 1 << (bit % 8);
-    file.write_all_at(&byte, offset).context("damaging it")?;
-    file.sync_all().context("syncing the damage")
+    file.write_all_at(&byte, offset)
+        .context("corrupting the byte")?;
+    file.sync_all().context("syncing the corruption")
 }
 
 #[cfg(test)]

@@ -98,7 +98,7 @@ impl World {
     /// If something does not start.
     pub(crate) async fn start(ground: Ground, options: Options, begun: Begun) -> Result<Arc<Self>> {
         let scratch = Scratch::make()?;
-        logs::make_folder(&options.out.join("logs")).context("making the folder of logs")?;
+        logs::make_folder(&options.out.join("logs")).context("creating the log folder")?;
         let config = scratch.plain.join("yin.toml");
         std::fs::write(&config, &options.config).context("writing the configuration")?;
         let clock_library = if options.has_clocks && ground.abilities.clocks.is_ok() {
@@ -167,7 +167,7 @@ impl World {
             let image = self.scratch.images.join(format!("{name}.img"));
             Some(Disk::make(image, at.clone()).await?)
         } else {
-            std::fs::create_dir_all(&at).context("making a node's directory")?;
+            std::fs::create_dir_all(&at).context("creating a node's directory")?;
             None
         };
         let clock = match &self.clock_library {

@@ -37,5 +37,5 @@ pub(crate) fn enter() -> Result<()> {
         .args(std::env::args_os().skip(1))
         .env(MARK, "1")
         .exec();
-    Err(error).context("starting again in a mount namespace (unshare)")
+    Err(error).context("re-executing in a mount namespace (unshare)")
 }

@@ -53,7 +53,8 @@ impl Net {
     ) -> Result<Process> {
         print_to(&mut command, log)?;
         let child = self.spawn(member, command);
-        let child = child.with_context(|| format!("starting what prints to {}", log.display()))?;
+        let child = child
+            .with_context(|| format!("starting the process that logs to {}", log.display()))?;
         Ok(Process::adopt(child, log))
     }
 

@@ -125,8 +125,8 @@ impl Node {
     /// # Errors
     /// If it already runs or cannot be started.
     pub(crate) fn start_unread(&self, world: &World) -> Result<()> {
-        let (reader, writer) = std::io::pipe().context("making a pipe")?;
-        rustix::pipe::fcntl_setpipe_size(&writer, PIPE_BYTES).context("making a pipe small")?;
+        let (reader, writer) = std::io::pipe().context("creating a pipe")?;
+        rustix::pipe::fcntl_setpipe_size(&writer, PIPE_BYTES).context("shrinking a pipe")?;
         self.start_with(world, Some(Stdio::from(writer)), TALKATIVE)?;
         self.life.lock().expect("no holder panics").unread = Some(reader);
         Ok(())
@@ -160,7 +160,7 @@ impl Node {
 
     fn start_with(&self, world: &World, errors: Option<Stdio>, says: &str) -> Result<()> {
         if self.is_running() {
-            bail!("{} runs already", self.name);
+            bail!("{} is already running", self.name);
         }
         let cluster = self.cluster().to_string();
         let mut life = self.life.lock().expect("no holder panics");
@@ -194,7 +194,7 @@ impl Node {
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
         let mut life = self.life.lock().expect("no holder panics");
         let process = life.process.as_mut();
-        let process = process.with_context(|| format!("{} does not run", self.name))?;
+        let process = process.with_context(|| format!("{} is not running", self.name))?;
         process.signal(signal)
     }
 
@@ -206,7 +206,7 @@ impl Node {
         self.signal(Signal::KILL)?;
         let status = self.gone(GONE_WITHIN).await?;
         if status.signal() != Some(9) {
-            bail!("{} had ended by itself: {status}", self.name);
+            bail!("{} had exited: {status}", self.name);
         }
         Ok(())
     }
@@ -241,7 +241,7 @@ impl Node {
 
     async fn gone(&self, within: Duration) -> Result<ExitStatus> {
         let ended = wait::within(within, || async { self.ended() }).await;
-        ended.with_context(|| format!("{} still runs after {within:?}", self.name))
+        ended.with_context(|| format!("{} is still running after {within:?}", self.name))
     }
 
     /// Returns how its last process ended, if it did.
@@ -271,7 +271,7 @@ impl Node {
         let client = reqwest::Client::builder()
             .timeout(Duration::from_secs(2))
             .build()
-            .context("making a client")?;
+            .context("creating a client")?;
         let answer = client.get(format!("{}/readyz", self.url())).send().await?;
         if !answer.status().is_success() {
             bail!("{}: {}", self.name, answer.text().await.unwrap_or_default());
@@ -301,7 +301,9 @@ impl Node {
         });
         match ready.await {
             Some(Ok(())) => Ok(()),
-            Some(Err(status)) => bail!("{} ended: {status}; see {}", self.name, self.log.display()),
+            Some(Err(status)) => {
+                bail!("{} exited: {status}; see {}", self.name, self.log.display())
+            }
             None => bail!("{} is not ready after {within:?}", self.name),
         }
     }

@@ -66,7 +66,7 @@ impl Proxy {
 
 async fn bind(listen: SocketAddr) -> Result<TcpListener> {
     let listener = TcpListener::bind(listen).await;
-    listener.with_context(|| format!("listening on {listen} before S3"))
+    listener.with_context(|| format!("listening on {listen} as the S3 proxy"))
 }
 
 /// Serves one mood after the other.
@@ -218,7 +218,7 @@ impl Pipe {
             to.write_all(&piece[..passes]).await?;
             if passes < read {
                 spoilt.fetch_add(1, Ordering::Relaxed);
-                return Err(std::io::Error::other("broken off on purpose"));
+                return Err(std::io::Error::other("aborted deliberately"));
             }
             left = left.map(|left| left - passes as u64);
         }

@@ -33,7 +33,7 @@ impl Scratch {
             images: images.join(format!("{name}-images")),
         };
         for dir in [&scratch.plain, &scratch.images] {
-            std::fs::create_dir_all(dir).with_context(|| format!("making {}", dir.display()))?;
+            std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
         }
         Ok(scratch)
     }

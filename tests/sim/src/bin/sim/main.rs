@@ -5,7 +5,7 @@
 //! failed.
 #[allow(
     unsafe_code,
-    reason = "the process's randomness and clocks are replaced at libc's door, which is C"
+    reason = "overrides libc's randomness and clock functions through the C ABI"
 )]
 mod fixed;
 mod many;
@@ -27,25 +27,25 @@ pub(crate) struct Flags {
     /// The seed, or the first of several.
     #[arg(long)]
     seed: u64,
-    /// How long faults go on, in simulated seconds. Default: 10, or 30 for every fourth seed.
+    /// Duration of the fault phase, in simulated seconds. Default: 10, or 30 for every fourth seed.
     #[arg(long)]
     seconds: Option<u64>,
-    /// Number of seeds, each in a process of its own.
+    /// Number of seeds, each run in its own process.
     #[arg(long, default_value_t = 1)]
     count: u64,
-    /// Number of processes at a time.
+    /// Number of concurrent processes.
     #[arg(long, default_value_t = 2)]
     jobs: usize,
     /// Start no more seeds after this many seconds of real time.
     #[arg(long)]
     within: Option<u64>,
-    /// Write everything that happens to this file.
+    /// Write a trace of all events to this file.
     #[arg(long)]
     trace: Option<PathBuf>,
     /// mixed, calm, crashes, partitions, clocks, copies or machines.
     #[arg(long, default_value = "mixed", value_parser = profile)]
     profile: Profile,
-    /// Damage the recorded history before it is checked. The checkers must find that.
+    /// Corrupt the recorded history before checking it. The checkers must detect that.
     #[arg(long)]
     canary: bool,
 }
@@ -151,7 +151,7 @@ fn tell(flags: &Flags, outcome: &Outcome) -> ExitCode {
         Verdict::Violated(violation) => {
             println!("  at {} ms: {}", violation.at_ms, violation.invariant);
             println!("  {}", violation.detail);
-            println!("  what happened last:");
+            println!("  last events:");
             for line in &outcome.last {
                 println!("    {line}");
             }

@@ -105,7 +105,7 @@ impl Tally {
         } = self;
         let seconds = took.as_secs_f64();
         println!(
-            "{pass} pass, {violation} violations, {unknown} unknown, {failed} failed in {seconds:.1} s; power cuts took {lost_writes} writes"
+            "{pass} pass, {violation} violations, {unknown} unknown, {failed} failed in {seconds:.1} s; power cuts lost {lost_writes} writes"
         );
         ExitCode::from(match (violation, failed, unknown, pass) {
             (1.., ..) => 1,
