@@ -1,7 +1,8 @@
 //! Starts and stops the four processes.
 //!
-//! Every step is idempotent, so `up` can be interrupted and rerun. It leaves running processes alone,
-//! restarts existing members, and joins the remaining nodes.
+//! Every step first checks whether it was done before. So `up` can be interrupted at any point and
+//! run again. It leaves running processes alone, starts nodes that are members, and lets the others
+//! join.
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

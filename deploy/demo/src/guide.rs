@@ -1,4 +1,4 @@
-//! Prints the URLs and commands to try once the demo is running.
+//! Prints what to open and try when everything runs.
 use crate::cluster::Cluster;
 use crate::layout::{NODES, Part};
 use crate::progress::say;

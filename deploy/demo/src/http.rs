@@ -1,4 +1,5 @@
-//! A client for the public API. It sends requests to the nodes round-robin, without a session position.
+//! A client of the public API. Each request goes to the next node, without any information from
+//! earlier answers of other nodes.
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! `make demo`: three nodes and an S3 server on this machine, with sample data.
 //!
-//! This package uses only the binary's command line and HTTP API, through `harness`. See [`cluster`] for
-//! the startup order, [`process`] for process management, and [`sample`] for the sample data.
+//! This package uses only the built binary, its command line and its HTTP API, and the package
+//! `harness` for them. Read [`cluster`] for the order of the start, [`process`] for how it ends only
+//! its own processes, [`sample`] for the sample data.
 mod cluster;
 mod guide;
 mod http;

@@ -1,8 +1,8 @@
-//! Starts processes that outlive this program, and stops only those.
+//! Starts processes that outlive this program, and ends only those.
 //!
-//! Process ids can be reused, so each record also contains the executable and the start time. Signals are
-//! sent through a pidfd that is opened *before* the record is compared, so they never reach a later process
-//! with the same id.
+//! A process id is not enough: the system may have given it to another program. So a record
+//! contains the id, the executable and the start time. Signals go through a pidfd, which is opened
+//! *before* the record is compared. So a signal can never reach a later process with the same id.
 use std::fs;
 use std::io::ErrorKind;
 use std::os::fd::OwnedFd;

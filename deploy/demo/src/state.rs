@@ -1,4 +1,5 @@
-//! State persisted between runs, so that a second `make demo` reuses the existing cluster.
+//! What the demo stores between runs. So a second `make demo` continues with the same cluster
+//! instead of founding another one.
 use std::fs;
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
