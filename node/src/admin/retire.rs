@@ -1,7 +1,5 @@
-//! `yin retire`: shows what would change, and does it.
-use std::time::Duration;
-
-use anyhow::{Context as _, Result, bail};
+//! The handler for `yin retire`: predicts the resulting quorum, and retires the node.
+use anyhow::Result;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -14,17 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::checkup::Availability;
 use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
-use crate::admin::shapes::StatusShape;
-use crate::admin::{client, socket};
-use crate::config::cli::{AdminArgs, RetireArgs};
 
 /// More steps than the membership plan needs for one node.
 const STEPS_MAX: usize = 16;
-/// How often, and for how long, the command checks whether the node is gone.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
-const GONE_WITHIN: Duration = Duration::from_secs(60);
 
-/// Asks to retire a node.
+/// A request to retire a node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct RetireRequest {
     pub(crate) node: u64,
@@ -34,7 +26,7 @@ pub(crate) struct RetireRequest {
 
 /// The voters, and how many failures they survive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct QuorumShape {
+pub(crate) struct QuorumInfo {
     pub(crate) voters: Vec<u64>,
     pub(crate) voters_alive: usize,
     /// How many more voters may fail before writes stop.
@@ -42,18 +34,18 @@ pub(crate) struct QuorumShape {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RetireShape {
-    pub(crate) before: QuorumShape,
-    pub(crate) after: QuorumShape,
-    /// The log already says that the node is retired, for example because two operators did it at once.
+pub(crate) struct RetireResponse {
+    pub(crate) before: QuorumInfo,
+    pub(crate) after: QuorumInfo,
+    /// The node was already retired, for example by a concurrent request.
     #[serde(default)]
     pub(crate) is_repeated: bool,
-    /// The node that answers.
+    /// The node that sent this response.
     #[serde(default)]
     pub(crate) asked_node: u64,
 }
 
-impl QuorumShape {
+impl QuorumInfo {
     fn of(standing: &Standing) -> Self {
         let voters_alive = standing.voters.intersection(&standing.alive).count();
         let majority = standing.voters.len() / 2 + 1;
@@ -72,16 +64,16 @@ impl QuorumShape {
 /// Why the node cannot leave now, and what would help.
 pub(crate) fn check(members: &Availability, node: NodeId) -> Result<(), String> {
     let standing = &members.standing;
-    // This has every node that was ever admitted. One that was dropped for its silence may still come back.
+    // `zones` has every node that was ever admitted. One that was removed as unreachable may still return.
     if !standing.zones.contains_key(&node) {
         return Err(format!(
-            "node {node} is no member, and never was: `yin status` lists those that are"
+            "node {node} has never been a member: `yin status` lists the members"
         ));
     }
     if !standing.can_decide(&standing.voters) {
         return Err(format!(
-            "node {node} cannot be removed while no majority of the voters responds: start them again, or, \
-             if they are gone for good, see `yin recover`"
+            "node {node} cannot be removed without a quorum: restart the other voters or, if they are permanently \
+             lost, use `yin recover`"
         ));
     }
     let mut stay = standing.staying();
@@ -96,12 +88,11 @@ pub(crate) fn check(members: &Availability, node: NodeId) -> Result<(), String> 
     members.check_majority(&stay, node).map_err(|missing| {
         let dead = stay.difference(&standing.alive).map(NodeId::to_string);
         let remedy = match dead.collect::<Vec<_>>().join(", ").as_str() {
-            "" => "try again when all voters are ready".to_owned(),
-            dead => format!("first start node {dead} again, or retire it if it is gone for good"),
+            "" => "retry when all voters are ready".to_owned(),
+            dead => format!("first restart node {dead}, or retire it if it is permanently lost"),
         };
         format!(
-            "without node {node} no majority of the voters would be available, and writes would stop \
-             ({missing}): {remedy}"
+            "without node {node} the cluster would lose its quorum, and writes would stop ({missing}): {remedy}"
         )
     })
 }
@@ -137,100 +128,25 @@ pub(crate) async fn retire(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
     Json(request): Json<RetireRequest>,
-) -> Result<Json<RetireShape>, Response> {
+) -> Result<Json<RetireResponse>, Response> {
     let node = NodeId(request.node);
     let members = Availability::now(&state, &admin).await;
     let members = members.map_err(unavailable)?;
-    let before = QuorumShape::of(&members.standing);
+    let before = QuorumInfo::of(&members.standing);
     let is_repeated = members.standing.retired.contains(&node);
     let after = without(members, node).map_err(|why| failure(StatusCode::CONFLICT, why))?;
-    let after = QuorumShape::of(&after);
+    let after = QuorumInfo::of(&after);
     if !request.is_dry_run && !is_repeated {
         let retiring = Operation::RetireNode(RetireNode { node });
         admin.propose(retiring).await?;
         tracing::info!(target: "audit", peer = node.0, "a node was retired");
     }
-    Ok(Json(RetireShape {
+    Ok(Json(RetireResponse {
         before,
         after,
         is_repeated,
         asked_node: admin.me.0,
     }))
-}
-
-/// Retires a node, or shows what that would change.
-///
-/// # Errors
-/// When the cluster refuses, or the node does not leave in time.
-pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
-    let body = RetireRequest {
-        node: flags.node,
-        is_dry_run: flags.dry_run,
-    };
-    let shape: RetireShape = client::request(&flags.admin.data, "/retire", Some(&body)).await?;
-    crate::print(&flags.admin, &shape, table)?;
-    if flags.dry_run {
-        return Ok(());
-    }
-    until_gone(&flags.admin, flags.node, shape.asked_node == flags.node).await
-}
-
-/// Waits until the node is no longer a member. `is_asked_node`: the node that is asked is the one that leaves.
-///
-/// # Errors
-/// When it is still a member after a minute.
-async fn until_gone(args: &AdminArgs, node: u64, mut is_asked_node: bool) -> Result<()> {
-    let is_member =
-        |status: &StatusShape| status.voters.contains(&node) || status.learners.contains(&node);
-    let gone = async {
-        loop {
-            match client::request::<(), StatusShape>(&args.data, "/status", None).await {
-                Ok(status) if is_member(&status) => is_asked_node |= status.node == node,
-                Ok(_) => break,
-                // A retired node ends on its own.
-                Err(_) if is_asked_node => {
-                    if socket::connect(&args.data).await.is_err() {
-                        break;
-                    }
-                }
-                Err(error) => return Err(error),
-            }
-            tokio::time::sleep(CHECK_EVERY).await;
-        }
-        Ok(())
-    };
-    match tokio::time::timeout(GONE_WITHIN, gone).await {
-        Ok(gone) => gone.context("waiting until the node is gone"),
-        Err(_) => bail!(
-            "node {node} is retired, but it is still a member after {} s: `yin status` says what the \
-             cluster waits for",
-            GONE_WITHIN.as_secs()
-        ),
-    }
-}
-
-/// `yin retire`.
-fn table(shape: &RetireShape) -> String {
-    let line = |what: &str, quorum: &QuorumShape| {
-        let voters: Vec<String> = quorum.voters.iter().map(u64::to_string).collect();
-        format!(
-            "{what}: voters {} ({} of {} alive), failures it can take: {}",
-            voters.join(", "),
-            quorum.voters_alive,
-            quorum.voters.len(),
-            quorum.failures_left
-        )
-    };
-    let repeated = if shape.is_repeated {
-        "\nit was already retired"
-    } else {
-        ""
-    };
-    format!(
-        "{}\n{}{repeated}",
-        line("before", &shape.before),
-        line("after", &shape.after)
-    )
 }
 
 #[cfg(test)]
@@ -263,7 +179,7 @@ mod tests {
         assert_eq!(after.voters, ids(&[1, 2]));
         let mut gone = standing(&[1, 2], &[], &[1, 2]);
         let unknown = without(gone.clone(), NodeId(3)).unwrap_err();
-        assert!(unknown.contains("no member"), "{unknown}");
+        assert!(unknown.contains("never been a member"), "{unknown}");
         gone.standing.zones.insert(NodeId(3), String::new());
         let forgotten = without(gone.clone(), NodeId(3)).unwrap();
         assert_eq!(forgotten.retired, ids(&[3]), "it could have come back");
@@ -273,9 +189,9 @@ mod tests {
     }
 
     #[test]
-    fn what_would_stop_all_writes_is_refused() {
+    fn what_would_stop_all_writes_is_rejected() {
         let dead = without(standing(&[1, 2, 3], &[], &[1, 2]), NodeId(2)).unwrap_err();
-        assert!(dead.contains("start node 3 again"), "{dead}");
+        assert!(dead.contains("restart node 3"), "{dead}");
         let last = without(standing(&[1], &[], &[1]), NodeId(1)).unwrap_err();
         assert!(last.contains("only voter"), "{last}");
         let stuck = without(standing(&[1, 2], &[], &[1]), NodeId(2)).unwrap_err();

@@ -1,4 +1,4 @@
-//! The node's side of the admin socket, and what the admin port shares with it.
+//! The router of the admin socket and the admin port, and the state that their handlers share.
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -17,9 +17,9 @@ use axum::serve::IncomingStream;
 use axum::{Json, Router};
 use gossip::members::MemberList;
 use metrics_exporter_prometheus::PrometheusHandle;
-use model::command::{Operation, Reply, RequestId};
+use model::command::{Operation, Reply};
 use model::id::NodeId;
-use raft::interface::{Consistency, Proposal};
+use raft::interface::Consistency;
 use raft::replica::Replica;
 use storage::breaker::CircuitBreaker;
 use storage::free_space::Reserve;
@@ -28,26 +28,25 @@ use tokio::sync::{RwLock, watch};
 use tokio_util::sync::CancellationToken;
 use transport::network::{Network, PeerId};
 
-use crate::admin::ineffective::NodeLimits;
 use crate::admin::page::overview::PageState;
-use crate::admin::shapes::{DifferenceShape, ErrorShape, PageShape, VerifyShape};
+use crate::admin::protocol::{DifferenceInfo, ErrorResponse, PageInfo, VerifyResponse};
+use crate::admin::setting_warnings::NodeLimits;
 use crate::admin::{
     backups, blobs, clocks, drain, health, imports, limits, logs, page, retire, revoke, settings,
     show, status, tokens, traces, traffic, transfer,
 };
 use crate::backup::job::Backups;
 use crate::data::bucket::MonitoredBucket;
+use crate::data::cluster_settings::ClusterSettings;
 use crate::data::directory::DataDirectory;
 use crate::membership::observer::Observer;
-use crate::random;
-use crate::serve::settings::ClusterSettings;
-use crate::traces::cluster::ClusterTraces;
+use crate::telemetry::traces::cluster::ClusterTraces;
 
 const WITHIN: Duration = Duration::from_secs(10);
-/// How long a stopping node still works for commands.
+/// The grace period for requests in flight at shutdown.
 const GRACE: Duration = Duration::from_secs(2);
 const NOTHING_HERE: &str =
-    "there is nothing under this path: /, /metrics, /readyz, /status, /members and /traffic are\n";
+    "not found; the available paths are /, /metrics, /readyz, /status, /members and /traffic\n";
 
 /// The parts of the node that administration uses.
 #[derive(Clone)]
@@ -67,7 +66,8 @@ pub(crate) struct AdminContext {
     pub(crate) observer: Observer,
     pub(crate) settings: ClusterSettings,
     pub(crate) backups: Backups,
-    /// Set when the node has to end: how long load balancers have to notice.
+    pub(crate) jobs: jobs::Runner,
+    /// Set when `yin drain` requests a shutdown.
     pub(crate) leave: watch::Sender<Option<drain::Departure>>,
     /// Why the cluster does not accept this node at its address.
     pub(crate) misplaced: watch::Receiver<Option<String>>,
@@ -88,7 +88,7 @@ impl AdminContext {
         bucket.chain([self.replica.breaker()])
     }
 
-    /// Writes an operator's command to the log. The error response gives the reason of a refusal.
+    /// Writes an operator's command to the log. The error response gives the reason for a rejection.
     pub(crate) async fn propose(&self, operation: Operation) -> Result<(), Response> {
         self.write(operation).await.map(drop)
     }
@@ -105,15 +105,9 @@ impl AdminContext {
 /// Writes an operator's command to the log, and returns its reply.
 ///
 /// # Errors
-/// When the cluster does not answer in time.
+/// When the cluster does not respond in time.
 pub(crate) async fn write(replica: &Replica, operation: Operation) -> anyhow::Result<Reply> {
-    let proposal = Proposal {
-        request: RequestId(random::bytes()),
-        issued: None,
-        actor: None,
-        operation,
-    };
-    Ok(replica.write(proposal, WITHIN).await?.reply)
+    Ok(replica.propose(operation, WITHIN).await?)
 }
 
 /// The user at the other end of the socket.
@@ -145,7 +139,7 @@ async fn owner_only(
     )
 }
 
-/// Gives a request up that still runs when the node stops. A recount or the import of a video may take minutes.
+/// Aborts requests that outlast the grace period at shutdown. A recount or a video import may take minutes.
 async fn end_with_node(
     State(stop): State<CancellationToken>,
     request: Request,
@@ -156,13 +150,13 @@ async fn end_with_node(
         tokio::time::sleep(GRACE).await;
     };
     tokio::select! {
-        answer = next.run(request) => answer,
+        response = next.run(request) => response,
         () = over => unavailable("this node is stopping"),
     }
 }
 
 pub(crate) fn failure(status: StatusCode, error: impl std::fmt::Display) -> Response {
-    let shape = ErrorShape {
+    let shape = ErrorResponse {
         error: error.to_string(),
     };
     (status, Json(shape)).into_response()
@@ -180,14 +174,14 @@ struct ServingApi {
     importer: Importer,
 }
 
-/// The shared state of the handlers: the progress of the start, later the running node.
+/// The shared state of the handlers: the startup progress, and later the running node.
 #[derive(Clone)]
 pub(crate) struct AdminState {
     startup_progress: watch::Receiver<String>,
     running: Arc<OnceLock<AdminContext>>,
     serving: Arc<OnceLock<ServingApi>>,
     pub(crate) metrics: PrometheusHandle,
-    /// IANA name of the time zone in which operators read hours.
+    /// IANA name of the time zone in which hours are displayed.
     pub(crate) time_zone: Arc<str>,
     pub(crate) page: Arc<PageState>,
     pub(crate) node_limits: NodeLimits,
@@ -198,7 +192,7 @@ pub(crate) struct AdminState {
 }
 
 impl AdminState {
-    /// Makes the state of a starting node. `startup_progress` says what the node is doing.
+    /// Creates the state of a starting node. `startup_progress` describes what the node is doing.
     pub(crate) fn new(
         startup_progress: watch::Receiver<String>,
         metrics: PrometheusHandle,
@@ -224,7 +218,7 @@ impl AdminState {
         let _ = self.running.set(admin);
     }
 
-    /// Notes that clients are served from now on.
+    /// Records that the node now serves clients.
     pub(crate) fn set_serving(&self, tuner: &api::Tuner) {
         // This happens only once, too.
         let _ = self.serving.set(ServingApi {
@@ -235,28 +229,28 @@ impl AdminState {
         });
     }
 
-    /// Notes where the admin port answers.
+    /// Records the address of the admin port.
     pub(crate) fn set_port(&self, address: SocketAddr, token_file: PathBuf) {
         // It is opened only once.
         let _ = self.port.set((address, token_file));
     }
 
-    /// Returns where the page for operators is; `None` if the admin port is closed. A wildcard is replaced by
-    /// the address in `cluster`, at which the other nodes reach this one.
-    pub(crate) fn page_address(&self, cluster: &str) -> Option<PageShape> {
+    /// Returns the address of the operators' page; `None` if the admin port is disabled. A wildcard is replaced by
+    /// the IP address in `cluster`.
+    pub(crate) fn page_address(&self, cluster: &str) -> Option<PageInfo> {
         let (mut address, token_file) = self.port.get().cloned()?;
         if address.ip().is_unspecified()
             && let Ok(cluster) = cluster.parse::<SocketAddr>()
         {
             address.set_ip(cluster.ip());
         }
-        Some(PageShape {
+        Some(PageInfo {
             url: format!("http://{address}/"),
             token_file: token_file.display().to_string(),
         })
     }
 
-    /// Returns the running node; `None` during the start.
+    /// Returns the running node; `None` during startup.
     pub(crate) fn running(&self) -> Option<&AdminContext> {
         self.running.get()
     }
@@ -266,7 +260,7 @@ impl AdminState {
         self.serving.get().map(|it| &it.health)
     }
 
-    /// Returns the count of refused requests; `None` while clients are not served yet.
+    /// Returns the count of rejected requests; `None` while clients are not served yet.
     pub(crate) fn refusals(&self) -> Option<&api::Refusals> {
         self.serving.get().map(|it| &it.refusals)
     }
@@ -276,7 +270,7 @@ impl AdminState {
         self.serving.get().map(|it| &it.recent_requests)
     }
 
-    /// Returns what takes videos and passwords over; `None` while clients are not served yet.
+    /// Returns the importer of videos and passwords; `None` while clients are not served yet.
     pub(crate) fn importer(&self) -> Option<&Importer> {
         self.serving.get().map(|it| &it.importer)
     }
@@ -287,7 +281,7 @@ impl AdminState {
     }
 }
 
-/// The running node. During the start, requests get a "starting" error instead.
+/// Extracts the running node. During startup, the request fails with 503.
 pub(crate) struct ReadyNode(pub(crate) AdminContext);
 
 impl FromRequestParts<AdminState> for ReadyNode {
@@ -299,7 +293,7 @@ impl FromRequestParts<AdminState> for ReadyNode {
     }
 }
 
-/// Returns the answers of the admin port.
+/// Returns the router of the admin port.
 pub(crate) fn port_router(state: AdminState) -> Router {
     readable()
         .fallback(|| async { (StatusCode::NOT_FOUND, NOTHING_HERE) })
@@ -329,6 +323,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/clock", get(clocks::show).post(clocks::accept))
         .route("/logs", post(logs::show))
         .route("/log-level", get(logs::level).post(logs::set_level))
+        .route("/jobs", get(super::jobs::list))
         .route("/trace", get(traces::show))
         .merge(imports::routes())
         .layer(middleware::from_fn_with_state(stop.clone(), end_with_node))
@@ -349,7 +344,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         () = cut_off => Ok(()),
     };
     if let Err(error) = served {
-        tracing::error!(%error, "the admin socket is gone: `yin status` and others cannot ask this node");
+        tracing::error!(%error, "the admin socket failed: `yin status` and other commands cannot reach this node");
     }
 }
 
@@ -364,7 +359,7 @@ fn readable() -> Router<AdminState> {
         .merge(page::routes())
 }
 
-async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyShape>, Response> {
+async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyResponse>, Response> {
     let reading = admin
         .replica
         .read(Consistency::Local, WITHIN)
@@ -375,7 +370,7 @@ async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyShape>, Respon
         .await
         .map_err(unavailable)?
         .map_err(unavailable)?;
-    Ok(Json(VerifyShape {
+    Ok(Json(VerifyResponse {
         node: admin.me.0,
         index,
         users: report.users,
@@ -388,7 +383,7 @@ async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyShape>, Respon
         differences: report
             .differences
             .into_iter()
-            .map(|difference| DifferenceShape {
+            .map(|difference| DifferenceInfo {
                 what: difference.what,
                 stored: difference.stored,
                 recounted: difference.recounted,

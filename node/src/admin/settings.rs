@@ -1,4 +1,4 @@
-//! Settings of the whole cluster for operators: the node's side of `yin config`.
+//! The handlers for `yin config`: they list and change cluster settings, and report the rollout.
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -14,37 +14,36 @@ use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
-use crate::admin::backups;
 use crate::admin::config_changes::Differences;
-use crate::admin::ineffective;
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::status::if_readable;
+use crate::admin::{backups, setting_warnings};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
-use crate::serve::settings::UsedSettings;
+use crate::data::cluster_settings::UsedSettings;
 
 const WITHIN: Duration = Duration::from_secs(10);
-/// How long the cluster may take to say what is committed, before an operator gets what this node has.
+/// The timeout for a linearizable read, after which this node's local state is used.
 const NEWEST_WITHIN: Duration = Duration::from_secs(1);
 
-/// All settings of the cluster, as the asked node uses them.
+/// All cluster settings, as the queried node uses them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SettingsShape {
+pub(crate) struct SettingsResponse {
     /// Counts the changes of all settings.
     pub(crate) revision: u64,
-    pub(crate) settings: Vec<SettingShape>,
+    pub(crate) settings: Vec<SettingInfo>,
 }
 
 /// One setting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SettingShape {
+pub(crate) struct SettingInfo {
     pub(crate) name: String,
-    /// The value that the asked node uses; empty if there is none.
+    /// The value that the queried node uses; empty if there is none.
     pub(crate) value: String,
     pub(crate) origin: SettingOrigin,
     /// The value for the cluster; `None` if it has none.
     pub(crate) cluster_value: Option<String>,
-    /// What holds without a value for the cluster, on the asked node.
+    /// The value that applies on the queried node if there is no cluster value.
     pub(crate) default: String,
     /// Which values are allowed.
     pub(crate) range: String,
@@ -52,9 +51,9 @@ pub(crate) struct SettingShape {
     pub(crate) purpose: String,
     /// The last change of the value for the cluster; 0 if there was none.
     pub(crate) revision: u64,
-    /// Values that hold for one node only, by node.
+    /// Values that apply to one node only, by node id.
     pub(crate) canaries: BTreeMap<u64, String>,
-    /// Why the asked node does not use the cluster's value.
+    /// Why the queried node does not use the cluster value.
     pub(crate) problem: Option<String>,
 }
 
@@ -62,42 +61,42 @@ pub(crate) struct SettingShape {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SettingOrigin {
-    /// The program.
+    /// The built-in default.
     Default,
-    /// The file, the environment or the flags of the asked node.
+    /// The queried node's configuration file, environment or flags.
     Node,
     /// The cluster's value.
     Cluster,
-    /// A value of the cluster for the asked node only.
+    /// A cluster value for the queried node only.
     Canary,
-    /// `yin limits --set` at the asked node.
+    /// `yin limits --set` on the queried node.
     OwnLimit,
 }
 
-/// Asks to change settings: all of them or none.
+/// A request to change settings atomically.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ChangeRequest {
-    pub(crate) edits: Vec<EditShape>,
+    pub(crate) edits: Vec<EditRequest>,
     pub(crate) author: String,
     pub(crate) reason: String,
 }
 
 /// The new value of one setting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct EditShape {
+pub(crate) struct EditRequest {
     /// `NAME`, or `NAME@NODE` for one node only.
     pub(crate) name: String,
-    /// Empty: the default holds again.
+    /// Empty to revert to the default.
     pub(crate) value: String,
-    /// The revision of the value that the author saw. `None`: the present one.
+    /// The revision that the author saw, to detect concurrent changes. `None`: the current one.
     pub(crate) seen: Option<u64>,
 }
 
 /// Which nodes use the latest settings.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SpreadShape {
+pub(crate) struct RolloutResponse {
     pub(crate) revision: u64,
-    pub(crate) nodes: Vec<NodeSettingsShape>,
+    pub(crate) nodes: Vec<NodeSettingsInfo>,
     /// What the request changed. `None` if it was no change, or the node runs an older build.
     #[serde(default)]
     pub(crate) changes: Option<Differences>,
@@ -108,18 +107,18 @@ pub(crate) struct SpreadShape {
 
 /// The settings that one node uses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct NodeSettingsShape {
+pub(crate) struct NodeSettingsInfo {
     pub(crate) node: u64,
     pub(crate) is_current: bool,
-    /// `None`: it has not read any yet, or did not answer.
+    /// `None`: it has not read the settings yet, or did not respond.
     pub(crate) revision: Option<u64>,
     /// Why it does not use a stored value, by its name.
     pub(crate) problems: BTreeMap<String, String>,
-    /// Why it did not answer.
+    /// Why it did not respond.
     pub(crate) error: Option<String>,
 }
 
-/// Asks for the latest changes.
+/// A request for the latest changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HistoryRequest {
     /// Only those of this setting.
@@ -131,20 +130,20 @@ pub(crate) struct HistoryRequest {
 
 /// One change of one setting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RevisionShape {
+pub(crate) struct RevisionInfo {
     pub(crate) revision: u64,
     pub(crate) name: String,
-    /// `None`: the default held.
+    /// `None`: the default.
     pub(crate) old: Option<String>,
-    /// `None`: the default holds again.
+    /// `None`: the default.
     pub(crate) new: Option<String>,
-    /// By the cluster's own time, in milliseconds since 1970.
+    /// Cluster time, in milliseconds since the Unix epoch.
     pub(crate) changed_ms: u64,
     pub(crate) author: String,
     pub(crate) reason: String,
 }
 
-pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsShape>, Response> {
+pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsResponse>, Response> {
     let view = newest_view(&admin).await?;
     let revision = setting::revision(&view).map_err(unavailable)?;
     let stored = setting::stored(&view).map_err(unavailable)?;
@@ -177,16 +176,16 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsSha
         };
         shape
     });
-    let mut settings: Vec<SettingShape> = applied.chain(of_nodes).collect();
+    let mut settings: Vec<SettingInfo> = applied.chain(of_nodes).collect();
     settings.sort_by(|one, other| one.name.cmp(&other.name));
-    Ok(Json(SettingsShape { revision, settings }))
+    Ok(Json(SettingsResponse { revision, settings }))
 }
 
-/// Returns a setting with its default in force.
-fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>) -> SettingShape {
+/// Describes a setting that has its default value.
+fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>) -> SettingInfo {
     let its = stored.get(spec.name);
     let value = its.map(|setting| setting.value.clone());
-    SettingShape {
+    SettingInfo {
         name: spec.name.to_owned(),
         value: default.clone(),
         origin: SettingOrigin::Default,
@@ -203,7 +202,7 @@ fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>
     }
 }
 
-/// Returns the values of a setting that hold for one node only, with their stored names.
+/// Returns the canary values of a setting, with their stored names.
 fn canaries<'a>(
     name: &'a str,
     stored: &'a BTreeMap<String, Setting>,
@@ -223,7 +222,7 @@ pub(crate) async fn change(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
     Json(request): Json<ChangeRequest>,
-) -> Result<Json<SpreadShape>, Response> {
+) -> Result<Json<RolloutResponse>, Response> {
     let view = newest_view(&admin).await?;
     let stored = setting::stored(&view).map_err(unavailable)?;
     let ChangeRequest {
@@ -233,7 +232,7 @@ pub(crate) async fn change(
     } = request;
     let members = admin.replica.status().addresses.into_keys();
     let members: BTreeSet<NodeId> = members.collect();
-    // A file with sensitive words is read for that.
+    // Validation may read a file of sensitive words.
     let before = stored.clone();
     let checked = tokio::task::spawn_blocking(move || edits(&members, &asked, &stored));
     let checked = checked.await.map_err(unavailable)?;
@@ -259,28 +258,28 @@ pub(crate) async fn change(
         author,
         reason,
         settings = names.join(" "),
-        "settings of the cluster were changed"
+        "cluster settings were changed"
     );
-    spread(&state, &admin, Some(changes)).await
+    rollout(&state, &admin, Some(changes)).await
 }
 
-/// Checks what an operator asks for. A value for all nodes ends those that one node tried before.
+/// Validates the requested edits. A value for all nodes removes the setting's canary values.
 fn edits(
     members: &BTreeSet<NodeId>,
-    asked: &[EditShape],
+    asked: &[EditRequest],
     stored: &BTreeMap<String, Setting>,
 ) -> Result<Vec<SettingEdit>, String> {
     let latest = |name: &str| stored.get(name).map_or(0, |setting| setting.revision);
     let mut edits = BTreeMap::new();
-    for EditShape { name, value, seen } in asked {
+    for EditRequest { name, value, seen } in asked {
         let (setting, node) = setting::split_node(name);
-        // What stays as it is needs no check. A rollback has such edits, and perhaps only other builds know the
-        // setting, or the node that tried the value has left.
+        // Unchanged values are not validated. A rollback contains them, and they may belong to a setting that only
+        // other builds know, or to a node that has left.
         let stays = stored.get(name).is_some_and(|it| it.value == *value);
         let value = if stays {
             value.clone()
         } else if value.trim().is_empty() {
-            // The value of a setting that only other builds know can be taken back, too.
+            // A setting that only other builds know can still be reset.
             let is_known = cluster_settings::specs().any(|spec| spec.name == setting);
             if !is_known && !stored.contains_key(name) {
                 return Err(cluster_settings::unknown(name));
@@ -295,7 +294,7 @@ fn edits(
         let seen = seen.unwrap_or_else(|| latest(name));
         edits.insert(name.clone(), (value, seen));
     }
-    for EditShape { name, .. } in asked {
+    for EditRequest { name, .. } in asked {
         for (_, tried, setting) in canaries(name, stored) {
             let end = (String::new(), setting.revision);
             edits.entry(tried.clone()).or_insert(end);
@@ -309,12 +308,12 @@ fn edits(
 fn check_canary(members: &BTreeSet<NodeId>, setting: &str, node: NodeId) -> Result<(), String> {
     if APPLIED.iter().any(|spec| spec.name == setting) {
         return Err(format!(
-            "{setting} cannot be tried on one node: commands read it, and every node must apply them alike"
+            "{setting} cannot be set for one node: log commands read it, and every node must apply them identically"
         ));
     }
     if !members.contains(&node) {
         return Err(format!(
-            "node {node} is not in the cluster: `yin members` shows all"
+            "node {node} is not a member: `yin members` lists all nodes"
         ));
     }
     Ok(())
@@ -323,43 +322,45 @@ fn check_canary(members: &BTreeSet<NodeId>, setting: &str, node: NodeId) -> Resu
 pub(crate) async fn status(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
-) -> Result<Json<SpreadShape>, Response> {
-    spread(&state, &admin, None).await
+) -> Result<Json<RolloutResponse>, Response> {
+    rollout(&state, &admin, None).await
 }
 
-/// Asks all members which settings they use, and gives them some seconds for the latest ones.
-async fn spread(
+/// Queries which revision each member uses, allowing a few seconds for the latest one to take effect.
+async fn rollout(
     state: &AdminState,
     admin: &AdminContext,
     changes: Option<Differences>,
-) -> Result<Json<SpreadShape>, Response> {
+) -> Result<Json<RolloutResponse>, Response> {
     let view = newest_view(admin).await?;
     let revision = setting::revision(&view).map_err(unavailable)?;
     let members = admin.members.borrow().clone();
     let nodes = admin.replica.status().addresses.into_keys();
     let (alive, silent): (Vec<NodeId>, Vec<NodeId>) =
         nodes.partition(|node| admin.is_alive(*node, &members));
-    let answers = admin.settings.used_by(alive, revision).await;
-    let answers = answers.into_iter().map(|(node, answer)| match answer {
-        Ok(UsedSettings {
-            revision: used,
-            problems,
-        }) => NodeSettingsShape {
-            node: node.0,
-            is_current: used >= Some(revision),
-            revision: used,
-            problems,
-            error: None,
-        },
-        Err(error) => without_answer(node, format!("{error:#}")),
-    });
-    let why = "it is not alive, and gets the settings when it is back";
+    let responses = admin.settings.used_by(alive, revision).await;
+    let responses = responses
+        .into_iter()
+        .map(|(node, response)| match response {
+            Ok(UsedSettings {
+                revision: used,
+                problems,
+            }) => NodeSettingsInfo {
+                node: node.0,
+                is_current: used >= Some(revision),
+                revision: used,
+                problems,
+                error: None,
+            },
+            Err(error) => without_response(node, format!("{error:#}")),
+        });
+    let why = "it is down, and receives the settings when it returns";
     let silent = silent.into_iter();
-    let silent = silent.map(|node| without_answer(node, why.to_owned()));
-    let mut nodes: Vec<NodeSettingsShape> = answers.chain(silent).collect();
+    let silent = silent.map(|node| without_response(node, why.to_owned()));
+    let mut nodes: Vec<NodeSettingsInfo> = responses.chain(silent).collect();
     nodes.sort_by_key(|shape| shape.node);
-    let warnings = if_readable(ineffective::warnings(state, admin)).await;
-    Ok(Json(SpreadShape {
+    let warnings = if_readable(setting_warnings::warnings(state, admin)).await;
+    Ok(Json(RolloutResponse {
         revision,
         nodes,
         changes,
@@ -367,8 +368,8 @@ async fn spread(
     }))
 }
 
-fn without_answer(node: NodeId, error: String) -> NodeSettingsShape {
-    NodeSettingsShape {
+fn without_response(node: NodeId, error: String) -> NodeSettingsInfo {
+    NodeSettingsInfo {
         node: node.0,
         is_current: false,
         revision: None,
@@ -381,11 +382,11 @@ fn without_answer(node: NodeId, error: String) -> NodeSettingsShape {
 pub(crate) async fn history(
     ReadyNode(admin): ReadyNode,
     Json(request): Json<HistoryRequest>,
-) -> Result<Json<Vec<RevisionShape>>, Response> {
+) -> Result<Json<Vec<RevisionInfo>>, Response> {
     let view = newest_view(&admin).await?;
     let latest = setting::revision(&view).map_err(unavailable)?;
     let newer = usize::try_from(latest.saturating_sub(request.after)).unwrap_or(usize::MAX);
-    // All changes ever may be much to read, and the page for operators asks often.
+    // The full history may be long, and the operators' page polls it.
     let newer = if request.name.is_none() {
         newer.min(request.limit)
     } else {
@@ -397,7 +398,7 @@ pub(crate) async fn history(
         Some(asked) => name == asked || setting::split_node(name).0 == asked,
     };
     let changes = changes.into_iter().filter(|change| is_asked(&change.name));
-    let shapes = changes.take(request.limit).map(|change| RevisionShape {
+    let shapes = changes.take(request.limit).map(|change| RevisionInfo {
         revision: change.revision,
         name: change.name,
         old: change.old,
@@ -424,8 +425,7 @@ pub(crate) async fn as_of(
     Ok(Json(values))
 }
 
-/// Returns all changes that are committed, also those that were just made at another node. Without a quorum, an
-/// operator can still read what this node has.
+/// Returns a view with all committed changes. Without a quorum, falls back to this node's local state.
 async fn newest_view(admin: &AdminContext) -> Result<SharedView, Response> {
     let newest = admin.replica.read(Consistency::Linearizable, NEWEST_WITHIN);
     if let Ok(reading) = newest.await {
@@ -448,7 +448,7 @@ mod tests {
         });
         let stored: BTreeMap<String, Setting> = stored.into();
         let ask = |name: &str, value: &str| {
-            let asked = EditShape {
+            let asked = EditRequest {
                 name: name.to_owned(),
                 value: value.to_owned(),
                 seen: None,

@@ -16,9 +16,9 @@ use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::ReaderStream;
 
 use crate::backup::encryption::{BackupKey, MAGIC};
-use crate::backup::location::BackupLocation;
-use crate::backup::pace::Pace;
 use crate::backup::stored_file::{Checksum, FileStream, StoredFile};
+use crate::backup::throttle::Throttle;
+use crate::config::backup_location::BackupLocation;
 use crate::config::settings::{BackupConfig, Config, S3Config};
 use crate::data::bucket;
 use crate::random;
@@ -202,7 +202,8 @@ impl BackupStore {
             (false, _) => Ok(Some((chunks, false))),
             (true, Some(key)) => Ok(Some((key.decrypt(name, chunks).await?, true))),
             (true, None) => bail!(
-                "{name} is encrypted, and no key is configured: set key_file in the section [backup] of the                  configuration file, or pass --key-file"
+                "{name} is encrypted, and no key is configured: set key_file in the section [backup] of the \
+                 configuration file, or pass --key-file"
             ),
         }
     }
@@ -249,9 +250,9 @@ impl BackupStore {
     ///
     /// # Errors
     /// When it is missing or corrupt, or cannot be read.
-    pub(crate) async fn check(&self, file: &StoredFile, pace: &Pace) -> Result<()> {
+    pub(crate) async fn check(&self, file: &StoredFile, throttle: &Throttle) -> Result<()> {
         let name = file.name();
-        let found = StoredFile::measure(&file.path, self.read(&name).await?, pace).await?;
+        let found = StoredFile::measure(&file.path, self.read(&name).await?, throttle).await?;
         ensure!(found == *file, "{name} is corrupt: checksum mismatch");
         Ok(())
     }
@@ -336,7 +337,7 @@ impl BackupStore {
         if let Err(error) = self.delete(name).await {
             tracing::warn!(
                 error = format!("{error:#}"),
-                "an unused file stays in the backup location"
+                "could not delete an unused file from the backup location"
             );
         }
     }
@@ -396,7 +397,7 @@ pub(crate) async fn write_file(
     mut chunks: impl Stream<Item = Result<Bytes>> + Send + Unpin,
 ) -> Result<()> {
     let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
-        bail!("{} is no path of a file", path.display());
+        bail!("{} is not a file path", path.display());
     };
     let what = || format!("writing {}", path.display());
     let created = directory

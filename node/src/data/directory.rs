@@ -1,18 +1,18 @@
-//! The data directory: which node it belongs to, and the files in it.
+//! The data directory: its owner and its files.
 //!
-//! One directory belongs to one (cluster, node, incarnation). `identity.json` says which. Log and state
-//! repeat it, so the node notices a mixed-up or wiped directory before it does harm.
+//! A directory belongs to one (cluster, node, incarnation), recorded in `identity.json`. The log and the
+//! state record it too, so a mixed-up or wiped directory is detected before it is used.
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use model::error::Fault;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use storage::directory_owner::DirectoryOwner;
@@ -21,7 +21,6 @@ use transport::identity::{NodeIdentity, SealKey};
 use transport::network::PeerId;
 
 use crate::data::permissions;
-use crate::membership::certificates::PendingRenewal;
 
 /// Prefix of directories with damaged data. A number follows.
 const DAMAGED: &str = "damaged-";
@@ -143,6 +142,13 @@ pub(crate) struct PendingJoin {
     pub(crate) csr: Base64,
 }
 
+/// A renewal that has begun. It is stored, so that the key is not lost before the answer arrives.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct PendingRenewal {
+    pub(crate) key: Base64,
+    pub(crate) csr: Base64,
+}
+
 /// Returns exactly `N` bytes.
 pub(crate) fn array<const N: usize>(bytes: &Base64) -> Result<[u8; N]> {
     let length = bytes.0.len();
@@ -175,7 +181,7 @@ impl DataDirectory {
     /// When another process has locked it, or it cannot be written.
     pub(crate) fn lock(path: &Path) -> Result<Self> {
         std::fs::create_dir_all(path)
-            .with_context(|| format!("making the data directory {}", path.display()))?;
+            .with_context(|| format!("creating the data directory {}", path.display()))?;
         permissions::restrict_existing_files(path);
         let lock = OpenOptions::new()
             .create(true)
@@ -220,8 +226,8 @@ impl DataDirectory {
         let identity = self.load("identity.json")?;
         if identity.is_none() && (is_there(&self.log())? || is_there(&self.state())?) {
             bail!(
-                "{} holds data but no identity.json: it cannot be told whose it is. Restore the \
-                 file, or empty the directory and join as a new node",
+                "{} holds data but no identity.json, so its owner is unknown. Restore the file, or empty \
+                 the directory and join as a new node",
                 self.path.display()
             );
         }
@@ -244,8 +250,7 @@ impl DataDirectory {
         &self,
         change: impl FnOnce(&mut StoredIdentity),
     ) -> Result<StoredIdentity> {
-        // A panic leaves no half change behind, so a poisoned lock is fine.
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.lock();
         let mut identity = self
             .identity()?
             .context("this directory has no identity.json")?;
@@ -355,7 +360,7 @@ impl DataDirectory {
             }
             number += 1;
         };
-        std::fs::create_dir(&aside).context("making room for the damaged data")?;
+        std::fs::create_dir(&aside).context("creating a directory for the corrupt data")?;
         let names = [
             "log",
             "state",
@@ -400,7 +405,7 @@ impl DataDirectory {
         };
         serde_json::from_str(&text)
             .map(Some)
-            .with_context(|| format!("understanding {}", path.display()))
+            .with_context(|| format!("parsing {}", path.display()))
     }
 
     fn save<T: Serialize>(&self, name: &str, value: &T) -> Result<()> {
@@ -448,7 +453,7 @@ impl MetadataStore for DataDirectory {
 /// Returns whether a file exists. If this is unknown, it returns an error and not `false`.
 pub(crate) fn is_there(path: &Path) -> Result<bool> {
     path.try_exists()
-        .with_context(|| format!("looking for {}", path.display()))
+        .with_context(|| format!("checking whether {} exists", path.display()))
 }
 
 #[cfg(test)]

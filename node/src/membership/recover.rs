@@ -1,10 +1,11 @@
-//! `yin recover`: continues a cluster from one node when most voters are lost for good.
+//! Quorum recovery, for `yin recover`: continues a cluster from one node when most voters are permanently lost.
 //!
-//! The node first copies the log entries that it lacks from the backup and from running nodes. Then it becomes
-//! the only voter, and starts a new timeline.
+//! The node first copies the log entries that it lacks from the backup and from running nodes. It then becomes the
+//! only voter, and starts a new timeline.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,6 @@ use model::command::{Operation, RequestId};
 use model::id::NodeId;
 use model::timeline::{self, Cause, StartTimeline};
 use model::{backup, level, setting};
-use raft::interface::Proposal;
 use raft::quorum_recovery::{self, LogExtent, Members, QuorumRecovery};
 use raft::refounding::ReplayTarget;
 use raft::replica::Replica;
@@ -25,20 +25,34 @@ use transport::endpoint::{Endpoint, Options};
 use transport::network::{Network as _, PeerId};
 
 use crate::backup::catalog::{Catalog, Moment};
-use crate::backup::location::BackupLocation;
+use crate::backup::store::BackupAccess;
 use crate::backup::{archive, ownership, peer, plan};
-use crate::config::cli::RecoverArgs;
+use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::log_and_state::{self, LogAndState, OpenResult};
+use crate::data::open_files::OpenFiles;
 use crate::random;
-use crate::serve::open_files::OpenFiles;
 
 const WITHIN: Duration = Duration::from_secs(30);
 
+/// The options of `yin recover`.
+pub(crate) struct RecoverOptions {
+    /// The data directory of the stopped node.
+    pub(crate) data: PathBuf,
+    pub(crate) dry_run: bool,
+    /// The backup location. `None`: the one that the node's state names.
+    pub(crate) from: Option<String>,
+    /// Cluster addresses of running nodes that this node does not know.
+    pub(crate) peers: Vec<SocketAddr>,
+    /// Continue even if more recent writes exist that cannot be fetched.
+    pub(crate) force: bool,
+    pub(crate) access: BackupAccess,
+}
+
 /// The stopped node that continues the cluster.
 struct Survivor<'a> {
-    flags: &'a RecoverArgs,
+    options: &'a RecoverOptions,
     me: NodeId,
     identity: StoredIdentity,
     stores: LogAndState,
@@ -57,8 +71,8 @@ struct Survivor<'a> {
 /// # Errors
 /// When the node is running or never voted, a majority of the voters responds, or more recent data exists but
 /// cannot be fetched.
-pub(crate) async fn run(flags: &RecoverArgs) -> Result<()> {
-    let (directory, identity, stores) = open(flags)?;
+pub(crate) async fn run(options: &RecoverOptions) -> Result<()> {
+    let (directory, identity, stores) = open(options)?;
     let endpoint = Endpoint::bind(Options {
         listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
         advertise: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 1))),
@@ -66,7 +80,7 @@ pub(crate) async fn run(flags: &RecoverArgs) -> Result<()> {
         admission: None,
     })?;
     let survivor = Survivor {
-        flags,
+        options,
         me: NodeId(identity.node),
         identity,
         committed: 0,
@@ -81,10 +95,10 @@ pub(crate) async fn run(flags: &RecoverArgs) -> Result<()> {
     recovered
 }
 
-fn open(flags: &RecoverArgs) -> Result<(DataDirectory, StoredIdentity, LogAndState)> {
-    let shown = flags.data.display();
-    let owner = std::fs::metadata(&flags.data)
-        .with_context(|| format!("looking at the data directory {shown}"))?
+fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogAndState)> {
+    let shown = options.data.display();
+    let owner = std::fs::metadata(&options.data)
+        .with_context(|| format!("accessing the data directory {shown}"))?
         .uid();
     if rustix::process::geteuid().as_raw() != owner {
         bail!(
@@ -92,17 +106,19 @@ fn open(flags: &RecoverArgs) -> Result<(DataDirectory, StoredIdentity, LogAndSta
              it as that user (`sudo -u '#{owner}' yin recover --data {shown}`)"
         );
     }
-    let directory = DataDirectory::lock(&flags.data)?;
+    let directory = DataDirectory::lock(&options.data)?;
     let mut identity = match directory.identity()? {
         Some(identity) if identity.is_established => identity,
-        _ => bail!("{shown} holds no node that ever ran: name the data directory of one that did"),
+        _ => bail!(
+            "{shown} contains no node that has ever run: specify the data directory of one that has"
+        ),
     };
     level::check(identity.level)?;
     if directory.seal_key()?.is_none() {
         bail!(
-            "node {} never voted, so it lacks the key that admits new nodes. Keep it running and recover on a \
-             former voter, which fetches its entries; or copy seal.json from the data directory of a voter into \
-             {shown}. If no voter is left, use `yin restore --from {shown}`",
+            "node {} was never a voter, so it lacks the key that admits new nodes. Keep it running and recover on \
+             a former voter, which fetches its entries; or copy seal.json from the data directory of a voter \
+             into {shown}. If no voter is left, use `yin restore --from {shown}`",
             identity.node
         );
     }
@@ -120,16 +136,16 @@ impl Survivor<'_> {
         let (me, own) = (self.me, self.extent()?);
         self.committed = own.committed_index;
         eprintln!(
-            "node {me} has all up to log entry {}, which is of term {}",
+            "the log of node {me} ends at entry {}, term {}",
             own.last_index, own.term
         );
         let voters = self.find_running_nodes(endpoint).await?.voters;
         ensure!(
             directory.former_voters()?.is_none() || voters != BTreeSet::from([me]),
-            "this node was recovered already, so it cannot fetch entries any more: start it. If another node has \
+            "this node was already recovered, so it cannot fetch entries any more: start it. If another node has \
              more recent data, do not start this one; stop that node and recover from its data instead"
         );
-        if !self.flags.dry_run {
+        if !self.options.dry_run {
             quorum_recovery::prepare(&*self.stores.log, &self.state).await?;
         }
         let location = self.location()?;
@@ -141,13 +157,14 @@ impl Survivor<'_> {
         let is_silent =
             |node: &&NodeId| **node != me && !self.running.contains_key(&PeerId(node.0));
         let silent = list(members.addresses.keys().filter(is_silent));
-        // The last entry does not tell: the lost nodes may have agreed on others in place of the latest ones.
+        // The last index is no guarantee: the lost nodes may have committed other entries in place of the latest
+        // ones.
         let loss = format!(
             "Writes may be missing from entry {} on: those that only unreachable nodes had ({silent}).",
             self.committed + 1
         );
         eprintln!("{loss}");
-        if self.flags.dry_run {
+        if self.options.dry_run {
             println!(
                 "Nothing was changed. Start any other node that still has its data, so that its entries \
                  can be fetched."
@@ -173,11 +190,11 @@ impl Survivor<'_> {
         let QuorumRecovery { former, last_index } = recovering
             .await
             .context("making this node the only voter")?;
-        let shown = self.flags.data.display();
+        let shown = self.options.data.display();
         println!(
-            "node {me} is the only voter now, with all up to entry {last_index}. {loss}\n\
+            "node {me} is now the only voter, with the log up to entry {last_index}. {loss}\n\
              Start it: yin serve --data {shown}\n\
-             It makes a backup when it starts, if backup.to is set. Otherwise run `yin backup`.\n\
+             It creates a backup when it starts, if backup.to is set. Otherwise run `yin backup`.\n\
              Never start a former voter ({}) with its old data: empty its data directory, and join as a new node.",
             list(former.iter())
         );
@@ -202,7 +219,7 @@ impl Survivor<'_> {
             .other_nodes()
             .into_iter()
             .map(|(_, address)| address);
-        let named = self.flags.peer.iter().map(|peer| peer.address);
+        let named = self.options.peers.iter().copied();
         let addresses = others
             .map(|(_, address)| *address)
             .chain(stored)
@@ -229,8 +246,8 @@ impl Survivor<'_> {
         // The only voter may be an old copy, for which the backup has more.
         ensure!(
             2 * alive <= voters || members.voters == BTreeSet::from([self.me]),
-            "{alive} of {voters} voters live, this one counted, so nothing is lost: start this node again with \
-             `yin serve`, and `yin retire` those that are gone"
+            "{alive} of {voters} voters are alive, including this one, so the quorum is intact: restart this node \
+             with `yin serve`, and `yin retire` the lost nodes"
         );
         Ok(members)
     }
@@ -243,7 +260,7 @@ impl Survivor<'_> {
             .map(|it| it.value);
         let latest = backup::status(&view)?.latest.map(|it| it.location);
         let location = self
-            .flags
+            .options
             .from
             .clone()
             .or(configured.filter(|it| !it.is_empty()))
@@ -271,7 +288,7 @@ impl Survivor<'_> {
             }
         } else {
             eprintln!(
-                "this node knows no backup location. If one was set later, name it with --from"
+                "this node knows no backup location. If one was set later, specify it with --from"
             );
         }
         // Running nodes may still archive what they have.
@@ -291,11 +308,11 @@ impl Survivor<'_> {
     /// Raises `number` to the latest timeline in the location.
     async fn fetch_archived(&mut self, location: &BackupLocation, number: &mut u32) -> Result<()> {
         let cluster_id = &self.identity.cluster_id;
-        let store = self.flags.access.read()?.open(location)?.folder(cluster_id);
+        let store = self.options.access.open(location)?.folder(cluster_id);
         let catalog = Catalog::load(&store).await?;
         let Some((latest, _)) = catalog.end() else {
             eprintln!(
-                "warning: {location} has no backup of this cluster. If another machine has it, name it with --from"
+                "warning: {location} has no backup of this cluster. If another machine has it, specify it with --from"
             );
             return Ok(());
         };
@@ -303,7 +320,7 @@ impl Survivor<'_> {
         catalog.check_key(&store).await?;
         let history = catalog.history(cluster_id, &catalog.timeline(&store, latest).await?);
         eprintln!(
-            "the backup in {location} has all up to log entry {}",
+            "the backup in {location} ends at log entry {}",
             history.last_index()
         );
         ensure!(
@@ -327,7 +344,7 @@ impl Survivor<'_> {
         if let Some(shortfall) = chain.shortfall {
             bail!("it does not continue this node's log: {shortfall}");
         }
-        for segment in chain.segments.iter().filter(|_| !self.flags.dry_run) {
+        for segment in chain.segments.iter().filter(|_| !self.options.dry_run) {
             let entries = segment.read(&store).await?;
             quorum_recovery::adopt(self.me, &*self.stores.log, self.committed, entries).await?;
         }
@@ -340,12 +357,12 @@ impl Survivor<'_> {
         for (node, extent) in &self.running {
             match extent {
                 Some(its) => eprintln!(
-                    "node {node} is running, and has all up to log entry {}, which is of term {}",
+                    "node {node} is running, and its log ends at entry {}, term {}",
                     its.last_index, its.term
                 ),
                 None => self.lose(
                     &format!("node {node}"),
-                    &anyhow::anyhow!("it does not tell how far its log goes"),
+                    &anyhow::anyhow!("it did not report the extent of its log"),
                     "Wait until it has started",
                 )?,
             }
@@ -363,7 +380,8 @@ impl Survivor<'_> {
         };
         match self.fetch_entries(endpoint, node, its.last_index).await {
             Ok(()) => self.committed = self.committed.max(its.committed_index),
-            Err(error) => self.lose(&format!("node {node}"), &error, "Stop that node and recover from its data instead; if it never voted, first copy seal.json from this data directory to that one")?,
+            Err(error) => self.lose(&format!("node {node}"), &error, "Stop that node and recover from its data instead; if it was never a voter, first copy seal.json \
+                 from this data directory to that one")?,
         }
         Ok(())
     }
@@ -376,7 +394,7 @@ impl Survivor<'_> {
                 .last()
                 .with_context(|| format!("its log no longer has entry {next}"))?;
             next = end + 1;
-            if !self.flags.dry_run {
+            if !self.options.dry_run {
                 quorum_recovery::adopt(self.me, &*self.stores.log, self.committed, entries).await?;
             }
         }
@@ -386,7 +404,7 @@ impl Survivor<'_> {
     /// Fails because `source` could not be used, unless the operator accepts the loss.
     fn lose(&self, source: &str, error: &anyhow::Error, advice: &str) -> Result<()> {
         ensure!(
-            self.flags.force,
+            self.options.force,
             "{source} may have writes that this node lacks, and they cannot be fetched: {error:#}. {advice}. To \
              continue without those writes, add --force"
         );
@@ -404,8 +422,8 @@ fn list<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> String {
     }
 }
 
-/// Retires the former voters at the first start after `yin recover`. If one of them returns with its old
-/// data, it learns this and ends.
+/// Retires the former voters at the first start after `yin recover`. If one of them returns with its old data, it
+/// learns this and exits.
 ///
 /// # Errors
 /// When the log does not accept it.
@@ -421,24 +439,19 @@ pub(crate) async fn retire_former(
     // Right after a start the voters are still unknown.
     let known = status.wait_for(|status| !status.voters.is_empty());
     let known = tokio::time::timeout(WITHIN, known).await;
-    let voters = known.context("waiting to know who votes")??.voters.clone();
+    let voters = known
+        .context("waiting for the list of voters")??
+        .voters
+        .clone();
     if voters != [me] {
-        tracing::warn!(
-            ?voters,
-            "`yin recover` was not finished here: it is forgotten"
-        );
+        tracing::warn!(?voters, "ignoring an unfinished `yin recover`");
         return directory.remove("former.json");
     }
     for node in former {
-        let proposal = Proposal {
-            request: RequestId(random::bytes()),
-            issued: None,
-            actor: None,
-            operation: Operation::RetireNode(RetireNode { node: NodeId(node) }),
-        };
-        let written = replica.write(proposal, WITHIN).await;
+        let operation = Operation::RetireNode(RetireNode { node: NodeId(node) });
+        let written = replica.propose(operation, WITHIN).await;
         written.with_context(|| format!("retiring the former voter {node}"))?;
-        tracing::warn!(target: "audit", peer = node, "a node was retired: `yin recover` went on without it");
+        tracing::warn!(target: "audit", peer = node, "a node was retired: `yin recover` continued without it");
     }
     directory.remove("former.json")
 }

@@ -5,20 +5,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
 use crate::error::{Fault, Rejection};
+use crate::event::Event;
 use crate::id::{MessageId, UserId};
 use crate::key::{self, Newest};
 use crate::level;
 use crate::message;
 use crate::read::Read;
-use crate::transaction::{Answer, Transaction, down, up};
+use crate::transaction::{RuleResult, Transaction, down, up};
 use crate::user::{self, Profile};
 use crate::view::View;
 
 /// How many conversations are checked for friends in one read.
 const INBOX_STEP: usize = 64;
-/// With more friends than this, the list comes from the inbox, which is already in order. But each
-/// message moves its conversation there, and the engine steps over all old places until a
-/// compaction removes them. After a million messages a list of one friend took 14 ms.
+/// Above this many friends, the list is read from the inbox, which is already sorted. Short lists
+/// avoid the inbox because every message leaves a tombstone there until compaction: after a million
+/// messages, a list of one friend took 14 ms.
 const FRIENDS_SORTED_MAX: usize = 512;
 
 /// The actor follows `user`. Following twice changes nothing.
@@ -46,11 +47,11 @@ pub struct FriendItem {
 
 /// Returns the users that `user` follows, latest first; `None` when there is no such user.
 ///
-/// `after` is the last user of the previous page. If `user` no longer follows them, the list goes on
-/// from where they stood. If there is no such [`place`], the list begins again.
+/// `after` is the last user of the previous page. If that follow has ended, the list continues from
+/// its former position. If it has no [`place`], the list starts from the beginning.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn following(
     view: &impl View,
     viewer: Option<UserId>,
@@ -79,7 +80,7 @@ pub fn following(
 /// [`following`].
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn followers(
     view: &impl View,
     viewer: Option<UserId>,
@@ -104,11 +105,11 @@ pub fn followers(
     user::named_profiles(view, viewer, &users).map(Some)
 }
 
-/// Returns where a follow stands in the lists of both users, or where it last stood before it ended.
-/// `None` if there never was one, or it ended before [`level::LIST_PLACES`].
+/// Returns the sequence number that positions a follow in both users' lists, even if the follow has
+/// ended. `None` if it never existed, or ended before [`level::LIST_PLACES`].
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn place(view: &impl View, follower: UserId, followee: UserId) -> Result<Option<u64>, Fault> {
     let standing = view.read(&key::Follows { follower, followee })?;
     if standing.is_some() {
@@ -123,7 +124,7 @@ pub fn place(view: &impl View, follower: UserId, followee: UserId) -> Result<Opt
 /// Another user's list shows the latest friendships first, and no messages.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn friends(
     view: &impl View,
     viewer: UserId,
@@ -137,7 +138,7 @@ pub fn friends(
 /// would have. If the two never had a [`friendship_place`], the list begins again.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn friends_after(
     view: &impl View,
     viewer: UserId,
@@ -163,7 +164,7 @@ pub fn friends_after(
     };
     let mut friends = Vec::new();
     if viewer == user && silent_after.is_none() {
-        friends = friends_who_talk(view, user, before, limit)?;
+        friends = friends_with_messages(view, user, before, limit)?;
     }
     let talking: BTreeSet<_> = friends.iter().copied().collect();
     let silent_after = silent_after.map(|sequence| key::Friend {
@@ -205,11 +206,11 @@ pub fn friends_after(
     Ok(Some(items.collect()))
 }
 
-/// Returns where a friendship stands in the lists of both users, or stood before it ended. `None` unless both
+/// Returns the current or former position of a friendship in both users' lists. `None` unless both
 /// follows have a [`place`].
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn friendship_place(
     view: &impl View,
     one: UserId,
@@ -234,7 +235,7 @@ pub(crate) fn are_friends(view: &impl View, one: UserId, other: UserId) -> Resul
 
 /// Returns the friends that `user` has a conversation with, latest message first. With `before`, only those
 /// whose latest message is older than that one.
-fn friends_who_talk(
+fn friends_with_messages(
     view: &impl View,
     user: UserId,
     before: Option<MessageId>,
@@ -316,7 +317,7 @@ fn friends_in_inbox(
 }
 
 impl Follow {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let followee = self.user;
         let follower = at.actor()?;
         if follower == followee {
@@ -358,12 +359,13 @@ impl Follow {
         }
         at.count_user(follower, |counts| up(&mut counts.follow_count))?;
         at.count_user(followee, |counts| up(&mut counts.follower_count))?;
+        at.emit(Event::Followed { follower, followee });
         Ok(Reply::Done)
     }
 }
 
 impl Unfollow {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let followee = self.user;
         let follower = at.actor()?;
         if follower == followee {
@@ -407,6 +409,7 @@ impl Unfollow {
         }
         at.count_user(follower, |counts| down(&mut counts.follow_count))?;
         at.count_user(followee, |counts| down(&mut counts.follower_count))?;
+        at.emit(Event::Unfollowed { follower, followee });
         Ok(Reply::Done)
     }
 }
@@ -420,7 +423,7 @@ mod tests {
     use crate::time::Timestamp;
 
     /// Makes a user with friends and other users, and conversations with every second one of them.
-    fn town(me: UserId) -> (Memory, Vec<UserId>) {
+    fn with_friends(me: UserId) -> (Memory, Vec<UserId>) {
         let empty = Memory::default();
         let mut changes = Overlay::new(&empty);
         let mut friends = Vec::new();
@@ -455,13 +458,16 @@ mod tests {
     #[test]
     fn few_friends_are_in_the_order_of_the_inbox() {
         let me = UserId(5_000);
-        let (town, friends) = town(me);
+        let (town, friends) = with_friends(me);
         // The second one is the latest message with a friend.
         for before in [None, Some(MessageId(1_000_003 * 2 % 1_009))] {
             for limit in [0, 1, 7, 66, 67, 500] {
                 let sorted = friends_by_head(&town, me, &friends, before, limit).unwrap();
                 assert_eq!(sorted, friends_in_inbox(&town, me, before, limit).unwrap());
-                assert_eq!(sorted, friends_who_talk(&town, me, before, limit).unwrap());
+                assert_eq!(
+                    sorted,
+                    friends_with_messages(&town, me, before, limit).unwrap()
+                );
             }
         }
         let all = friends_by_head(&town, me, &friends, None, 500).unwrap();

@@ -1,4 +1,4 @@
-//! Background deletion is a command too, so no replica expires anything by its own clock.
+//! Garbage collection. It is a log command, so no replica expires anything by its own clock.
 use serde::{Deserialize, Serialize};
 
 use crate::apply::is_forgotten;
@@ -10,7 +10,7 @@ use crate::read::Read;
 use crate::record::{Expiring, Token};
 use crate::token;
 use crate::traffic;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The most that one sweep removes, whatever the command asks for: a batch must stay small.
@@ -23,15 +23,15 @@ pub struct Sweep {
     pub limit: u32,
 }
 
-/// Bars a blob key for ever. A late `Publish` of that key is then refused, so the blob can be
-/// deleted. If a video uses the blob, nothing changes and the reply is `Swept { removed: 0 }`.
+/// Permanently retires a blob key. A late `Publish` of that key is then rejected, so the blob can
+/// be deleted. If a video uses the blob, nothing changes and the reply is `Swept { removed: 0 }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireBlob {
     pub key: String,
 }
 
 impl RetireBlob {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let key = self.key;
         if at.db.has(&key::UsedBlob { key: key.clone() })? {
             return Ok(Reply::Swept { removed: 0 });
@@ -49,7 +49,7 @@ impl RetireBlob {
 }
 
 impl Sweep {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> Answer {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let limit = usize::try_from(self.limit.min(SWEEP_MAX))
             .expect("ten thousand fits whatever a machine counts with");
         let requests = sweep_requests(at, limit)?;
@@ -61,7 +61,7 @@ impl Sweep {
     }
 }
 
-/// Removes remembered replies that no repeat can ask for any more, and the clients' keys for them.
+/// Removes expired deduplication records, and their idempotency keys.
 ///
 /// It begins where the last sweep ended. Otherwise the engine would step over the tombstones of all
 /// earlier sweeps.

@@ -1,0 +1,129 @@
+//! The JSON types that several admin routes share. `--output json` prints responses unchanged.
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::backup::health::{BackupRecord, Restorable};
+
+/// The state of a node and its cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct StatusResponse {
+    pub(crate) cluster_id: String,
+    pub(crate) node: u64,
+    pub(crate) version: String,
+    pub(crate) role: String,
+    pub(crate) leader: Option<u64>,
+    pub(crate) term: u64,
+    pub(crate) last_log_index: u64,
+    pub(crate) committed_index: u64,
+    pub(crate) applied_index: u64,
+    pub(crate) snapshot_index: u64,
+    pub(crate) purged_index: u64,
+    pub(crate) voters: Vec<u64>,
+    pub(crate) learners: Vec<u64>,
+    /// Why each member is a voter or a learner. Empty while the node cannot read its state.
+    #[serde(default)]
+    pub(crate) roles: BTreeMap<u64, String>,
+    /// Voters that are alive according to gossip, this node included.
+    pub(crate) voters_alive: usize,
+    /// How many more voters may fail before writes stop. Negative if they have already stopped.
+    pub(crate) failures_left: i64,
+    pub(crate) disk_free_bytes: u64,
+    pub(crate) is_disk_low: bool,
+    /// Why this node cannot store or fetch videos, and which setting to change.
+    pub(crate) bucket_problem: Option<String>,
+    /// The state of each circuit breaker: `closed`, `half-open` or `open`. Requests through an open one fail
+    /// immediately.
+    #[serde(default)]
+    pub(crate) breakers: BTreeMap<String, String>,
+    /// Why this replica stopped, if it did.
+    pub(crate) stopped: Option<String>,
+    /// Problems that need an operator; empty if the cluster is healthy.
+    pub(crate) warnings: Vec<String>,
+    /// The cluster's feature level. A node that still runs an older build may not report it.
+    #[serde(default)]
+    pub(crate) level: u32,
+    /// The members that block the next level: they run an older build, or are unreachable.
+    #[serde(default)]
+    pub(crate) level_waits_for: Vec<u64>,
+    /// The latest complete backup that any node made.
+    #[serde(default)]
+    pub(crate) backup: Option<BackupRecord>,
+    /// The latest moment that can be restored from `backup.to`.
+    #[serde(default)]
+    pub(crate) restorable: Option<Restorable>,
+    /// The address of the operators' page. `None` if the admin port is disabled.
+    #[serde(default)]
+    pub(crate) page: Option<PageInfo>,
+}
+
+/// How an operator opens the page.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PageInfo {
+    pub(crate) url: String,
+    /// The file that contains the password. The user name is ignored.
+    pub(crate) token_file: String,
+}
+
+/// Whether a node is ready for clients.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ReadinessResponse {
+    pub(crate) ready: bool,
+    /// Why not; empty when ready.
+    pub(crate) reasons: Vec<String>,
+}
+
+/// One member as the queried node sees it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct MemberInfo {
+    pub(crate) node: u64,
+    pub(crate) is_alive: bool,
+    pub(crate) role: String,
+    pub(crate) cluster_address: String,
+    pub(crate) http_url: String,
+    pub(crate) zone: String,
+    pub(crate) version: String,
+    pub(crate) applied: u64,
+    pub(crate) load: u32,
+    pub(crate) disk_free_bytes: u64,
+    pub(crate) round_trip_ms: Option<f64>,
+    /// This member's clock minus the queried node's, accurate to half a round trip. `None` if it did not respond.
+    pub(crate) clock_offset_ms: Option<i64>,
+}
+
+/// One value that is wrong.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct DifferenceInfo {
+    pub(crate) what: String,
+    pub(crate) stored: String,
+    pub(crate) recounted: String,
+}
+
+/// The result of a recount.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct VerifyResponse {
+    pub(crate) node: u64,
+    /// The log index of the recounted state.
+    pub(crate) index: u64,
+    pub(crate) users: u64,
+    pub(crate) videos: u64,
+    pub(crate) comments: u64,
+    pub(crate) follows: u64,
+    pub(crate) favorites: u64,
+    pub(crate) messages: u64,
+    pub(crate) difference_count: u64,
+    /// The first thousand.
+    pub(crate) differences: Vec<DifferenceInfo>,
+}
+
+/// A request to transfer leadership.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct TransferRequest {
+    pub(crate) to: u64,
+}
+
+/// An error message.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ErrorResponse {
+    pub(crate) error: String,
+}

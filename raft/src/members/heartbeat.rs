@@ -1,0 +1,102 @@
+//! Heartbeats: the leader's pace, and answers that do not wait for a slow disk.
+//!
+//! openraft's own heartbeats have two limits, which both end in an election without need:
+//!
+//! - A heartbeat gets as much time as there is between two of them. With 100 ms, a leader that is 180 ms away
+//!   never sees an answer, and believes that it has lost its quorum. So openraft gets a long interval
+//!   ([`crate::config`]), and the leader's pace comes from here.
+//! - A follower answers once its disk has synced all entries that came before. If the disks of a majority
+//!   stand still for a second, the leader stops sending heartbeats. So a follower answers for itself when its
+//!   disk is late.
+use std::future::Future;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{Fatal, RaftError};
+use openraft::raft::AppendEntriesResponse;
+use tokio::sync::oneshot;
+use tokio::time::{MissedTickBehavior, timeout};
+
+use crate::core::{Core, Raft};
+use crate::recovery::cancel_safety::uncancelled;
+use crate::types::{Types, Vote};
+
+/// A disk usually syncs within this time. Then openraft's own answer costs least.
+const SYNC_TIME: Duration = Duration::from_millis(5);
+
+/// Sends heartbeats while this node leads, until the replica stops.
+pub(crate) async fn run(core: Arc<Core>) {
+    let mut stopping = core.stopping.subscribe();
+    let mut leadership = core.leadership.subscribe();
+    let mut every = tokio::time::interval(core.heartbeat());
+    every.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let me = Some(core.me());
+        let next = async {
+            // An error means that the replica is gone.
+            let leads = leadership.wait_for(|now| now.leader == me).await.is_ok();
+            every.tick().await;
+            leads
+        };
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|is_stopping| *is_stopping) => return,
+            leads = next => if !leads { return },
+        }
+        if let Ok(raft) = core.raft()
+            && let Err(error) = raft.trigger().heartbeat().await
+        {
+            tracing::debug!(%error, "no heartbeat: the replica has ended");
+        }
+    }
+}
+
+/// Returns openraft's answer to a heartbeat of the leader with this `vote`. Returns `None` if openraft has
+/// accepted the heartbeat, and only waits for the disk.
+///
+/// To the leader, the answer means that this node voted for no other leader before the heartbeat came. That
+/// is certain without the entries, if the vote itself is on the disk.
+///
+/// # Errors
+/// When openraft has ended.
+pub(crate) async fn answer(
+    raft: &Raft,
+    vote: Vote,
+    asking: impl Future<Output = Result<AppendEntriesResponse<Types>, RaftError<Types>>>,
+) -> Result<Option<AppendEntriesResponse<Types>>, RaftError<Types>> {
+    let mut asking = pin!(asking);
+    if let Ok(answer) = timeout(SYNC_TIME, &mut asking).await {
+        return answer.map(Some);
+    }
+    // openraft reports a vote once it is on the disk.
+    let is_saved = raft.metrics().borrow_watched().vote == vote;
+    if !is_saved {
+        return asking.await.map(Some);
+    }
+    // openraft takes messages in order, so it has taken the heartbeat when it answers this one.
+    let following = uncancelled(raft, has_vote(raft.clone(), vote));
+    tokio::select! {
+        biased;
+        answer = &mut asking => answer.map(Some),
+        follows = following => match follows.map_err(RaftError::Fatal)? {
+            true => Ok(None),
+            // It has just voted for another node, or has ended. openraft's answer says so.
+            false => asking.await.map(Some),
+        },
+    }
+}
+
+/// Asks openraft whether `vote` is its present vote. Returns `false` if openraft ends before it answers.
+///
+/// `Raft::with_raft_state` would log an error whenever its caller stops waiting, which is usual here.
+async fn has_vote(raft: Raft, vote: Vote) -> Result<bool, Fatal<Types>> {
+    let (sender, answer) = oneshot::channel();
+    let compare = move |state: &openraft::RaftState<Types>| {
+        // This fails only if the caller has stopped waiting.
+        let _ = sender.send(*state.vote_ref() == vote);
+    };
+    raft.external_request(compare).await?;
+    Ok(answer.await == Ok(true))
+}

@@ -1,0 +1,427 @@
+//! Changes of the members and of the leader. The leader makes them; other nodes ask it to.
+//!
+//! Each change names the wanted result, so a node may safely ask again after a lost answer.
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::ChangeMembers;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError, RaftError};
+use tokio::time::Instant;
+use transport::network::{Error as NetworkError, PeerId};
+
+use crate::codec;
+use crate::core::{Core, Raft};
+use crate::interface::Error;
+use crate::members::maintenance;
+use crate::members::member_survey::{self, Members};
+use crate::message::{Admin, AdminOutcome, service};
+use crate::read::session_lease;
+use crate::recovery::cancel_safety::uncancelled;
+use crate::store::snapshot_schedule;
+use crate::time::stamp::ClockReading;
+use crate::types::{Member, Types, index_of};
+
+/// How long a change may take: a new voter first needs the entries that it lacks.
+const WITHIN: Duration = Duration::from_secs(30);
+
+/// Has the leader carry out `admin`.
+///
+/// # Errors
+/// As [`crate::replica::Replica::add_learner`].
+pub(crate) async fn change(core: &Arc<Core>, admin: Admin) -> Result<(), Error> {
+    let deadline = Instant::now() + WITHIN;
+    let mut leadership = core.leadership.subscribe();
+    let mut doubt = None;
+    let mut why_not = "no leader took it".to_owned();
+    loop {
+        let leader = leadership.borrow_and_update().leader;
+        let outcome = match leader {
+            Some(leader) if leader == core.me() => {
+                let within = deadline.saturating_duration_since(Instant::now());
+                change_as_leader(core, admin.clone(), within).await
+            }
+            Some(leader) => ask(core, leader, &admin, deadline).await,
+            None => {
+                if let Some(why) = core.stopped() {
+                    return Err(Error::Stopped { why });
+                }
+                AdminOutcome::NotLeader { leader: None }
+            }
+        };
+        match outcome {
+            AdminOutcome::Done => return Ok(()),
+            AdminOutcome::Refused { why } => return Err(core.unavailable(why)),
+            AdminOutcome::NotLeader { .. } => {}
+            AdminOutcome::Later { why } => why_not = why,
+            AdminOutcome::Unknown { why } => doubt = Some(why),
+        }
+        let until = deadline.min(Instant::now() + core.heartbeat());
+        let _ = tokio::time::timeout_at(until, leadership.changed()).await;
+        if Instant::now() >= deadline {
+            return Err(match doubt {
+                Some(why) => Error::Unknown { why },
+                None => core.unavailable(why_not),
+            });
+        }
+    }
+}
+
+/// Starts a new cluster with this node as its only voter.
+///
+/// # Errors
+/// As [`crate::replica::Replica::bootstrap`].
+pub(crate) async fn bootstrap(core: &Core, address: SocketAddr) -> Result<(), Error> {
+    let raft = core.raft()?;
+    let members = BTreeMap::from([(core.me(), Member { address })]);
+    match raft.initialize(members).await {
+        Ok(()) => {}
+        // There is a cluster already, from this start or an earlier one.
+        Err(RaftError::APIError(InitializeError::NotAllowed(_))) => return Ok(()),
+        Err(RaftError::APIError(error)) => return Err(core.unavailable(error.to_string())),
+        Err(RaftError::Fatal(fatal)) => {
+            return Err(Error::Stopped {
+                why: fatal.to_string(),
+            });
+        }
+    }
+    let mut leadership = core.leadership.subscribe();
+    let leads = leadership.wait_for(|now| now.leader == Some(core.me()));
+    let deadline = Instant::now() + core.election() * 4;
+    // The result holds a lock on the watch, so it must be dropped on this line.
+    let leads = tokio::time::timeout_at(deadline, leads).await.is_ok();
+    // Once its first own entry is applied, this leader can commit.
+    if leads && core.applied.progress.reach(1, deadline).await {
+        return Ok(());
+    }
+    Err(core.unavailable("this node did not become leader in time"))
+}
+
+async fn ask(core: &Core, leader: u64, admin: &Admin, deadline: Instant) -> AdminOutcome {
+    let within = deadline.saturating_duration_since(Instant::now());
+    let body = codec::encode(admin);
+    let request = core
+        .network
+        .request(PeerId(leader), service::ADMIN, body, within);
+    match request.await {
+        Ok(answer) => codec::decode("an admin outcome", &answer).unwrap_or_else(|error| {
+            AdminOutcome::Unknown {
+                why: error.to_string(),
+            }
+        }),
+        Err(NetworkError::Unreachable { .. } | NetworkError::Refused { .. }) => {
+            AdminOutcome::NotLeader { leader: None }
+        }
+        Err(error @ NetworkError::NoAnswer { .. }) => AdminOutcome::Unknown {
+            why: error.to_string(),
+        },
+    }
+}
+
+/// Carries out `admin` if this node leads, even if the caller goes away: a change that stopped half
+/// way would leave two majorities in force.
+pub(crate) async fn change_as_leader(
+    core: &Arc<Core>,
+    admin: Admin,
+    within: Duration,
+) -> AdminOutcome {
+    let raft = match core.raft() {
+        Ok(raft) => raft,
+        Err(_) => return AdminOutcome::NotLeader { leader: None },
+    };
+    let leader = core.leader().leader;
+    if leader != Some(core.me()) {
+        return AdminOutcome::NotLeader { leader };
+    }
+    let doing = {
+        let core = Arc::clone(core);
+        tokio::spawn(async move { run(&core, &raft, admin).await })
+    };
+    match tokio::time::timeout(within, doing).await {
+        Ok(Ok(outcome)) => outcome,
+        Ok(Err(error)) => AdminOutcome::Unknown {
+            why: format!("it broke off: {error}"),
+        },
+        Err(_) => AdminOutcome::Unknown {
+            why: "it did not end in time".to_owned(),
+        },
+    }
+}
+
+async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
+    tracing::info!(?admin, "membership change");
+    // This may take a while, so the next check comes after it.
+    if let Admin::AddLearner { node, .. } = admin
+        && member_of(raft, node).is_none()
+    {
+        snapshot_schedule::before_newcomer(core).await;
+    }
+    if let Some(why_not) = not_now(core, raft, &admin) {
+        return why_not;
+    }
+    let done = match admin {
+        Admin::TransferLeader { to } => return transfer(core, raft, to).await,
+        Admin::AcceptClocks => {
+            return maintenance::accept_clocks(core, &members_of(raft)).await;
+        }
+        Admin::AddLearner { node, address } => {
+            // openraft would keep the old address of a member.
+            let member = Member { address };
+            match member_of(raft, node) {
+                Some(known) if known == member => return AdminOutcome::Done,
+                Some(_) => set_address(raft, node, member).await,
+                None => raft.add_learner(node, member, false).await,
+            }
+        }
+        Admin::SetVoters { voters } => {
+            let is_leaving = !voters.contains(&core.me());
+            let done = raft.change_membership(voters, true).await;
+            if done.is_ok() && is_leaving {
+                step_down(core, raft).await;
+            }
+            done
+        }
+        Admin::Remove { node } => {
+            if member_of(raft, node).is_none() {
+                return AdminOutcome::Done;
+            }
+            if !session_lease::leader::dismiss(core, node).await {
+                return AdminOutcome::Later {
+                    why: "this node has only begun to lead".to_owned(),
+                };
+            }
+            // That may have taken a second, in which another change may have begun.
+            let why_not = not_now(core, raft, &Admin::Remove { node });
+            if let Some(why_not) = why_not {
+                session_lease::leader::readmit(core, node);
+                return why_not;
+            }
+            let removed = remove(raft, node).await;
+            session_lease::leader::readmit(core, node);
+            removed
+        }
+        Admin::SetAddress { node, address } => {
+            let member = Member { address };
+            match member_of(raft, node) {
+                None => {
+                    return AdminOutcome::Refused {
+                        why: format!("node {node} is no member"),
+                    };
+                }
+                Some(known) if known == member => return AdminOutcome::Done,
+                Some(_) => set_address(raft, node, member).await,
+            }
+        }
+    };
+    match done {
+        Ok(_) => AdminOutcome::Done,
+        Err(error) => not_done(error),
+    }
+}
+
+/// Returns why this leader must not change the members now, if there is a reason.
+///
+/// Suppose that a change is half way, and that its new voters do not include this leader. Another
+/// change would remove it from the membership while it still leads, which openraft does not allow
+/// for.
+fn not_now(core: &Core, raft: &Raft, admin: &Admin) -> Option<AdminOutcome> {
+    if matches!(admin, Admin::TransferLeader { .. } | Admin::AcceptClocks) {
+        return None;
+    }
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let config = &metrics.membership_config;
+    if config.get_joint_config().len() > 1 {
+        // The leader that began it is still at work, or `finish` will end it.
+        return Some(AdminOutcome::Later {
+            why: "an earlier change of the voters is not at its end".to_owned(),
+        });
+    }
+    // This node was removed a moment ago. The next leader can do it.
+    let is_member = config.get_node(&core.me()).is_some();
+    (!is_member).then_some(AdminOutcome::NotLeader { leader: None })
+}
+
+type Changed =
+    Result<openraft::raft::ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
+
+async fn remove(raft: &Raft, node: u64) -> Changed {
+    let nodes = BTreeSet::from([node]);
+    let change = if voters_of(raft).contains(&node) {
+        // The node does not stay as a learner.
+        ChangeMembers::RemoveVoters(nodes)
+    } else {
+        ChangeMembers::RemoveNodes(nodes)
+    };
+    raft.change_membership(change, false).await
+}
+
+async fn set_address(raft: &Raft, node: u64, member: Member) -> Changed {
+    let nodes = BTreeMap::from([(node, member)]);
+    raft.change_membership(ChangeMembers::SetNodes(nodes), true)
+        .await
+}
+
+/// Ends a change of the voters that a dead leader left half way. Until then, a majority of the old
+/// voters has to agree as well, so the loss of one more node may stop the cluster. `seen` is the
+/// index of the change at the last check: if it has moved since, a leader is still at work.
+pub(crate) async fn finish(core: &Core, raft: &Raft, seen: &mut Option<u64>) {
+    let (index, voters) = {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let config = &metrics.membership_config;
+        let configs = config.get_joint_config();
+        let voters = configs.last().filter(|_| configs.len() > 1).cloned();
+        let index = config.log_id().map(|id| index_of(Some(&id)));
+        (index.filter(|_| voters.is_some()), voters)
+    };
+    let is_stuck = std::mem::replace(seen, index) == index;
+    let Some(voters) = voters.filter(|_| is_stuck) else {
+        return;
+    };
+    tracing::warn!(?voters, "ending a membership change that was left half way");
+    let asked = raft.clone();
+    let finishing = async move { asked.change_membership(voters, true).await };
+    let finishing = uncancelled(raft, finishing);
+    match tokio::time::timeout(core.election() * 4, finishing).await {
+        Ok(Ok(_)) => {}
+        Ok(Err(error)) => tracing::warn!(%error, "the membership change is still half way"),
+        Err(_) => tracing::warn!("the membership change is still half way: no quorum"),
+    }
+}
+
+fn not_done(error: RaftError<Types, ClientWriteError<Types>>) -> AdminOutcome {
+    match error {
+        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
+            AdminOutcome::NotLeader {
+                leader: forward.leader_id,
+            }
+        }
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(
+            error @ (ChangeMembershipError::InProgress(_)
+            | ChangeMembershipError::UncommittedLeaderLog(_)),
+        )) => AdminOutcome::Later {
+            why: error.to_string(),
+        },
+        RaftError::APIError(
+            error @ (ClientWriteError::ChangeMembershipError(_)
+            | ClientWriteError::PreconditionFailed(_)),
+        ) => AdminOutcome::Refused {
+            why: error.to_string(),
+        },
+        RaftError::APIError(error @ ClientWriteError::LogEntryDiscarded(_)) => {
+            AdminOutcome::Unknown {
+                why: error.to_string(),
+            }
+        }
+        RaftError::Fatal(error) => AdminOutcome::Unknown {
+            why: error.to_string(),
+        },
+    }
+}
+
+/// Returns the voters and the learners, as far as this node knows.
+pub(crate) fn members_of(raft: &Raft) -> Members {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let membership = metrics.membership_config.membership();
+    Members {
+        voters: membership.voter_ids().collect(),
+        learners: membership.learner_ids().collect(),
+    }
+}
+
+/// Returns a member's address, as far as this node knows it.
+fn member_of(raft: &Raft, node: u64) -> Option<Member> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    metrics.membership_config.get_node(&node).cloned()
+}
+
+fn voters_of(raft: &Raft) -> BTreeSet<u64> {
+    raft.metrics()
+        .borrow_watched()
+        .membership_config
+        .voter_ids()
+        .collect()
+}
+
+/// Hands leadership over; returns when another node leads.
+async fn transfer(core: &Core, raft: &Raft, to: Option<u64>) -> AdminOutcome {
+    let me = core.me();
+    if to == Some(me) {
+        return AdminOutcome::Done;
+    }
+    let others: BTreeSet<u64> = voters_of(raft).into_iter().filter(|it| *it != me).collect();
+    let target = match to {
+        Some(to) if others.contains(&to) => to,
+        Some(to) => {
+            return AdminOutcome::Refused {
+                why: format!("node {to} has no vote, so it cannot lead"),
+            };
+        }
+        // Only voters that answer: one that died a moment ago may have the longest log.
+        None => match furthest(raft, &with_room(core, &others).await) {
+            Some(target) => target,
+            None => {
+                return AdminOutcome::Refused {
+                    why: "no other voter is there and could lead".to_owned(),
+                };
+            }
+        },
+    };
+    if let Err(error) = raft.trigger().transfer_leader(target).await {
+        return AdminOutcome::Unknown {
+            why: error.to_string(),
+        };
+    }
+    tracing::info!(to = target, "handing leadership over");
+    let mut leadership = core.leadership.subscribe();
+    let is_other = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != me));
+    if tokio::time::timeout(core.election(), is_other)
+        .await
+        .is_ok()
+    {
+        return AdminOutcome::Done;
+    }
+    // openraft takes no writes until another node leads. It sends no heartbeats either, so the other voters
+    // are about to elect one.
+    AdminOutcome::Refused {
+        why: format!("node {target} did not take over in time"),
+    }
+}
+
+/// Hands leadership over, because this node has lost its vote. openraft would let it lead on as a
+/// learner.
+async fn step_down(core: &Core, raft: &Raft) {
+    match transfer(core, raft, None).await {
+        AdminOutcome::Done | AdminOutcome::NotLeader { .. } => {}
+        // The regular check in `health` tries again.
+        AdminOutcome::Refused { why }
+        | AdminOutcome::Later { why }
+        | AdminOutcome::Unknown { why } => {
+            tracing::warn!(why, "leadership was not handed over");
+        }
+    }
+}
+
+/// Returns those of `nodes`, besides this one, that answer and have room. They may lead.
+async fn with_room(core: &Core, nodes: &BTreeSet<u64>) -> BTreeSet<u64> {
+    let seen =
+        member_survey::ask_all(core, nodes.iter().copied(), ClockReading::now(&*core.clock)).await;
+    let with_room = seen.into_iter().filter(|(_, it)| !it.is_disk_low);
+    with_room.map(|(node, _)| node).collect()
+}
+
+/// Returns which of `nodes` has replicated most.
+pub(crate) fn furthest(raft: &Raft, nodes: &BTreeSet<u64>) -> Option<u64> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let replication = metrics.replication.as_ref()?;
+    let known = replication.iter().filter(|(node, _)| nodes.contains(node));
+    known
+        .max_by_key(|(_, id)| index_of(id.as_ref()))
+        .map(|(node, _)| *node)
+}
