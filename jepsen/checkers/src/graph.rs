@@ -1,8 +1,8 @@
 //! Checks the graph of followers from both ends. An edge is in both lists or in neither. Friends
 //! follow each other. Counts must match the edges.
 //!
-//! Two lists need two requests, so they never show the same moment. Instead, each edge is one
-//! register that both lists read. If the lists disagree, no order of its writes explains them.
+//! Two lists need two requests, so they cannot be compared directly. Instead, each edge is a register that
+//! both lists read. If the lists disagree, that register is not linearizable.
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Action, Call, Outcome, View};
@@ -128,7 +128,7 @@ impl<'a> Graph<'a> {
         let mut there = BTreeSet::new();
         for user in users {
             if !there.insert(user.as_str()) {
-                let why = format!("{user} is twice in the {view:?} of {of}");
+                let why = format!("{user} appears twice in the {view:?} of {of}");
                 return invalid(why, Vec::new(), call);
             }
             let edges: &[Edge<'_>] = match view {
@@ -137,7 +137,7 @@ impl<'a> Graph<'a> {
                 View::Friends => &[(of, user), (user, of)],
             };
             if edges.iter().any(|edge| !self.flags.contains_key(edge)) {
-                let why = format!("{user} is in the {view:?} of {of} and never was to be");
+                let why = format!("{user} is in the {view:?} of {of} without a matching follow");
                 return invalid(why, Vec::new(), call);
             }
         }
@@ -154,7 +154,7 @@ impl<'a> Graph<'a> {
                 flag.is_some_and(|flag| !flag.between(call.invoked, until).is_out)
             };
             if both.iter().all(is_certain) {
-                let why = format!("{of} and {user} follow each other and are no friends");
+                let why = format!("{of} and {user} follow each other but are not friends");
                 let named = both.iter().flatten();
                 let named = named.flat_map(|flag| flag.latest(until, NAMED_MAX));
                 return invalid(why, named.collect(), call);
@@ -184,8 +184,7 @@ impl<'a> Graph<'a> {
             let flags = || edges.iter().filter_map(|edge| self.flags.get(edge));
             let (lower, upper) = possible::bounds(flags(), call.invoked, until);
             if !(lower..=upper).contains(count) {
-                let why =
-                    format!("{of}: {view:?} counted as {count}, possible is {lower} to {upper}");
+                let why = format!("{of}: {view:?} counted as {count}, expected {lower} to {upper}");
                 let mut named: Vec<usize> = flags()
                     .flat_map(|flag| flag.latest(until, NAMED_MAX))
                     .collect();

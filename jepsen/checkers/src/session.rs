@@ -1,13 +1,12 @@
-//! Checks the promises to a client that changes nodes:
+//! Checks the session guarantees for a client that switches nodes:
 //! - read your writes;
 //! - monotonic reads: it never reads an older state than before;
-//! - monotonic writes, writes follow reads: others see its writes in order, and after what it had
-//!   seen.
+//! - monotonic writes and writes follow reads: others see its writes in order, and after what it had read.
 //!
-//! They hold over all logs of a history together. The checker uses only unique texts in append-only
-//! logs. It ignores the positions that a node gives its clients, so a wrong position hides nothing.
-//! Each log must first have one order ([`crate::ordered_log`], which also judges fresh reads). What
-//! a session knows is then one length for each log.
+//! The guarantees span all logs of a history. The checker relies only on unique texts in append-only logs.
+//! It ignores the positions that nodes return, so a wrong position cannot hide a violation. Each log must
+//! first have a total order ([`crate::ordered_log`], which also checks fresh reads). A session's knowledge
+//! is then one prefix length per log.
 use std::collections::{BTreeMap, HashMap};
 
 use crate::history::{Action, Call, Level, Outcome};
@@ -146,7 +145,8 @@ impl<'a> Judge<'a> {
             } else {
                 "writes follow reads"
             };
-            let why = format!("{promise}: {text} is before what its session knew when it wrote it");
+            let why =
+                format!("{promise}: {text} precedes a text that its session had already seen");
             return broken(why, &need, call);
         }
         self.sent.insert(text, (needs, call.invoked));
@@ -186,7 +186,7 @@ impl<'a> Judge<'a> {
                 (false, true) => "writes follow reads",
             };
             let why = format!(
-                "{promise}: session {session} knew of {} texts in {key} and was given {length}",
+                "{promise}: session {session} had seen {} texts in {key} but then read {length}",
                 need.length
             );
             return broken(why, &need, call);

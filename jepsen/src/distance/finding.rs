@@ -1,4 +1,4 @@
-//! What a check has found: a promise, and what was measured.
+//! The result of a check: a guarantee and the corresponding measurement.
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -92,7 +92,7 @@ pub(crate) fn table(findings: &[Finding]) -> String {
     let mut text = String::new();
     for finding in findings {
         let mark = match finding.outcome {
-            Outcome::Kept => "kept        ",
+            Outcome::Kept => "ok          ",
             Outcome::Broken => "BROKEN      ",
             Outcome::Unmeasured => "NOT MEASURED",
         };

@@ -1,4 +1,4 @@
-//! Leadership follows the writes: a like gets quicker when most clients are in another zone than the leader.
+//! Leader placement: write latency drops after most clients have moved to a zone other than the leader's.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub(crate) async fn check(region: &Region, time: Duration) -> Result<Vec<Finding
     let (after, _) = tokio::join!(waiting, join_all(crowd));
     let [before, after] = [before, after?].map(|times| quantile(&times, 50));
     let (leader, _) = region.leader().await?;
-    let promise = "a like from the busiest zone is a third quicker after most clients moved there";
+    let promise = "a like from the busiest zone is a third faster after most clients moved there";
     let measured = format!(
         "p50 {} before, {} after {} s; the leader is in {}",
         millis(before),

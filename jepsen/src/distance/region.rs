@@ -1,4 +1,4 @@
-//! The cluster under test with its clients: nodes in three zones, a place with clients in each, and users.
+//! The cluster under test: nodes and clients in three zones, and their users.
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,7 +139,7 @@ impl Region {
             let leader = leaders.max_by_key(|seen| seen.status.term).cloned();
             Some((leader?, all))
         });
-        led.await.context("no node leads")
+        led.await.context("there is no leader")
     }
 
     /// Makes the voter in `zone` lead, if there is one there. Returns whether there is.

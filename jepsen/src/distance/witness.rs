@@ -1,15 +1,16 @@
-//! "At most so old": each answer says how old it can be (`X-Yin-Staleness-Ms`). A witness checks that.
+//! Bounded staleness: checks the bound that each response reports in `X-Yin-Staleness-Ms`.
 //!
-//! One client writes numbers, and notes when each was acknowledged. Others read the newest number at every node.
-//! An answer that can be 300 ms old has to show what was acknowledged 300 ms before it was asked for:
+//! One client writes increasing numbers and records when each was acknowledged. Others read the latest
+//! number on every node. A response with a bound of 300 ms must include everything acknowledged 300 ms
+//! before the request:
 //!
 //! ```text
 //! written      41      42      43
 //!        ─────▲───────▲───────▲────────────▶ time
-//!                  300 ms before│      │asked: the answer has to show 42 at least
+//!                  300 ms before│      │request: the response must show at least 42
 //! ```
 //!
-//! For some of the time, one zone is cut off. There, the age has to grow.
+//! One zone is partitioned for part of the run. Its reported staleness must grow.
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -164,14 +165,17 @@ impl Sightings {
         // The bound counts back from the request, and the header from the answer.
         let bound = bound_ms.map(Duration::from_millis);
         if bound.is_some_and(|bound| age > bound + reply.took) {
-            let why = format!("one may be {staleness_ms} ms old, against the client's bound");
+            let why =
+                format!("one reported {staleness_ms} ms of staleness, above the client's bound");
             self.too_old.push(why);
         }
         let newest = reply.json["comment_list"][0]["content"].as_str();
         let shown: usize = newest.and_then(|text| text.parse().ok()).unwrap_or(0);
         let known = known_at(acknowledged, reply.sent, bound.unwrap_or(age).min(age));
         if shown < known {
-            let why = format!("one showed {shown} and {staleness_ms} ms, but {known} was older");
+            let why = format!(
+                "one returned {shown} with {staleness_ms} ms of staleness, but {known} was acknowledged earlier"
+            );
             self.too_old.push(why);
         }
     }
@@ -203,13 +207,13 @@ fn judge(
     let answered = written > 0 && answers > 0;
     vec![
         Finding::new(
-            "each answer says how old it can be",
-            format!("{silent} of {answers} answers did not; p50 {usual} while connected"),
+            "each response reports its staleness",
+            format!("{silent} of {answers} responses did not; p50 {usual} while connected"),
             silent == 0,
         )
         .with_data(answers > 0),
         Finding::new(
-            "no answer is older than it says",
+            "no response is staler than it reports",
             format!(
                 "{} of {answers} were, with {written} writes{example}",
                 too_old.len()
@@ -218,9 +222,9 @@ fn judge(
         )
         .with_data(answered || !too_old.is_empty()),
         Finding::of_time(
-            "while a zone is cut off, its answers say that they get older",
+            "while a zone is partitioned, its reported staleness grows",
             format!(
-                "up to {} there, cut off for {}",
+                "up to {} there, partitioned for {}",
                 millis(oldest),
                 millis(cut)
             ),

@@ -1,5 +1,4 @@
-//! The judgement in one word and one sentence, with its reasons: never better than the worst single
-//! result.
+//! The overall verdict and its reasons. It is never better than the worst individual result.
 use checkers::history::Kind;
 use checkers::verdict::Verdict;
 use serde_json::{Value, json};
@@ -30,7 +29,7 @@ fn red_gates(evidence: &Evidence) -> impl Iterator<Item = String> {
     let red = evidence.judgement.coverage.iter();
     red.filter(|gate| !gate.is_green()).map(|gate| {
         format!(
-            "coverage: {} was seen {}, wanted at least {}",
+            "coverage: {} was seen {}, expected at least {}",
             gate.name,
             count(gate.seen, "time"),
             gate.wanted

@@ -1,9 +1,9 @@
 //! The cluster under test: an S3 server and N real nodes. Each has an address, a disk and a clock
 //! that can be made to fail.
 //!
-//! [`Ground`] has what must exist before any thread runs (namespaces), [`World`] the running
-//! cluster. Without root, both consist of plain processes and directories, and the faults that need
-//! more report that.
+//! [`Ground`] holds the namespaces, which must exist before any thread starts. [`World`] is the running
+//! cluster. Without root, both use plain processes and directories, and faults that need root report that
+//! they are unavailable.
 pub(crate) mod abilities;
 pub(crate) mod admin;
 pub(crate) mod config;
@@ -98,7 +98,7 @@ impl World {
     /// If something does not start.
     pub(crate) async fn start(ground: Ground, options: Options, begun: Begun) -> Result<Arc<Self>> {
         let scratch = Scratch::make()?;
-        logs::make_folder(&options.out.join("logs")).context("making the folder of logs")?;
+        logs::make_folder(&options.out.join("logs")).context("creating the log folder")?;
         let config = scratch.plain.join("yin.toml");
         std::fs::write(&config, &options.config).context("writing the configuration")?;
         let clock_library = if options.has_clocks && ground.abilities.clocks.is_ok() {
@@ -167,7 +167,7 @@ impl World {
             let image = self.scratch.images.join(format!("{name}.img"));
             Some(Disk::make(image, at.clone()).await?)
         } else {
-            std::fs::create_dir_all(&at).context("making a node's directory")?;
+            std::fs::create_dir_all(&at).context("creating a node's directory")?;
             None
         };
         let clock = match &self.clock_library {

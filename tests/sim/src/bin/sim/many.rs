@@ -1,4 +1,4 @@
-//! Runs many seeds, each in its own process, some at a time.
+//! Runs many seeds in parallel, each in its own process.
 use std::process::{Command, ExitCode, Output, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -105,7 +105,7 @@ impl Tally {
         } = self;
         let seconds = took.as_secs_f64();
         println!(
-            "{pass} pass, {violation} violations, {unknown} unknown, {failed} failed in {seconds:.1} s; power cuts took {lost_writes} writes"
+            "{pass} pass, {violation} violations, {unknown} unknown, {failed} failed in {seconds:.1} s; power cuts lost {lost_writes} writes"
         );
         ExitCode::from(match (violation, failed, unknown, pass) {
             (1.., ..) => 1,
