@@ -162,7 +162,7 @@ docs: deps ## builds the crates' documentation, with warnings as errors
 book: ## builds the manual in target/book; needs mdbook (YIN_SOURCE_URL=: base URL of links to the repository)
 	@mdbook build docs
 
-reference: deps rocksdb ## regenerates the manual's pages on the CLI, cluster settings, metrics and error codes
+reference: deps rocksdb ## regenerates the manual's pages on the CLI, cluster settings, metrics, error codes and OpenAPI
 	@$(ENV); UPDATE_EXPECT=1 cargo test --workspace --locked --lib --bin yin page_is_current
 
 check-deps: ## checks licences, banned crates, sources, unused dependencies

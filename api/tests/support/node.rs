@@ -87,11 +87,16 @@ impl Cluster {
 
     /// Starts a cluster of `count` voters.
     pub(crate) async fn with(count: u64, options: api::Options) -> Self {
+        Self::with_level(count, options, model::level::LATEST).await
+    }
+
+    /// Like [`Cluster::with`], with builds that know only the feature levels up to `level`.
+    pub(crate) async fn with_level(count: u64, options: api::Options, level: u32) -> Self {
         let hub = Hub::new();
         let blobs = MemoryBlobs::new(1 << 30);
         let mut nodes = Vec::new();
         for id in 1..=count {
-            nodes.push(Node::start(id, &hub, &blobs, options.clone()).await);
+            nodes.push(Node::start(id, &hub, &blobs, options.clone(), level).await);
         }
         let cluster = Self { hub, blobs, nodes };
         let first = &cluster.nodes[0].replica;
@@ -147,7 +152,13 @@ impl Cluster {
 }
 
 impl Node {
-    async fn start(id: u64, hub: &Hub, blobs: &MemoryBlobs, options: api::Options) -> Self {
+    async fn start(
+        id: u64,
+        hub: &Hub,
+        blobs: &MemoryBlobs,
+        options: api::Options,
+        level: u32,
+    ) -> Self {
         let network = hub.join(PeerId(id));
         let log = MemoryLog::new(Syncing::AtOnce);
         let parts = raft::options::Parts {
@@ -159,9 +170,15 @@ impl Node {
             metadata: Arc::new(MemoryMetadata::default()),
             start: 1,
         };
-        let (replica, handlers) = Replica::start(raft::options::Options::new(NodeId(id)), parts)
-            .await
-            .unwrap();
+        let (replica, handlers) = Replica::start(
+            raft::options::Options {
+                level,
+                ..raft::options::Options::new(NodeId(id))
+            },
+            parts,
+        )
+        .await
+        .unwrap();
         network.serve(handlers);
         let spool = tempfile::tempdir().unwrap();
         let (draining, is_draining) = watch::channel(false);

@@ -88,41 +88,41 @@ async fn rejects(api: &Api, route: &str, body: &str, field: &str) {
 }
 
 async fn send_invalid_parameters(api: &Api, operation: &Operation) {
-let route = operation.route();
-        for parameter in operation.description["parameters"]
-            .as_array()
-            .into_iter()
-            .flatten()
-        {
-            let name = parameter["name"].as_str().unwrap();
-            let mut values = vec!["%ff"];
-            // Names are free text, and session ids are not numbers.
-            if name != "name" && !route.contains("/sessions/") {
-                values.extend([
-                    "-1",
-                    "1.5",
-                    "x",
-                    "%00",
-                    "9007199254740992",
-                    "99999999999999999999",
-                ]);
-            }
-            values.extend(if name == "limit" {
-                &["0", "101", ""][..]
-            } else {
-                &[]
-            });
-            for value in values {
-                let route = match parameter["in"].as_str().unwrap() {
-                    "path" => operation.with(name, value),
-                    "query" => format!("{route}?{name}={value}"),
-                    _ => continue,
-                };
-                // The path's parameters are decoded together, so an error names the first.
-                let is_second = value == "%ff" && name == "comment_id";
-                rejects(api, &route, "", if is_second { "id" } else { name }).await;
-            }
+    let route = operation.route();
+    for parameter in operation.description["parameters"]
+        .as_array()
+        .into_iter()
+        .flatten()
+    {
+        let name = parameter["name"].as_str().unwrap();
+        let mut values = vec!["%ff"];
+        // Names are free text, and session ids are not numbers.
+        if name != "name" && !route.contains("/sessions/") {
+            values.extend([
+                "-1",
+                "1.5",
+                "x",
+                "%00",
+                "9007199254740992",
+                "99999999999999999999",
+            ]);
         }
+        values.extend(if name == "limit" {
+            &["0", "101", ""][..]
+        } else {
+            &[]
+        });
+        for value in values {
+            let route = match parameter["in"].as_str().unwrap() {
+                "path" => operation.with(name, value),
+                "query" => format!("{route}?{name}={value}"),
+                _ => continue,
+            };
+            // The path's parameters are decoded together, so an error names the first.
+            let is_second = value == "%ff" && name == "comment_id";
+            rejects(api, &route, "", if is_second { "id" } else { name }).await;
+        }
+    }
 }
 
 #[tokio::test]
@@ -200,9 +200,13 @@ async fn tokens_are_needed_as_documented() {
     for operation in operations(&anonymous.register("anna").await).await {
         let route = operation.route() + "?name=anna";
         // Only uploads look at the content type.
-let form = "multipart/form-data; boundary=x";
-let send = |api: &Api| anonymous.client.send(api.request(&route).header("content-type", form));
-let (without, forged) = (send(&anonymous).await, send(&forger).await);
+        let form = "multipart/form-data; boundary=x";
+        let send = |api: &Api| {
+            anonymous
+                .client
+                .send(api.request(&route).header("content-type", form))
+        };
+        let (without, forged) = (send(&anonymous).await, send(&forger).await);
         let schemes = operation.description["security"].as_array().unwrap().len();
         assert_eq!(
             [without.status == 401, forged.status == 401],
