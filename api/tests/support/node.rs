@@ -161,25 +161,7 @@ impl Node {
     ) -> Self {
         let network = hub.join(PeerId(id));
         let log = MemoryLog::new(Syncing::AtOnce);
-        let parts = raft::options::Parts {
-            network: network.clone(),
-            log: Arc::new(log.clone()),
-            state: Arc::new(MemoryState::new()),
-            clock: Arc::new(SystemClock),
-            room: None,
-            metadata: Arc::new(MemoryMetadata::default()),
-            start: 1,
-        };
-        let (replica, handlers) = Replica::start(
-            raft::options::Options {
-                level,
-                ..raft::options::Options::new(NodeId(id))
-            },
-            parts,
-        )
-        .await
-        .unwrap();
-        network.serve(handlers);
+        let replica = start_replica(id, level, &network, &log).await;
         let spool = tempfile::tempdir().unwrap();
         let (draining, is_draining) = watch::channel(false);
         let has_room = Arc::new(AtomicBool::new(true));
@@ -263,6 +245,30 @@ impl Node {
     pub(crate) fn position(&self, epoch: u32, index: u64) -> String {
         Position { epoch, index }.encode(&POSITION_KEY)
     }
+}
+
+async fn start_replica(
+    id: u64,
+    level: u32,
+    network: &Arc<MemoryNetwork>,
+    log: &MemoryLog,
+) -> Replica {
+    let parts = raft::options::Parts {
+        network: network.clone(),
+        log: Arc::new(log.clone()),
+        state: Arc::new(MemoryState::new()),
+        clock: Arc::new(SystemClock),
+        room: None,
+        metadata: Arc::new(MemoryMetadata::default()),
+        start: 1,
+    };
+    let options = raft::options::Options {
+        level,
+        ..raft::options::Options::new(NodeId(id))
+    };
+    let (replica, handlers) = Replica::start(options, parts).await.unwrap();
+    network.serve(handlers);
+    replica
 }
 
 fn found() -> Operation {
