@@ -1,8 +1,8 @@
-//! "Write here, read there": each request goes to another node, while leaders change and a zone is cut off for
-//! a while. No read may miss the write before it.
+//! Read-your-writes across nodes: each request goes to a different node, during leader changes and a zone
+//! partition. No read may miss the preceding write.
 //!
-//! The user of each client follows another user and stops following, in turns. So a read has one right answer.
-//! Half of the clients send their position, the others only their token.
+//! Each client alternately follows and unfollows a user, so each read has one correct result. Half of the
+//! clients send their position, and the others only their token.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -83,7 +83,7 @@ pub(crate) async fn check(region: &Region, pairs: u64, seed: u64) -> Result<Vec<
     let [stale, failed] = [&tally.stale, &tally.failed].map(|count| count.load(Ordering::Relaxed));
     let promise = format!("{pairs} pairs \"write here, read there\": no stale read");
     let measured = format!(
-        "{stale} stale, {failed} requests repeated after an error, {} s",
+        "{stale} stale, {failed} requests retried after an error, {} s",
         begun.elapsed().as_secs()
     );
     Ok(vec![Finding::new(promise, measured, stale == 0)])
@@ -104,7 +104,7 @@ async fn disturb(region: &Region) {
         }
         // Without a leader it fails, and then there is a new one soon anyway.
         if let Err(error) = region.lead_from(zone).await {
-            println!("leadership stays for now: {error:#}");
+            println!("leadership transfer failed: {error:#}");
         }
         sleep(ROUND).await;
     }

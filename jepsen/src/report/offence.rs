@@ -1,9 +1,8 @@
 //! Draws a violation: the few operations that contradict each other, as bars from invocation to
 //! end. Each process has a row, with the faults of that time in the background.
 //!
-//! The order of beginnings and ends matters, but there may be minutes between some of them and
-//! milliseconds between others. So each interval has a width by the logarithm of its length, which
-//! is written below it.
+//! Only the order of events matters, and the intervals between them range from milliseconds to minutes.
+//! Each interval's width is therefore logarithmic in its duration, which is printed below it.
 use std::collections::BTreeMap;
 
 use checkers::history::Outcome;
@@ -53,7 +52,7 @@ fn one(judged: &Judged, view: &View<'_>) -> String {
     );
     if shown.is_empty() {
         return head
-            + "<p class=\"quiet\">The checker names no single operations, or their history is not here.</p></article>\n";
+            + "<p class=\"quiet\">The checker identified no specific operations, or their history is unavailable.</p></article>\n";
     }
     let left_out = operations.len().saturating_sub(SHOWN_MAX);
     let note = if left_out > 0 {
@@ -257,10 +256,10 @@ fn bar(one: &Shown<'_>, mentioned: &Mentioned, bend: &Bend) -> String {
     };
     let lasted = operation
         .latency_ns()
-        .map_or_else(|| "never ended".to_owned(), duration);
+        .map_or_else(|| "never completed".to_owned(), duration);
     let outcome = match operation.outcome {
         Outcome::Ok => "ok",
-        Outcome::Fail => "failed: certainly not done",
+        Outcome::Fail => "failed: certainly not applied",
         Outcome::Unknown => "outcome unknown",
     };
     let error = operation.error.map_or_else(String::new, |error| {
@@ -360,7 +359,7 @@ fn stretches(bend: &Bend) -> String {
         .collect();
     format!(
         "<div class=\"row stretches\"><div class=\"gutter\">lasts</div><div class=\"field\">{stretches}</div></div>\
-         <p class=\"quiet\">The order of beginnings and ends is exact; widths are not to scale, the row above tells how long each stretch was. Faint: writes of the same key around it.</p>\n"
+         <p class=\"quiet\">The order of events is exact. Widths are not to scale; the row above gives each interval's duration. Faint bars are nearby writes to the same key.</p>\n"
     )
 }
 
@@ -386,7 +385,5 @@ fn texts(shown: &[Shown<'_>]) -> String {
             escape(&line) + "\n"
         })
         .collect();
-    format!(
-        "<details><summary>The operations, word for word</summary><pre>{lines}</pre></details>\n"
-    )
+    format!("<details><summary>Raw operations</summary><pre>{lines}</pre></details>\n")
 }

@@ -1,6 +1,6 @@
-//! Chat: each conversation has one total order, the same for both sides. No message is lost,
-//! duplicated or reordered. Clients read everything, or poll like the app for messages after the
-//! last one they have. Of a long conversation they read the latest and the first messages.
+//! Chat: both users see the same total order, and no message is lost, duplicated or reordered. Clients read
+//! everything, or poll with a cursor like the app. For a long conversation they read the first and the
+//! latest messages.
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -241,7 +241,7 @@ impl Chat {
                 Answer::Done(body) => {
                     let told = if is_late {
                         vec![format!(
-                            "told {late:?} after it was sent to a client that waits"
+                            "delivered to a waiting client {late:?} after it was sent"
                         )]
                     } else {
                         texts(&body.json)
@@ -327,7 +327,7 @@ fn texts(body: &Value) -> Vec<String> {
         if is_after && sender == Some(&from.to_string()) && from != to {
             return text.to_owned();
         }
-        format!("{text}, told as message {id} from {from} to {to}")
+        format!("{text}, returned as message {id} from {from} to {to}")
     });
     texts.collect()
 }
