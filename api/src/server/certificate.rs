@@ -506,8 +506,8 @@ mod tests {
         let warning = |now: Duration| used.warnings(Path::new("tls.crt"), now).concat();
         assert_eq!(warning(ends - 11 * DAY), "");
         assert!(warning(ends - 9 * DAY - DAY / 2).contains("expires in 9 days"));
-        assert!(warning(ends + DAY).contains("refuse"));
-        assert!(warning(begins - DAY).contains("refuse"));
+        assert!(warning(ends + DAY).contains("reject"));
+        assert!(warning(begins - DAY).contains("reject"));
         let begins = ends - 6 * DAY;
         let short = Certificate {
             digest: used.digest,
