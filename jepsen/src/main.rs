@@ -1,10 +1,9 @@
-//! Checks whether a cluster keeps its promises. `jepsen chaos` starts a cluster, breaks it and
-//! judges it. `jepsen run` judges a cluster that already runs. `jepsen distance` measures one whose
-//! nodes are far apart.
+//! Checks a cluster's consistency guarantees. `jepsen chaos` starts a cluster and injects faults.
+//! `jepsen run` checks an existing cluster. `jepsen distance` measures a geographically distributed one.
 //!
-//! Read [`chaos`] first: it has the phases of a run. [`world`] is the cluster that is broken,
-//! [`nemesis`] has the faults, [`schedule`] their times, [`workload`] the clients. [`coverage`]
-//! says what must have happened. [`evidence`] has all data of a run, and [`report`] draws it.
+//! Read [`chaos`] first: it contains the phases of a run. [`world`] is the cluster under test, [`nemesis`]
+//! defines the faults, [`schedule`] their timing, and [`workload`] the clients. [`coverage`] defines what
+//! must have happened. [`evidence`] holds the data of a run, and [`report`] renders it.
 //!
 //! Exit codes: 0 no violation found, 1 violation, 2 unknown, 3 the harness failed. `jepsen distance` also ends
 //! with 3 if a check could not be measured.
@@ -30,7 +29,7 @@ use anyhow::{Context, Result};
 use checkers::verdict::Verdict;
 use clap::{Parser, Subcommand};
 
-/// Checks whether a cluster keeps its promises.
+/// Checks a cluster's consistency guarantees under faults.
 #[derive(Debug, Parser)]
 #[command(name = "jepsen", version)]
 struct Cli {
@@ -40,22 +39,22 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Starts a cluster, breaks it under load, heals it, reads everything back, and judges.
+    /// Starts a cluster, injects faults under load, heals it, and checks the histories.
     Chaos(Box<chaos::Chaos>),
-    /// Uses the public API of a running cluster and judges its answers.
+    /// Checks an existing cluster through its public API, without injecting faults.
     Run(run::Run),
-    /// Starts nodes in three zones that are far apart, and measures what clients get there.
+    /// Starts nodes in three distant zones, and measures latency and consistency.
     Distance(Box<distance::Distance>),
-    /// Shows which faults are possible on this machine, and why others are not.
+    /// Lists the faults that this machine supports, and why others are unavailable.
     Doctor,
-    /// Injects each fault alone, and checks that it takes effect and that healing ends it.
+    /// Injects each fault in isolation, and checks that it takes effect and can be healed.
     SelfTest(prove::SelfTest),
-    /// Judges an earlier run again, and draws its report again.
+    /// Reruns the checkers on an earlier run, and regenerates its report.
     Recheck {
         /// The folder of the run.
         dir: PathBuf,
     },
-    /// Draws the report of an earlier run again.
+    /// Regenerates the report of an earlier run.
     Report {
         /// The folder of the run.
         dir: PathBuf,

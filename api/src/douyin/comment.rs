@@ -13,7 +13,7 @@ use crate::http::error::{Code, HandlerResult};
 use crate::service;
 use crate::service::session::Caller;
 
-/// The field of both answers; null after a deletion.
+/// The field of both responses; null after a deletion.
 const COMMENT: &str = "comment";
 
 /// `POST /douyin/comment/action/`: 1 adds, 2 deletes.
@@ -29,7 +29,7 @@ pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
 
 async fn add(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerResult {
     let text = call.params.input("comment_text")?;
-    let item = service::comment::add(call, caller, video, text).await?;
+    let item = service::comment::add(call, caller, video, None, text).await?;
     call.respond_with(COMMENT, |context, json| item.write(context, json))
 }
 

@@ -5,6 +5,7 @@ use model::id::UserId;
 use model::time::Timestamp;
 
 use crate::douyin::call::DouyinCall;
+use crate::douyin::feed_cache::FirstPage;
 use crate::douyin::json::Json;
 use crate::douyin::number::Moment;
 use crate::douyin::wire;
@@ -33,7 +34,7 @@ pub(crate) async fn feed(call: DouyinCall) -> HandlerResult {
     Ok(json(body))
 }
 
-/// Returns the view to answer from, and the bound unless all videos are older.
+/// Returns the view to read from, and the bound unless all videos are older.
 ///
 /// If the bound is later than the newest video here, this node may lack videos that the client has seen. Then
 /// this page and all later ones would skip them, so the node catches up first. A view that covers the
@@ -89,14 +90,14 @@ fn first_page(
     reader: &Reader,
     viewer: Option<UserId>,
 ) -> Result<Bytes, ApiError> {
-    let newest = || {
-        call.app
+    let page = call.api.first_pages.get(reader.position, call.base(), || {
+        let items = call
+            .app
             .newest_videos
-            .page(&reader.view, None, None, VIDEOS_MAX)
-    };
-    let context = || call.render_context();
-    let pages = &call.api.first_pages;
-    match pages.of(reader.position, call.base(), context, newest)? {
+            .page(&reader.view, None, None, VIDEOS_MAX)?;
+        Ok((!items.is_empty()).then(|| FirstPage::render(&call.render_context(), &items)))
+    })?;
+    match &*page {
         Some(page) => Ok(page.body(&reader.view, viewer)?),
         None => nothing(call, reader),
     }
@@ -125,7 +126,7 @@ fn page(
     Ok(text.into_bytes())
 }
 
-/// Answers that there are no older videos. `next_time` is the present, so the client starts again at the top.
+/// Responds that there are no older videos. `next_time` is the present, so the client starts again at the top.
 /// It is always later than the newest video, whatever this machine's clock says.
 fn nothing(call: &DouyinCall, reader: &Reader) -> Result<Bytes, ApiError> {
     let newest = feed::newest(&reader.view)?.unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Finds valid requests that a node refused, for example because it does not know a token. Clients
-//! of the workloads send only valid requests, so every refusal is a violation. To the other
-//! checkers a refusal is only a request that failed.
+//! Finds valid requests that a node rejected, for example because it did not know a token. Workloads send
+//! only valid requests, so every rejection is a violation. The other checkers treat a rejection as an
+//! ordinary failure.
 use crate::history::{Action, Event, Kind, Level};
 use crate::verdict::Verdict;
 
@@ -22,7 +22,7 @@ pub fn check(history: &[Event]) -> Verdict {
     let invoked = before.next().map_or(refusal.index, |event| event.index);
     Verdict::Invalid {
         why: format!(
-            "{} refused a valid request: {}",
+            "{} rejected a valid request: {}",
             refusal.node,
             refusal.error.as_deref().unwrap_or_default()
         ),

@@ -1,4 +1,4 @@
-//! Power cuts: the disk keeps only what was synced.
+//! Power loss: the disk keeps only synced data.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -108,7 +108,7 @@ impl Fault for Cut {
         for node in &self.nodes {
             node.start(&scene.world)?;
         }
-        Ok("power is back".into())
+        Ok("power restored".into())
     }
 }
 

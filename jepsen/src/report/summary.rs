@@ -1,4 +1,4 @@
-//! Prints the run in a few lines for the terminal.
+//! Prints a short summary of the run to the terminal.
 use super::faults::classes;
 use super::tables::gap_length;
 use super::text::{clip, count, duration, number};
@@ -76,7 +76,7 @@ fn faults(view: &View<'_>) -> String {
     }
     let mut text = format!(
         "\n{:26} {:>5} {:>5} {:>7}  {:>9} {:>9}  {:>11}\n",
-        "fault", "done", "bit", "skipped", "recovered", "worst", "longest gap"
+        "fault", "done", "seen", "skipped", "recovered", "worst", "longest gap"
     );
     for class in classes(&view.faults) {
         text.push_str(&format!(

@@ -1,5 +1,5 @@
-//! Uploads small videos, some of which break off. Every listed video must have exactly the
-//! published bytes.
+//! Uploads small videos, and aborts some of the uploads. Every listed video must have exactly the published
+//! bytes.
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -97,7 +97,7 @@ impl Blob {
         let answer = sent.await;
         if torn_at.is_some() {
             // Whatever the answer was, no node received all bytes.
-            client.end(Kind::Fail, action, Some("torn off on purpose".into()));
+            client.end(Kind::Fail, action, Some("aborted deliberately".into()));
         } else {
             client.wrote(answer, action);
         }

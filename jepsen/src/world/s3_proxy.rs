@@ -1,7 +1,6 @@
-//! A TCP proxy in front of the bucket. It can be down, hang, be slow, answer 503, or break off.
+//! A TCP proxy in front of the bucket. It can be down, hang, be slow, return 503, or abort responses.
 //!
-//! Each change of the mood closes all connections, so that no kept-alive connection continues with
-//! the old mood.
+//! Each mode change closes all connections, so that no keep-alive connection continues in the old mode.
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -67,7 +66,7 @@ impl Proxy {
 
 async fn bind(listen: SocketAddr) -> Result<TcpListener> {
     let listener = TcpListener::bind(listen).await;
-    listener.with_context(|| format!("listening on {listen} before S3"))
+    listener.with_context(|| format!("listening on {listen} as the S3 proxy"))
 }
 
 /// Serves one mood after the other.
@@ -219,7 +218,7 @@ impl Pipe {
             to.write_all(&piece[..passes]).await?;
             if passes < read {
                 spoilt.fetch_add(1, Ordering::Relaxed);
-                return Err(std::io::Error::other("broken off on purpose"));
+                return Err(std::io::Error::other("aborted deliberately"));
             }
             left = left.map(|left| left - passes as u64);
         }
