@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use model::account::{CodeHash, IssueResetCode, ResetPassword};
 use model::id::NodeId;
 use model::level::LATEST;
 use tokio::time::{Instant, sleep, timeout};
@@ -137,6 +138,32 @@ async fn a_write_elsewhere_waits_for_a_holder_that_is_cut_off() {
     assert!(began.elapsed() < Duration::from_secs(2));
     cluster.hub.heal();
     assert_eq!(cluster.said(holder, SESSION).await, ["elsewhere"]);
+}
+
+/// The write does not carry the token: only its reply names the session.
+#[tokio::test(start_paused = true)]
+async fn a_password_reset_waits_for_the_holder_of_an_ended_session() {
+    let cluster = Cluster::raised(3).await;
+    let [leader, holder, _] = roles(&cluster).await;
+    let view = cluster.node(leader).read(SESSION).await.unwrap().view;
+    let user = model::token::user(&view, TOKEN).unwrap().unwrap();
+    let (replica, code) = (&cluster.node(leader).replica, CodeHash([3; 32]));
+    let issue = IssueResetCode {
+        user,
+        code,
+        mailed_to: None,
+    };
+    replica.propose(issue.into(), SOON).await.unwrap();
+    stay(&cluster, holder).await;
+    cluster.isolate(holder);
+    let reset = ResetPassword {
+        user,
+        code,
+        password_hash: "new".to_owned(),
+    };
+    replica.propose(reset.into(), 10 * SOON).await.unwrap();
+    let stale = cluster.node(holder).replica.read_at_once(TOKEN).unwrap();
+    assert!(stale.is_none(), "the ended session can still read");
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,8 +23,8 @@ use crate::config::cli::show::{ShowArgs, ShowCommand};
 const WITHIN: Duration = Duration::from_secs(10);
 /// How many messages of a conversation are listed.
 const MESSAGES: u64 = 10;
-/// Values that are not shown: hashes of passwords, and the encrypted key of the CA.
-const SECRET: [&str; 2] = ["AccountOf", "Founded"];
+/// Values that are not shown: hashes of passwords and codes, email addresses, and the encrypted key of the CA.
+const SECRET: [&str; 3] = ["AccountOf", "Founded", "RecoveryOf"];
 
 /// What to show.
 #[derive(Clone, Debug, Serialize, Deserialize)]

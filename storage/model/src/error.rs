@@ -16,7 +16,7 @@ pub enum Rejection {
     VideoNotFound,
     #[error("no such comment under this video")]
     CommentNotFound,
-    #[error("only the author of the comment or of the video may delete it")]
+    #[error("only the author may change or delete this")]
     NotTheAuthor,
     #[error("you cannot follow yourself")]
     CannotFollowSelf,

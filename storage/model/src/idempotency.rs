@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::{Operation, Reply};
 use crate::error::Rejection;
 use crate::key;
+use crate::profile::SetAvatar;
 use crate::read::Read;
 use crate::slot;
 use crate::transaction::{RuleResult, Transaction};
@@ -88,6 +89,7 @@ fn fingerprint(operation: &Operation) -> u64 {
     let sent = match operation {
         // The entry node makes up the names of the files, and the cover.
         Operation::Publish(it) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
+        Operation::SetAvatar(SetAvatar { image: Some(it) }) => postcard::to_stdvec(&it.sha256),
         other => postcard::to_stdvec(other),
     };
     slot::fnv1a(&sent.expect("our commands are plain data, which postcard always encodes"))

@@ -3,10 +3,12 @@
 //!
 //! All keys of an object are sorted by its id, so the check merges several key ranges in one pass.
 //! Point reads are batched, and memory use is bounded regardless of the size of the store.
+mod accounts;
 mod conversations;
 mod cursor;
 mod imports;
 mod sessions;
+mod threads;
 mod totals;
 mod traffic;
 mod users;
@@ -68,7 +70,9 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     videos::recount(&mut audit)?; // first: it finds the wrong like counts, which the others need
     users::recount(&mut audit)?;
     conversations::recount(&mut audit)?;
+    threads::recount(&mut audit)?;
     sessions::recount(&mut audit)?;
+    accounts::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;

@@ -287,7 +287,7 @@ impl History {
             return Err(("recount", format!("{difference:?}")));
         }
         same("recount", &report, &self.oracle.report())?;
-        let count = if is_last { 40 } else { 6 };
+        let count = if is_last { 60 } else { 9 };
         for _ in 0..count {
             queries::check(&mut self.rng, &self.oracle, state)?;
             self.stats.queries += 1;

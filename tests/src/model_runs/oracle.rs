@@ -1,5 +1,6 @@
 //! The reference model: a second, naive implementation of the state machine's rules, without keys,
 //! indexes or counters. It shares only types with the model, and predicts the reply to every command.
+mod accounts;
 mod cluster;
 mod social;
 
@@ -27,6 +28,7 @@ pub(super) struct User {
     pub(super) id: UserId,
     pub(super) name: String,
     password: String,
+    pub(super) account: accounts::Account,
 }
 
 #[derive(Debug)]
@@ -34,6 +36,7 @@ pub(super) struct Video {
     pub(super) id: VideoId,
     pub(super) author: UserId,
     pub(super) published: Timestamp,
+    pub(super) title: String,
 }
 
 #[derive(Debug)]
@@ -42,6 +45,7 @@ pub(super) struct Comment {
     pub(super) video: VideoId,
     pub(super) author: UserId,
     pub(super) text: String,
+    pub(super) reply_to: Option<CommentId>,
 }
 
 #[derive(Debug)]
@@ -51,6 +55,7 @@ pub(super) struct Message {
     pub(super) to: UserId,
     pub(super) text: String,
     pub(super) created: Timestamp,
+    pub(super) is_unread: bool,
 }
 
 /// A join token: its end, and its remaining uses.
@@ -83,6 +88,8 @@ pub(super) struct Oracle {
     users: Vec<User>,
     /// By token: its user, and when it expires.
     sessions: BTreeMap<TokenHash, (UserId, u64)>,
+    /// The user agent of each session that has one.
+    agents: BTreeMap<TokenHash, String>,
     tickets: BTreeMap<TokenHash, Ticket>,
     videos: Vec<Video>,
     comments: Vec<Comment>,
@@ -190,7 +197,13 @@ impl Oracle {
             Operation::Publish(it) => self.publish(actor?, it, stamp),
             Operation::Like(it) => self.like(actor?, it.video, true),
             Operation::Unlike(it) => self.like(actor?, it.video, false),
-            Operation::AddComment(it) => self.add_comment(actor?, it, stamp),
+            Operation::AddComment(it) => {
+                let comment = self.add_comment(actor?, it.video, &it.text, None, stamp)?;
+                Ok(Reply::Commented { comment })
+            }
+            Operation::AddReply(it) => self.add_reply(actor?, it, stamp),
+            Operation::EditVideo(it) => self.edit_video(actor?, it),
+            Operation::MarkRead(it) => self.mark_read(actor?, it),
             Operation::DeleteComment(it) => self.delete_comment(actor?, it),
             Operation::Follow(it) => self.follow(actor?, it.user, true),
             Operation::Unfollow(it) => self.follow(actor?, it.user, false),
@@ -206,7 +219,7 @@ impl Oracle {
             }
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
-            other => self.act_on_cluster(other, now),
+            other => self.act_on_account(other, command.actor, actor, now),
         }
     }
 
@@ -255,6 +268,7 @@ impl Oracle {
     fn grant(&mut self, user: UserId, token: TokenHash, now: u64) {
         let days = self.settings.get("token.lifetime_days");
         let days = days.map_or(90, |days| days.parse().unwrap_or(0));
+        self.agents.remove(&token);
         self.sessions.insert(token, (user, now + days * DAY_MS));
     }
 
@@ -270,6 +284,7 @@ impl Oracle {
             id,
             name: it.name.clone(),
             password: it.password_hash.clone(),
+            account: accounts::Account::default(),
         });
         self.grant(id, it.token, now);
         Ok(Reply::Registered { user: id })
@@ -322,6 +337,10 @@ impl Oracle {
         (self.level > 0).then_some(self.request_time)
     }
 
+    pub(super) fn level(&self) -> u32 {
+        self.level
+    }
+
     fn has_user(&self, user: UserId) -> bool {
         self.users.iter().any(|it| it.id == user)
     }
@@ -339,6 +358,10 @@ impl Oracle {
         Some(user.password.clone())
     }
 
+    pub(super) fn user_of(&self, token: TokenHash) -> Option<UserId> {
+        self.sessions.get(&token).map(|(user, _)| *user)
+    }
+
     pub(super) fn tokens(&self) -> Vec<TokenHash> {
         self.sessions.keys().copied().collect()
     }
@@ -349,6 +372,9 @@ fn is_same(one: &Operation, other: &Operation) -> bool {
     match (one, other) {
         (Operation::Publish(one), Operation::Publish(other)) => {
             one.title == other.title && one.video.sha256 == other.video.sha256
+        }
+        (Operation::SetAvatar(one), Operation::SetAvatar(other)) => {
+            one.image.as_ref().map(|it| it.sha256) == other.image.as_ref().map(|it| it.sha256)
         }
         _ => one == other,
     }

@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 
 use harness::rng::Rng;
-use model::id::{UserId, VideoId};
+use model::id::{MessageId, UserId, VideoId};
 use model::memory::Memory;
 use model::message::{self, Part};
 use model::time::Timestamp;
 use model::user::{self, Profile};
-use model::{comment, error::Fault, favorite, feed, relation, video};
+use model::{account, comment, conversation, error::Fault, favorite, feed, relation, token, video};
 
-use super::oracle::Oracle;
+use super::oracle::{Comment, Oracle};
 use super::replicas::faulty;
 use super::{Broken, same};
 
@@ -32,7 +32,7 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(),
         user: other,
         limit,
     };
-    match rng.below(9) {
+    match rng.below(12) {
         0 => query.profile(),
         1 => query.follows(rng),
         2 => query.friends(if rng.in_thousand(700) { other } else { me }),
@@ -41,6 +41,9 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(),
         5 => query.published(rng),
         6 => query.comments(rng),
         7 => query.unknown(),
+        8 => query.account(rng),
+        9 => query.threads(rng),
+        10 => query.conversations(rng),
         _ => query.messages(rng, me),
     }
 }
@@ -90,6 +93,9 @@ impl Query<'_> {
         Some(Profile {
             id,
             name: user.name.clone(),
+            display_name: user.account.display_name.clone(),
+            bio: user.account.bio.clone(),
+            avatar: user.account.avatar,
             follow_count: count(follows, |it| it.0 == id),
             follower_count: count(follows, |it| it.1 == id),
             is_follow: self.viewer.is_some_and(|me| follows.contains(&(me, id))),
@@ -236,6 +242,8 @@ impl Query<'_> {
             &video::item(view, viewer, item.id),
             &Ok(Some(item.clone())),
         )?;
+        let known = oracle.videos().iter().find(|it| it.id == item.id);
+        same("titles", &Some(&item.title), &known.map(|it| &it.title))?;
         let blobs = (item.video.clone(), item.cover.clone());
         same("videos", &video::blobs(view, item.id), &Ok(Some(blobs)))
     }
@@ -276,6 +284,102 @@ impl Query<'_> {
         same("comments", &seen, &known.collect())
     }
 
+    fn account(&self, rng: &mut Rng) -> Checked {
+        let seen = account::recovery(self.view, self.user).map_err(faulty)?;
+        let user = self.oracle.users().iter().find(|it| it.id == self.user);
+        let known = user.map(|it| &it.account).map(|it| {
+            (
+                it.codes.clone(),
+                it.email.clone(),
+                it.pending.clone().map(|it| it.0),
+            )
+        });
+        same(
+            "recovery",
+            &Some((seen.codes, seen.email, seen.pending_email)),
+            &known,
+        )?;
+        let known = self.oracle.valid_sessions(self.user);
+        let start = rng.index(known.len() + 1);
+        let before = known[..start].last().map(|it| (Timestamp(it.0), it.1));
+        let seen = token::sessions(self.view, self.user, before, self.limit).map(Some);
+        let seen = listed(seen, |it| {
+            (it.expires.0, it.id, it.origin.map(|it| it.user_agent))
+        })?;
+        same(
+            "sessions",
+            &seen,
+            &known.into_iter().skip(start).take(self.limit).collect(),
+        )
+    }
+
+    fn threads(&self, rng: &mut Rng) -> Checked {
+        let Self {
+            view,
+            viewer,
+            limit,
+            ..
+        } = *self;
+        let all = self.oracle.comments();
+        let Some(&Comment {
+            id,
+            video,
+            reply_to,
+            ..
+        }) = rng.choose(all)
+        else {
+            return Ok(());
+        };
+        let after = rng.in_thousand(700).then_some(id);
+        let top = all
+            .iter()
+            .rev()
+            .filter(|it| it.video == video && it.reply_to.is_none());
+        let top = top.filter(|it| after.is_none_or(|after| it.id < after));
+        let mut known: Vec<_> = top
+            .map(|it| (it.id, count(all, |reply| reply.reply_to == Some(it.id))))
+            .collect();
+        let seen = comment::top_level(view, viewer, video, after, limit).map_err(faulty)?;
+        let has_more = seen.as_ref().is_some_and(|it| it.next.is_some());
+        same("threads", &has_more, &(known.len() > limit))?;
+        known.truncate(limit);
+        same(
+            "threads",
+            &listed(Ok(seen.map(|it| it.items)), |it| (it.id, it.reply_count))?,
+            &known,
+        )?;
+        let parent = reply_to.unwrap_or(id);
+        let known: Vec<_> = all
+            .iter()
+            .filter(|it| it.reply_to == Some(parent))
+            .map(|it| it.id)
+            .collect();
+        let seen = listed(
+            comment::replies(view, viewer, video, parent, after, limit),
+            |it| it.id,
+        )?;
+        same("replies", &seen, &page(&known, after, limit))
+    }
+
+    fn conversations(&self, rng: &mut Rng) -> Checked {
+        let known = self.oracle.user_ids().into_iter().filter_map(|peer| {
+            let all = self.oracle.between(self.user, peer);
+            Some((
+                all.last()?.id,
+                peer,
+                count(&all, |it| it.is_unread && it.from == peer),
+            ))
+        });
+        let mut known: Vec<_> = known.collect();
+        known.sort_by_key(|it| Reverse(it.0));
+        let after = cursor(rng, &known);
+        let seen = conversation::of_user(self.view, self.user, after.map(|it| it.0), self.limit);
+        let seen = listed(seen.map(Some), |it| {
+            (it.last.id, it.peer.id, it.unread_count)
+        })?;
+        same("conversations", &seen, &page(&known, after, self.limit))
+    }
+
     fn messages(&self, rng: &mut Rng, me: UserId) -> Checked {
         let Self {
             view, user, limit, ..
@@ -293,6 +397,13 @@ impl Query<'_> {
             .filter(|it| it.3 > time && (includes_own || it.1 != me));
         let seen = read(Part::After { time, includes_own })?;
         same("messages", &seen, &later.take(limit).copied().collect())?;
+        let id = rng.choose(&all).map_or(MessageId(0), |it| it.0);
+        let since = all.iter().filter(|it| it.0 > id).take(limit);
+        same(
+            "messages-since",
+            &read(Part::Since(id))?,
+            &since.copied().collect(),
+        )?;
         let latest = all[all.len().saturating_sub(limit)..].to_vec();
         same("latest-messages", &read(Part::Latest)?, &latest)
     }

@@ -1,24 +1,30 @@
 //! Chooses the next command: any operation, mostly about the same few objects, sometimes an earlier
 //! request again. Clocks jump and disagree.
 use harness::rng::Rng;
+use model::account::{
+    ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
+    VerifyEmail,
+};
 use model::cluster::{
     AdmitNode, Configure, CreateJoinToken, Found, Identity, NodeInfo, RenewNode, Renewal,
     RetireNode, WithdrawJoinToken,
 };
 use model::command::{Command, Operation, RequestId};
-use model::comment::{AddComment, DeleteComment};
+use model::comment::{AddComment, AddReply, DeleteComment};
+use model::conversation::MarkRead;
 use model::favorite::{Like, Unlike};
 use model::id::{CommentId, NodeId, UserId, VideoId};
 use model::idempotency::{IdempotencyKey, Idempotent};
 use model::level;
 use model::message::SendMessage;
+use model::profile::{EditProfile, SetAvatar};
 use model::relation::{Follow, Unfollow};
 use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
-use model::token::TokenHash;
-use model::user::{Login, Logout, Register};
-use model::video::{BlobRef, Publish};
+use model::token::{EndSession, TokenHash};
+use model::user::{Login, Logout, Register, SignIn, SignUp};
+use model::video::{BlobRef, EditVideo, Publish};
 
 use super::oracle::Oracle;
 
@@ -80,9 +86,19 @@ impl Steps {
             return again;
         }
         let actor = self.actor(rng, oracle);
-        let mut operation = self.operation(rng, oracle);
-        if self.sent.is_empty() && rng.in_thousand(500) {
-            // Half of the histories start like a new cluster. The others upgrade on the way.
+        // Below their level, new commands are only rejected, so a few are enough.
+        let mut operation = if rng.in_thousand(if oracle.level() >= level::ACCOUNTS {
+            350
+        } else {
+            10
+        }) {
+            let me = actor.and_then(|token| oracle.user_of(token));
+            self.level_7_operation(rng, oracle, me.unwrap_or(UserId(1)))
+        } else {
+            self.operation(rng, oracle)
+        };
+        if rng.in_thousand(if self.sent.is_empty() { 400 } else { 2 }) {
+            // Some histories start like a new cluster. Others upgrade with existing data.
             operation = level::raise(level::LATEST);
         } else if rng.in_thousand(200) {
             operation = Operation::Idempotent(Idempotent {
@@ -162,8 +178,8 @@ impl Steps {
     fn operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
         let (user, video) = (user(rng, oracle), video(rng, oracle));
         match rng.below(100) {
-            0..8 => self.register(rng, oracle),
-            8..11 => self.login(rng, oracle),
+            0..8 => self.register(rng, oracle).into(),
+            8..11 => self.login(rng, oracle).into(),
             11 => Operation::Logout(Logout {
                 everywhere: rng.in_thousand(200),
             }),
@@ -174,7 +190,7 @@ impl Steps {
                 video,
                 text: format!("{}", rng.below(1000)),
             }),
-            54..60 => delete_comment(rng, oracle),
+            54..60 => comment(rng, oracle).into(),
             60..74 => Operation::Follow(Follow { user }),
             74..80 => Operation::Unfollow(Unfollow { user }),
             80..91 => Operation::SendMessage(SendMessage {
@@ -191,18 +207,91 @@ impl Steps {
         }
     }
 
-    fn register(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
-        Operation::Register(Register {
+    /// `me` is the actor. There are so few codes, addresses and images that they often match.
+    fn level_7_operation(&mut self, rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
+        let user = user(rng, oracle);
+        let known = oracle.password_of(me).filter(|_| rng.in_thousand(900));
+        let (verified_hash, password_hash) =
+            (known.unwrap_or_default(), format!("${}", rng.below(100)));
+        let byte = [1, 2, 3][rng.index(3)];
+        let (code, text) = (CodeHash([byte; 32]), format!("{}", rng.below(1000)));
+        let optional = rng.in_thousand(700).then(|| text.clone());
+        let address = rng.in_thousand(850).then(|| format!("{}@x", rng.below(2)));
+        match rng.below(32) {
+            0 => SignUp {
+                register: self.register(rng, oracle),
+                user_agent: text,
+                recovery_codes: vec![code],
+            }
+            .into(),
+            1..4 => SignIn {
+                login: self.login(rng, oracle),
+                user_agent: text,
+            }
+            .into(),
+            4 => {
+                let token = rng.choose(&oracle.tokens()).copied();
+                EndSession {
+                    session: token.unwrap_or_else(|| self.token()).into(),
+                }
+                .into()
+            }
+            5 => EditProfile {
+                display_name: optional,
+                bio: address,
+            }
+            .into(),
+            6 => SetAvatar {
+                image: optional.map(|_| BlobRef {
+                    sha256: [byte; 32],
+                    ..self.blob(rng)
+                }),
+            }
+            .into(),
+            7 => ChangePassword {
+                verified_hash,
+                password_hash,
+            }
+            .into(),
+            8 => SetRecoveryCodes {
+                verified_hash,
+                codes: vec![code; rng.index(3)],
+            }
+            .into(),
+            9..13 => SetEmail {
+                verified_hash,
+                pending: address.map(|it| (it, code)),
+            }
+            .into(),
+            13..17 => VerifyEmail { user, code }.into(),
+            17..21 => IssueResetCode {
+                user,
+                code,
+                mailed_to: address,
+            }
+            .into(),
+            21..23 => ResetPassword {
+                user,
+                code,
+                password_hash,
+            }
+            .into(),
+            _ => social_operation(rng, oracle, me),
+        }
+    }
+
+    fn register(&mut self, rng: &mut Rng, oracle: &Oracle) -> Register {
+        Register {
             name: NAMES[rng.index(NAMES.len())].to_owned(),
             password_hash: "$0".to_owned(),
             token: self.some_token(rng, oracle),
-        })
+        }
     }
 
-    fn login(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
+    fn login(&mut self, rng: &mut Rng, oracle: &Oracle) -> Login {
         let user = user(rng, oracle);
         let known = oracle.password_of(user).unwrap_or_default();
-        Operation::Login(Login {
+        Login {
             user,
             verified_hash: if rng.in_thousand(850) {
                 known
@@ -211,7 +300,7 @@ impl Steps {
             },
             rehashed: rng.in_thousand(300).then(|| format!("${}", rng.below(100))),
             token: self.some_token(rng, oracle),
-        })
+        }
     }
 
     fn publish(&mut self, rng: &mut Rng) -> Operation {
@@ -311,6 +400,34 @@ impl Steps {
     }
 }
 
+fn social_operation(rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
+    let text = format!("{}", rng.below(1000));
+    match rng.below(9) {
+        0..5 => {
+            let DeleteComment {
+                video,
+                comment: reply_to,
+            } = comment(rng, oracle);
+            AddReply {
+                video,
+                reply_to,
+                text,
+            }
+            .into()
+        }
+        5 => {
+            let (video, title) = (video(rng, oracle), rng.in_thousand(800).then_some(text));
+            EditVideo { video, title }.into()
+        }
+        _ => {
+            let peer = user(rng, oracle);
+            let last = rng.choose(&oracle.between(me, peer)).map(|it| it.id);
+            let up_to = last.filter(|_| rng.in_thousand(700));
+            MarkRead { peer, up_to }.into()
+        }
+    }
+}
+
 /// Sometimes the author has not seen the latest value, and sometimes the default comes back.
 fn change_setting(rng: &mut Rng, oracle: &Oracle, name: &str, value: &str) -> Operation {
     let value = if rng.in_thousand(250) { "" } else { value };
@@ -338,7 +455,8 @@ fn video(rng: &mut Rng, oracle: &Oracle) -> VideoId {
     known.filter(|_| !rng.in_thousand(20)).unwrap_or(VideoId(2))
 }
 
-fn delete_comment(rng: &mut Rng, oracle: &Oracle) -> Operation {
+/// Mostly an existing one.
+fn comment(rng: &mut Rng, oracle: &Oracle) -> DeleteComment {
     let comment = rng.choose(oracle.comments());
     let (under, comment) = comment.map_or((VideoId(2), CommentId(3)), |it| (it.video, it.id));
     let video = if rng.in_thousand(50) {
@@ -346,5 +464,5 @@ fn delete_comment(rng: &mut Rng, oracle: &Oracle) -> Operation {
     } else {
         under
     };
-    Operation::DeleteComment(DeleteComment { video, comment })
+    DeleteComment { video, comment }
 }

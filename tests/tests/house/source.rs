@@ -185,36 +185,6 @@ pub(crate) fn words(code: &str) -> impl Iterator<Item = &str> {
         .filter(|word| !word.is_empty())
 }
 
-/// The variants of an enum.
-pub(crate) fn variants(code: &str, name: &str) -> Vec<String> {
-    let head = format!("enum {name} {{");
-    let Some(start) = code.find(&head) else {
-        return Vec::new();
-    };
-    let mut variants = Vec::new();
-    let mut depth = 1_usize;
-    let mut is_start = true;
-    let mut word = String::new();
-    for letter in code[start + head.len()..].chars() {
-        if depth == 1 && is_start && (letter.is_alphanumeric() || letter == '_') {
-            word.push(letter);
-            continue;
-        }
-        if !word.is_empty() {
-            variants.push(std::mem::take(&mut word));
-            is_start = false;
-        }
-        match letter {
-            '{' | '(' | '[' => depth += 1,
-            '}' | ')' | ']' if depth == 1 => break,
-            '}' | ')' | ']' => depth -= 1,
-            ',' if depth == 1 => is_start = true,
-            _ => {}
-        }
-    }
-    variants
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -240,12 +210,5 @@ mod tests {
         let (ships, tests) = split_tests(text);
         assert!(ships.ends_with("fn a() {}\n"));
         assert!(tests.contains("mod tests"));
-    }
-
-    #[test]
-    fn variants_are_found_whatever_they_hold() {
-        let text = "pub enum No { A, #[error(\"x\")] B(String), C { d: u8, E: u8 }, F = 3, G }";
-        assert_eq!(variants(text, "No"), ["A", "B", "C", "F", "G"]);
-        assert_eq!(variants(text, "Yes"), [""; 0]);
     }
 }

@@ -1,9 +1,11 @@
-//! Checks conversations: no gaps between messages, increasing times, matching heads and inboxes.
+//! Checks conversations: no gaps between messages, increasing times, matching heads, inboxes and
+//! unread counts.
 use super::Audit;
 use super::cursor::Cursor;
 use crate::error::Fault;
 use crate::id::UserId;
-use crate::key::{self, Newest};
+use crate::key::{self, Key as _, Newest};
+use crate::message::UserPair;
 use crate::read::Read;
 use crate::record::{Conversation, Message};
 use crate::slot;
@@ -38,13 +40,28 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
             last: message.id,
             last_created: message.created,
         });
-        audit.compare(
-            || key::describe(&key::Key::encode(&key)),
-            &Some(head),
-            &recounted,
-        );
+        audit.compare(|| key::describe(&key.encode()), &Some(head), &recounted);
     }
-    messages.finish(audit)
+    messages.finish(audit)?;
+    unread_counts(audit)
+}
+
+fn unread_counts<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key::UnreadFrom { user, peer }, unread) = entry?;
+        let first = UserPair::of(user, peer).message(unread.first);
+        let mut count = 0;
+        for entry in audit
+            .view
+            .list_from::<key::MessageIn>((first.low, first.high), first.encode())
+        {
+            count += u64::from(entry?.1.from == peer);
+        }
+        let what = || format!("user {user} unread messages from {peer}");
+        // A count of zero is not stored.
+        audit.compare(what, &Some(unread.count), &(count > 0).then_some(count));
+    }
+    Ok(())
 }
 
 fn check_order<V: View>(

@@ -20,6 +20,13 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         audit.report.users += 1;
         audit.seen.users += 1;
         check_name_index(audit, &key, stored_forms(&record.name, LATEST))?;
+        if let Some(tag) = record.avatar {
+            let avatar = key::AvatarOf {
+                user: key.user,
+                tag,
+            };
+            audit.expect_that(&key, &avatar, "the current avatar", |_| true)?;
+        }
         lists.account(audit, key.user)?;
         lists.counts(audit, key.user)?;
         lists.friends(audit, key.user)?;

@@ -1,6 +1,6 @@
 //! Checks videos with their counters, likes, comments, blobs and list entries.
 use super::cursor::Cursor;
-use super::{Audit, DIFFERENCES_MAX};
+use super::{Audit, DIFFERENCES_MAX, threads};
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, VideoId};
 use crate::key::{self, Newest};
@@ -37,6 +37,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
             audit.report.comments += 1;
             let count = comment.comment.0.0 >> SLOT_BITS;
             audit.seen.comments = audit.seen.comments.max(count);
+            threads::comment(audit, &comment, &record)?;
             let author = key::UserById {
                 user: record.author,
             };

@@ -6,7 +6,7 @@ use expect_test::expect;
 use model::bucket::{Mark, MarkBucket};
 use model::cluster::{AdmitNode, Configure, CreateJoinToken, Found, RenewNode};
 use model::command::Operation;
-use model::comment::AddComment;
+use model::comment::{AddComment, AddReply};
 use model::favorite::{Like, Unlike};
 use model::id::{NodeId, UserId, VideoId};
 use model::idempotency::Idempotent;
@@ -16,6 +16,8 @@ use model::level;
 use model::memory::Memory;
 use model::message::SendMessage;
 use model::overlay::Changes;
+use model::profile::SetAvatar;
+use model::read::Read as _;
 use model::record::{Conversation, Record, UserCounts, VideoCounts};
 use model::relation::{Follow, Unfollow};
 use model::sweep::RetireBlob;
@@ -64,7 +66,30 @@ fn world() -> World {
         registered: Timestamp(900),
     })];
     world.run("", Operation::Import(Import { records }));
+    add_level_7_data(&mut world, videos[5]);
     world
+}
+
+/// Adds a thread with two replies, an avatar, and a session and recovery codes for a new user.
+fn add_level_7_data(world: &mut World, video: VideoId) {
+    let comments = model::comment::of_video(&world.memory, None, video, None, 1);
+    let reply_to = comments.unwrap().unwrap()[0].id;
+    for name in ["alice", "bob"] {
+        let text = "re".to_owned();
+        world.run(
+            name,
+            AddReply {
+                video,
+                reply_to,
+                text,
+            }
+            .into(),
+        );
+    }
+    let image = Some(crate::samples::blob("face", "image/jpeg"));
+    world.run("bob", SetAvatar { image }.into());
+    let mut samples = crate::samples::operations().into_iter();
+    world.run("", samples.find(|it| it.name() == "SignUp").unwrap());
 }
 
 /// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.
@@ -136,6 +161,9 @@ const ALONE: [&str; 12] = [
     "UsedKey",
 ];
 
+/// Kinds that may be absent, and whose first number is stored only once.
+const OPTIONAL: [&str; 3] = ["RecoveryOf", "SessionStart", "UnreadFrom"];
+
 fn found(memory: &Memory, change: (Vec<u8>, Option<Vec<u8>>)) -> Option<Report> {
     let mut damaged = memory.clone();
     damaged.commit(Changes::from([change]));
@@ -150,9 +178,9 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let world = world();
     let report = world.recount();
     let expected = Report {
-        users: 4,
+        users: 5,
         videos: 6,
-        comments: 18,
+        comments: 20,
         follows: 6,
         favorites: 18,
         messages: 12,
@@ -179,7 +207,8 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
 fn every_missing_key_is_found() {
     let memory = world().memory;
     for (key, _) in memory.pairs() {
-        if !ALONE.contains(&key::row(key).unwrap().name) {
+        let name = key::row(key).unwrap().name;
+        if !ALONE.contains(&name) && !OPTIONAL.contains(&name) {
             let missed = found(&memory, (key.to_vec(), None));
             assert!(
                 missed.is_none(),
@@ -209,7 +238,8 @@ fn every_changed_number_is_found() {
     ];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();
-        if unknown.contains(&row.value) || ALONE.contains(&row.name) || row.name == "Watermarks" {
+        let is_alone = ALONE.contains(&row.name) || OPTIONAL.contains(&row.name);
+        if unknown.contains(&row.value) || is_alone || row.name == "Watermarks" {
             continue;
         }
         let mut changed = value.to_vec();
@@ -217,6 +247,47 @@ fn every_changed_number_is_found() {
         let missed = found(&memory, (key.to_vec(), Some(changed)));
         assert!(missed.is_none(), "{} changed unnoticed", key::describe(key));
     }
+}
+
+#[test]
+fn wrong_threads_unread_counts_and_avatars_are_found() {
+    fn corrupt<K: Key>(memory: &Memory, change: impl Fn(&mut K::Value)) {
+        let mut changes = 0;
+        for entry in memory.list::<K>((), None) {
+            let (key, mut value) = entry.unwrap();
+            let before = value.encode();
+            change(&mut value);
+            if value.encode() != before {
+                changes += 1;
+                let missed = found(memory, (key.encode(), Some(value.encode())));
+                assert!(
+                    missed.is_none(),
+                    "{} changed unnoticed",
+                    key::describe(&key.encode())
+                );
+            }
+        }
+        assert!(changes > 0, "no {} was changed", K::NAME);
+    }
+    let memory = &world().memory;
+    corrupt::<key::CommentOn>(memory, |it| it.reply_count += 1);
+    corrupt::<key::CommentOn>(memory, |it| it.reply_count = 0);
+    corrupt::<key::CommentOn>(memory, |it| it.reply_to = None);
+    corrupt::<key::UnreadFrom>(memory, |it| it.count += 1);
+    corrupt::<key::UnreadFrom>(memory, |it| it.first += 1);
+    corrupt::<key::UserById>(memory, |it| it.avatar = Some(1));
+    corrupt::<key::AvatarOf>(memory, |it| it.sha256[0] ^= 1);
+    corrupt::<key::RecoveryOf>(memory, |it| it.codes.clear());
+    corrupt::<key::RecoveryOf>(memory, |it| it.pending_email = Some("a@x".to_owned()));
+    let retired = key::RetiredBlob {
+        key: "face".to_owned(),
+    };
+    let row = memory
+        .list::<key::RetiredBlob>((), None)
+        .next()
+        .unwrap()
+        .unwrap();
+    assert!(found(memory, (retired.encode(), Some(row.1.encode()))).is_none());
 }
 
 /// An imported user or video must be there under its new id.

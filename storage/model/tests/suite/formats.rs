@@ -2,6 +2,7 @@
 use std::fmt::Write as _;
 
 use expect_test::{expect, expect_file};
+use model::account::{CodeHash, ExpiringCode, Recovery};
 use model::command::{Command, Operation, Reply};
 use model::error::{Fault, Rejection};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
@@ -98,6 +99,7 @@ fn records_are_encoded_as_ever() {
     people(&mut out);
     things(&mut out);
     backups(&mut out);
+    level_7(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -114,6 +116,59 @@ fn backups(out: &mut String) {
     world.run("", Operation::ReportBackup(samples::report_backup()));
     line(out, "Timeline", &timeline::current(&world.memory).unwrap());
     line(out, "BackupStatus", &backup::status(&world.memory).unwrap());
+}
+
+fn level_7(out: &mut String) {
+    let (user, created, text) = (UserId(1025), Timestamp(9), str::to_owned);
+    let profile = record::User {
+        display_name: text("d"),
+        bio: text("b"),
+        avatar: Some(300),
+        ..record::User::new(text("Al"), created)
+    };
+    line(out, "User", &profile);
+    let reply = record::Comment {
+        author: user,
+        text: text("r"),
+        created,
+        reply_to: Some(CommentId(3073)),
+        reply_count: 2,
+    };
+    line(out, "Comment", &reply);
+    line(
+        out,
+        "SessionOrigin",
+        &record::SessionOrigin {
+            created,
+            user_agent: text("u"),
+        },
+    );
+    let code = |byte| ExpiringCode {
+        hash: CodeHash([byte; 32]),
+        expires: created,
+    };
+    let recovery = Recovery {
+        codes: vec![CodeHash([1; 32])],
+        resets: vec![code(2)],
+        email: Some(text("a@x")),
+        pending_email: Some(text("b@x")),
+        verifications: vec![code(3)],
+    };
+    line(out, "Recovery", &recovery);
+    line(out, "BlobRef", &samples::blob("a", "image/jpeg"));
+    line(
+        out,
+        "AvatarId",
+        &model::profile::AvatarId { user, tag: 300 },
+    );
+    line(
+        out,
+        "Unread",
+        &record::Unread {
+            first: 300,
+            count: 2,
+        },
+    );
 }
 
 fn people(out: &mut String) {
@@ -145,10 +200,7 @@ fn people(out: &mut String) {
     line(
         out,
         "User",
-        &record::User {
-            name: "Al".to_owned(),
-            registered: Timestamp(9),
-        },
+        &record::User::new("Al".to_owned(), Timestamp(9)),
     );
     let counts = record::UserCounts {
         follow_count: 1,
@@ -238,6 +290,8 @@ fn things(out: &mut String) {
             author,
             text: "hé".to_owned(),
             created,
+            reply_to: None,
+            reply_count: 0,
         },
     );
     let head = record::Conversation {

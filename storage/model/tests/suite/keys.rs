@@ -184,6 +184,10 @@ proptest! {
         round_trip(&key::MessageIn { low: user, high: UserId(b), number: c })?;
         round_trip(&key::Inbox { user, last: Newest(MessageId(c)) })?;
         round_trip(&key::FeedTraffic { hour: a, node: NodeId(b), part: c })?;
+        round_trip(&key::SessionStart { token })?;
+        round_trip(&key::AvatarOf { user, tag: c })?;
+        round_trip(&key::ReplyTo { video, parent: CommentId(a), reply: CommentId(c) })?;
+        round_trip(&key::UnreadFrom { user, peer: UserId(b) })?;
         round_trip(&key::Imported { noun: a, old: b })?;
     }
 }

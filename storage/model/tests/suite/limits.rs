@@ -1,11 +1,14 @@
 //! Limits, and the faults that stop a replica.
 use model::apply::apply;
 use model::command::{Operation, Reply};
+use model::comment::{self, AddComment, AddReply, DeleteComment, REPLIES_MAX};
+use model::conversation::{self, MARK_SCAN_MAX, MarkRead};
 use model::error::{Fault, Rejection};
 use model::favorite::{Like, Unlike};
 use model::id::UserId;
 use model::key::{self, Key};
 use model::level;
+use model::message::SendMessage;
 use model::overlay::Changes;
 use model::read::Read;
 use model::record::{Record, Totals, VideoCounts};
@@ -24,6 +27,97 @@ fn login(world: &mut World, user: UserId, label: &str) -> Reply {
         token: token_of(label),
     };
     world.run("nobody", Operation::Login(login))
+}
+
+#[test]
+fn threads_are_limited_and_pages_skip_them_in_bounded_steps() {
+    let mut world = World::default();
+    world.run("", level::raise(level::REPLIES));
+    world.register("alice");
+    let (video, text) = (world.publish("alice", "one"), String::new);
+    let parents = [(); 3].map(|()| {
+        match world.run(
+            "alice",
+            AddComment {
+                video,
+                text: text(),
+            }
+            .into(),
+        ) {
+            Reply::Commented { comment } => comment.id,
+            other => panic!("{other:?}"),
+        }
+    });
+    for reply_to in parents {
+        let mut reply = || {
+            world.run(
+                "alice",
+                AddReply {
+                    video,
+                    reply_to,
+                    text: text(),
+                }
+                .into(),
+            )
+        };
+        assert!((0..REPLIES_MAX).all(|_| matches!(reply(), Reply::Replied { .. })));
+        assert_eq!(reply(), Reply::Rejected(Rejection::ThreadFull));
+    }
+    let page = |after| {
+        comment::top_level(&world.memory, None, video, after, 9)
+            .unwrap()
+            .unwrap()
+    };
+    let first = page(None);
+    assert!(first.items.is_empty() && first.next.is_some());
+    let second = page(first.next);
+    assert_eq!((second.items.len(), second.next), (3, None));
+
+    world.run(
+        "alice",
+        DeleteComment {
+            video,
+            comment: parents[0],
+        }
+        .into(),
+    );
+    let report = world.recount();
+    assert_eq!(
+        (report.comments, report.difference_count),
+        (2 * (REPLIES_MAX + 1), 0)
+    );
+}
+
+#[test]
+fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
+    let mut world = World::default();
+    world.run("", level::raise(level::UNREAD_COUNTS));
+    let (to, peer) = (world.register("alice"), world.register("bob"));
+    let send = |_| match world.run(
+        "bob",
+        SendMessage {
+            to,
+            text: String::new(),
+        }
+        .into(),
+    ) {
+        Reply::Sent { message, .. } => message,
+        other => panic!("{other:?}"),
+    };
+    let sent: Vec<_> = (0..2_600).map(send).collect();
+    for unread in [2_600 - MARK_SCAN_MAX, 1_100, 1_100] {
+        world.run(
+            "alice",
+            MarkRead {
+                peer,
+                up_to: Some(sent[1_499]),
+            }
+            .into(),
+        );
+        let listed = conversation::of_user(&world.memory, to, None, 1).unwrap();
+        assert_eq!(listed[0].unread_count, unread);
+    }
+    assert_eq!(world.recount().differences, []);
 }
 
 #[test]

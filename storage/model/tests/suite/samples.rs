@@ -1,4 +1,8 @@
 //! One command of each operation and one reply of each kind, for the tests of formats.
+use model::account::{
+    ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
+    VerifyEmail,
+};
 use model::backup::{
     BackupEvent, BackupFailure, BackupTask, CompletedBackup, ReportBackup, RestorePoint,
 };
@@ -8,7 +12,8 @@ use model::cluster::{
     RetireNode, WithdrawJoinToken,
 };
 use model::command::{Command, Operation, Reply, RequestId};
-use model::comment::{AddComment, DeleteComment, PostedComment};
+use model::comment::{AddComment, AddReply, DeleteComment, PostedComment};
+use model::conversation::MarkRead;
 use model::error::Rejection;
 use model::favorite::{Like, Unlike};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
@@ -16,15 +21,16 @@ use model::idempotency::{IdempotencyKey, Idempotent};
 use model::import::{Import, ImportResult, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
 use model::level::RaiseLevel;
 use model::message::SendMessage;
+use model::profile::{EditProfile, SetAvatar};
 use model::relation::{Follow, Unfollow};
 use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
 use model::timeline::{Cause, StartTimeline, TimelineId};
-use model::token::TokenHash;
+use model::token::{EndSession, SessionId, TokenHash};
 use model::traffic::{Place, ReportTraffic, Traffic};
-use model::user::{Login, Logout, Register};
-use model::video::{BlobRef, Publish};
+use model::user::{Login, Logout, Register, SignIn, SignUp};
+use model::video::{BlobRef, EditVideo, Publish};
 
 /// Returns an operation's name in scripts, for example `add_comment`.
 pub(crate) fn word(operation: &Operation) -> String {
@@ -166,7 +172,95 @@ pub(crate) fn identity() -> Identity {
 pub(crate) fn operations() -> Vec<Operation> {
     let mut operations = operations_of_users();
     operations.extend(later_operations());
+    operations.extend(account_operations());
+    operations.extend(social_operations());
     operations
+}
+
+fn social_operations() -> Vec<Operation> {
+    let (user, video, text) = (UserId(1025), VideoId(2049), str::to_owned);
+    vec![
+        AddReply {
+            video,
+            reply_to: CommentId(3073),
+            text: text("r"),
+        }
+        .into(),
+        EditVideo {
+            video,
+            title: Some(text("t")),
+        }
+        .into(),
+        MarkRead {
+            peer: user,
+            up_to: Some(MessageId(4097)),
+        }
+        .into(),
+    ]
+}
+
+fn account_operations() -> Vec<Operation> {
+    let (user, code) = (UserId(1025), CodeHash([8; 32]));
+    let text = str::to_owned;
+    let [Operation::Register(register), Operation::Login(login), ..] = &operations_of_users()[..]
+    else {
+        panic!("the order of variants changed");
+    };
+    let (register, login) = (register.clone(), login.clone());
+    vec![
+        SignUp {
+            register,
+            user_agent: text("u"),
+            recovery_codes: vec![code],
+        }
+        .into(),
+        SignIn {
+            login,
+            user_agent: text("u"),
+        }
+        .into(),
+        EndSession {
+            session: SessionId(300),
+        }
+        .into(),
+        EditProfile {
+            display_name: Some(text("d")),
+            bio: None,
+        }
+        .into(),
+        SetAvatar {
+            image: Some(blob("a", "image/jpeg")),
+        }
+        .into(),
+        ChangePassword {
+            verified_hash: text("$h"),
+            password_hash: text("$i"),
+        }
+        .into(),
+        SetRecoveryCodes {
+            verified_hash: text("$h"),
+            codes: vec![code],
+        }
+        .into(),
+        SetEmail {
+            verified_hash: text("$h"),
+            pending: Some((text("a@x"), code)),
+        }
+        .into(),
+        VerifyEmail { user, code }.into(),
+        IssueResetCode {
+            user,
+            code,
+            mailed_to: Some(text("a@x")),
+        }
+        .into(),
+        ResetPassword {
+            user,
+            code,
+            password_hash: text("$i"),
+        }
+        .into(),
+    ]
 }
 
 /// The first variants: `Register` to `SendMessage`.
@@ -319,7 +413,9 @@ pub(crate) fn replies() -> Vec<Reply> {
             video: VideoId(2049),
             published: Timestamp(9),
         },
-        Reply::Commented { comment },
+        Reply::Commented {
+            comment: comment.clone(),
+        },
         Reply::Sent {
             message: MessageId(4097),
             created: Timestamp(9),
@@ -338,6 +434,13 @@ pub(crate) fn replies() -> Vec<Reply> {
                 ImportResult::Known,
                 ImportResult::Refused(Rejection::NameTaken),
             ],
+        },
+        Reply::SessionsEnded {
+            sessions: vec![SessionId(300)],
+        },
+        Reply::Replied {
+            comment,
+            reply_to: CommentId(1025),
         },
     ]
 }
@@ -364,6 +467,10 @@ pub(crate) fn rejections() -> Vec<Rejection> {
         Rejection::LevelTooLow { needed: 1 },
         Rejection::LeapTooLong,
         Rejection::KeyReused,
+        Rejection::InvalidCode,
+        Rejection::TooManyCodes,
+        Rejection::SessionNotFound,
+        Rejection::ThreadFull,
     ]
 }
 

@@ -14,6 +14,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use model::apply::Outcome;
+use model::error::Rejection;
 use model::key;
 
 use crate::samples;
@@ -76,7 +77,9 @@ fn every_operation_has_a_script() {
 #[test]
 fn every_rejection_has_a_script() {
     let all: String = scripts().into_iter().map(|(_, text)| text).collect();
-    for rejection in samples::rejections() {
+    // A full thread is too long for a script: see `limits.rs`.
+    let is_scripted = |it: &Rejection| *it != Rejection::ThreadFull;
+    for rejection in samples::rejections().into_iter().filter(is_scripted) {
         let name = format!("{rejection:?}");
         let name = name.split(['(', ' ']).next().unwrap();
         assert!(
@@ -152,5 +155,13 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
             None => format!("  delete {key}"),
         });
     }
-    lines.join("\n") + "\n"
+    // Fields that a record gained later are hidden while unset, as in its stored form. Older scripts
+    // therefore stay unchanged.
+    let unset = [
+        ", display_name: \"\", bio: \"\", avatar: None",
+        ", reply_to: None, reply_count: 0",
+    ];
+    unset
+        .iter()
+        .fold(lines.join("\n") + "\n", |out, it| out.replace(it, ""))
 }

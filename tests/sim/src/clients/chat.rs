@@ -3,10 +3,14 @@ use std::time::Duration;
 
 use checkers::history::Action;
 use http::{HeaderValue, Method};
+use model::conversation::MarkRead;
+use model::id::UserId;
+use raft::interface::Proposal;
 use serde_json::Value;
 
 use super::super::clock;
 use super::super::doors::Heard;
+use super::stage::{proposal, token_hash};
 use super::{CONSISTENCY, Client, Fresh, Reply, STALENESS, column, header, request, understand};
 
 fn key_of(one: u64, other: u64) -> String {
@@ -65,6 +69,17 @@ impl Client {
         };
         let fresh = self.freshness();
         self.listen_to(node, peer, fresh).await;
+        // Any outcome is valid. The invariants recount the unread messages on every node, and check
+        // that the command stays out of the log until the feature level allows it.
+        let mark = MarkRead {
+            peer: UserId(peer),
+            up_to: None,
+        };
+        let proposal = Proposal {
+            actor: token_hash(&self.me.token).ok(),
+            ..proposal(&mut self.rng, mark.into())
+        };
+        self.propose(node, proposal).await;
     }
 
     pub(super) async fn listen_to(&mut self, node: u64, peer: u64, fresh: Fresh) {

@@ -1,12 +1,13 @@
 //! The oracle's rules for videos, likes, comments, follows and messages.
 use model::command::Reply;
-use model::comment::{self, AddComment, DeleteComment};
+use model::comment::{AddReply, DeleteComment, PostedComment};
+use model::conversation::MarkRead;
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::message::SendMessage;
 use model::slot;
 use model::time::Timestamp;
-use model::video::Publish;
+use model::video::{EditVideo, Publish};
 
 use super::{Comment, Expected, Message, Oracle, Video, numbered};
 
@@ -25,6 +26,7 @@ impl Oracle {
             id: video,
             author,
             published,
+            title: it.title.clone(),
         });
         Ok(Reply::Published { video, published })
     }
@@ -40,29 +42,71 @@ impl Oracle {
         Ok(Reply::Done)
     }
 
+    pub(super) fn edit_video(&mut self, actor: UserId, it: &EditVideo) -> Expected {
+        let video = self.videos.iter_mut().find(|video| video.id == it.video);
+        let video = video.ok_or(Rejection::VideoNotFound)?;
+        if video.author != actor {
+            return Err(Rejection::NotTheAuthor);
+        }
+        video.title = it.title.as_ref().unwrap_or(&video.title).clone();
+        Ok(Reply::Done)
+    }
+
     pub(super) fn add_comment(
         &mut self,
         author: UserId,
-        it: &AddComment,
+        video: VideoId,
+        text: &str,
+        reply_to: Option<CommentId>,
+        created: Timestamp,
+    ) -> Result<PostedComment, Rejection> {
+        self.has_video(video)?;
+        let id = CommentId(numbered(self.ever.len() + 1, slot::of_id(video.0)));
+        self.ever.push((video, id));
+        let text = text.to_owned();
+        self.comments.push(Comment {
+            id,
+            video,
+            author,
+            text: text.clone(),
+            reply_to,
+        });
+        Ok(PostedComment {
+            id,
+            video,
+            author,
+            text,
+            created,
+        })
+    }
+
+    pub(super) fn add_reply(
+        &mut self,
+        author: UserId,
+        it: &AddReply,
         stamp: Timestamp,
     ) -> Expected {
         self.has_video(it.video)?;
-        let id = CommentId(numbered(self.ever.len() + 1, slot::of_id(it.video.0)));
-        self.ever.push((it.video, id));
-        self.comments.push(Comment {
-            id,
-            video: it.video,
-            author,
-            text: it.text.clone(),
-        });
-        let comment = comment::PostedComment {
-            id,
-            video: it.video,
-            author,
-            text: it.text.clone(),
-            created: stamp,
-        };
-        Ok(Reply::Commented { comment })
+        let is_target = |comment: &&Comment| comment.id == it.reply_to && comment.video == it.video;
+        let target = self
+            .comments
+            .iter()
+            .find(is_target)
+            .ok_or(Rejection::CommentNotFound)?;
+        let reply_to = target.reply_to.unwrap_or(target.id);
+        let comment = self.add_comment(author, it.video, &it.text, Some(reply_to), stamp)?;
+        Ok(Reply::Replied { comment, reply_to })
+    }
+
+    pub(super) fn mark_read(&mut self, user: UserId, it: &MarkRead) -> Expected {
+        if !self.has_user(it.peer) {
+            return Err(Rejection::UserNotFound);
+        }
+        for message in &mut self.messages {
+            let is_marked = it.up_to.is_none_or(|last| message.id <= last);
+            message.is_unread &= !(is_marked && (message.from, message.to) == (it.peer, user));
+        }
+        Ok(Reply::Done)
     }
 
     pub(super) fn delete_comment(&mut self, actor: UserId, it: &DeleteComment) -> Expected {
@@ -75,6 +119,8 @@ impl Oracle {
             return Err(Rejection::NotTheAuthor);
         }
         self.comments.remove(place);
+        self.comments
+            .retain(|reply| reply.reply_to != Some(it.comment));
         Ok(Reply::Done)
     }
 
@@ -110,6 +156,7 @@ impl Oracle {
             to,
             text: it.text.clone(),
             created,
+            is_unread: self.level >= 7,
         });
         Ok(Reply::Sent {
             message: id,

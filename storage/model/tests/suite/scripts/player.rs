@@ -2,27 +2,33 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use model::account::{
+    ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
+    VerifyEmail,
+};
 use model::bucket::{self, ClaimBucket, Mark, MarkBucket};
 use model::cluster::{
     self, AdmitNode, Configure, CreateJoinToken, Found, RenewNode, RetireNode, WithdrawJoinToken,
 };
 use model::command::{Command, Operation, Reply};
-use model::comment::{self, AddComment, DeleteComment};
+use model::comment::{self, AddComment, AddReply, DeleteComment};
+use model::conversation::MarkRead;
 use model::favorite::{self, Like, Unlike};
 use model::feed;
-use model::id::{CommentId, NodeId, UserId, VideoId};
+use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use model::idempotency::Idempotent;
 use model::import::{Import, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
 use model::level::RaiseLevel;
 use model::message::{self, Part, SendMessage};
+use model::profile::{EditProfile, SetAvatar};
 use model::relation::{self, Follow, Unfollow};
 use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
-use model::token;
+use model::token::{self, EndSession, SessionId};
 use model::traffic::{self, Place, ReportTraffic, Traffic};
-use model::user::{self, Login, Logout, Profile, Register};
-use model::video::{self, Publish, VideoItem};
+use model::user::{self, Login, Logout, Profile, Register, SignIn, SignUp};
+use model::video::{self, EditVideo, Publish, VideoItem};
 
 use super::line::{Args, Line};
 use super::transcript;
@@ -37,6 +43,7 @@ pub(crate) struct Player {
     users: BTreeMap<String, UserId>,
     videos: Vec<VideoId>,
     comments: Vec<CommentId>,
+    messages: Vec<MessageId>,
     /// Ids and hashes, with the names that replace them.
     names: Vec<(String, String)>,
 }
@@ -70,10 +77,17 @@ impl Player {
         let own = args
             .words
             .first()
-            .filter(|_| word == "register" || word == "login");
+            .filter(|_| ["register", "login", "sign_up"].contains(&word));
         let labels = actor.into_iter().chain(args.option("token"));
         for label in labels.chain(own.map(String::as_str)) {
             self.name(format!("{:?}", token_of(label)), format!("token({label})"));
+            self.name(
+                format!("{:?}", SessionId::from(token_of(label))),
+                format!("session({label})"),
+            );
+        }
+        for label in args.words.iter().filter(|label| label.len() == 2) {
+            self.name(format!("{:?}", code(label)), format!("code({label})"));
         }
         if word == "idempotent" {
             let label = args.word(0);
@@ -97,7 +111,7 @@ impl Player {
     /// Names the objects that a command created.
     fn meet(&mut self, word: &str, args: &Args, reply: &Reply) {
         match reply {
-            Reply::Registered { user } if word == "register" => {
+            Reply::Registered { user } if word == "register" || word == "sign_up" => {
                 self.users.insert(args.word(0).to_owned(), *user);
                 self.name(format!("{user:?}"), args.word(0).to_owned());
             }
@@ -105,7 +119,9 @@ impl Player {
                 self.videos.push(*video);
                 self.name(format!("{video:?}"), format!("v{}", self.videos.len()));
             }
-            Reply::Commented { comment } if !self.comments.contains(&comment.id) => {
+            Reply::Commented { comment } | Reply::Replied { comment, .. }
+                if !self.comments.contains(&comment.id) =>
+            {
                 self.comments.push(comment.id);
                 self.name(
                     format!("{:?}", comment.id),
@@ -114,6 +130,7 @@ impl Player {
             }
             Reply::Imported { .. } => self.meet_imported(args),
             Reply::Sent { message, .. } => {
+                self.messages.push(*message);
                 let count = message.0 >> model::id::SLOT_BITS;
                 self.name(format!("{message:?}"), format!("m{count}"));
             }
@@ -164,22 +181,12 @@ impl Player {
     }
 
     fn operation(&self, word: &str, args: &Args) -> Operation {
-        let label = || token_of(args.option("token").unwrap_or_else(|| args.word(0)));
         let text = |place: usize| args.word(place).to_owned();
         let video = || self.video(args.word(0));
         let user = || self.user(args.word(0));
         match word {
-            "register" => Operation::Register(Register {
-                name: text(0),
-                password_hash: args.option("hash").unwrap_or("$old").to_owned(),
-                token: label(),
-            }),
-            "login" => Operation::Login(Login {
-                user: user(),
-                verified_hash: args.option("hash").unwrap_or("$old").to_owned(),
-                rehashed: args.option("rehashed").map(str::to_owned),
-                token: label(),
-            }),
+            "register" => register(args).into(),
+            "login" => self.login(args).into(),
             "logout" => Operation::Logout(Logout {
                 everywhere: args.words.iter().any(|it| it == "everywhere"),
             }),
@@ -227,6 +234,110 @@ impl Player {
             "import" => Operation::Import(Import {
                 records: vec![old_record(args)],
             }),
+            _ => self.account_operation(word, args),
+        }
+    }
+
+    fn login(&self, args: &Args) -> Login {
+        let Register {
+            password_hash,
+            token,
+            ..
+        } = register(args);
+        Login {
+            user: self.user(args.word(0)),
+            verified_hash: password_hash,
+            rehashed: args.option("rehashed").map(str::to_owned),
+            token,
+        }
+    }
+
+    fn account_operation(&self, word: &str, args: &Args) -> Operation {
+        let option = |name| args.option(name).map(str::to_owned);
+        let verified_hash = option("hash").unwrap_or_else(|| "$old".to_owned());
+        let first = args.words.first();
+        let name = first.map_or("", String::as_str);
+        let user = self.user(name);
+        let (user_agent, password_hash) = ("app".to_owned(), "$new".to_owned());
+        let codes = |from: usize| args.words[from..].iter().map(|it| code(it)).collect();
+        let code = || code(args.word(1));
+        match word {
+            "sign_up" => SignUp {
+                register: register(args),
+                user_agent,
+                recovery_codes: codes(1),
+            }
+            .into(),
+            "sign_in" => SignIn {
+                login: self.login(args),
+                user_agent,
+            }
+            .into(),
+            "end_session" => EndSession {
+                session: token_of(name).into(),
+            }
+            .into(),
+            "edit_profile" => EditProfile {
+                display_name: option("display_name"),
+                bio: option("bio"),
+            }
+            .into(),
+            "set_avatar" => SetAvatar {
+                image: first.map(|key| blob(key, "image/jpeg")),
+            }
+            .into(),
+            "change_password" => ChangePassword {
+                verified_hash,
+                password_hash: name.to_owned(),
+            }
+            .into(),
+            "set_recovery_codes" => SetRecoveryCodes {
+                verified_hash,
+                codes: codes(0),
+            }
+            .into(),
+            "set_email" => SetEmail {
+                verified_hash,
+                pending: first.map(|it| (it.clone(), code())),
+            }
+            .into(),
+            "verify_email" => VerifyEmail { user, code: code() }.into(),
+            "issue_reset_code" => IssueResetCode {
+                user,
+                code: code(),
+                mailed_to: option("to"),
+            }
+            .into(),
+            "reset_password" => ResetPassword {
+                user,
+                code: code(),
+                password_hash,
+            }
+            .into(),
+            _ => self.social_operation(word, args),
+        }
+    }
+
+    fn social_operation(&self, word: &str, args: &Args) -> Operation {
+        let name = args.words.first().map_or("", String::as_str);
+        let video = self.video(name);
+        match word {
+            "add_reply" => AddReply {
+                video,
+                reply_to: self.comment(args.word(1)),
+                text: args.word(2).to_owned(),
+            }
+            .into(),
+            "edit_video" => EditVideo {
+                video,
+                title: args.option("title").map(str::to_owned),
+            }
+            .into(),
+            "mark_read" => MarkRead {
+                peer: self.user(name),
+                up_to: args.words.get(1).and_then(|it| nth(&self.messages, it)),
+            }
+            .into(),
             _ => self.cluster_operation(word, args),
         }
     }
@@ -356,6 +467,10 @@ impl Player {
     fn cluster_query(&self, word: &str, args: &Args) -> String {
         let view = &self.world.memory;
         match word {
+            "sessions" => list(
+                token::sessions(view, self.user(args.word(0)), None, 9).ok(),
+                |it| format!("{it:?}"),
+            ),
             "bucket" => self.bucket(),
             "cluster" => self.cluster(),
             "tickets" => list(cluster::tickets(view).ok(), |it| format!("{it:?}")),
@@ -413,6 +528,19 @@ impl Player {
         }
         out
     }
+}
+
+fn register(args: &Args) -> Register {
+    Register {
+        name: args.word(0).to_owned(),
+        password_hash: args.option("hash").unwrap_or("$old").to_owned(),
+        token: token_of(args.option("token").unwrap_or_else(|| args.word(0))),
+    }
+}
+
+/// Codes have labels of two characters.
+fn code(label: &str) -> CodeHash {
+    CodeHash(token_of(label).0)
 }
 
 /// Names and values in turn; `seen=` holds for all of them.

@@ -1,0 +1,61 @@
+//! Checks session origins, recovery data and avatars.
+use super::Audit;
+use crate::account::{OPEN_CODES_MAX, Recovery};
+use crate::error::Fault;
+use crate::key::{self, Key as _};
+use crate::profile::{AvatarId, avatar_tag};
+use crate::read::Read;
+use crate::view::View;
+
+pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::SessionStart>((), None) {
+        let (key, _) = entry?;
+        let session = key::Session { token: key.token };
+        audit.expect_that(&key, &session, "a session", |_| true)?;
+    }
+    for entry in audit.view.list::<key::RecoveryOf>((), None) {
+        let (key, it) = entry?;
+        let user = key.user;
+        audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
+        // The report must not contain the record: it has an email address and hashes of secrets.
+        let is_valid = it != Recovery::default()
+            && it.resets.len().max(it.verifications.len()) <= OPEN_CODES_MAX
+            && (it.pending_email.is_none() || !it.verifications.is_empty());
+        audit.compare(
+            || format!("user {user} recovery data is valid"),
+            &is_valid,
+            &true,
+        );
+    }
+    avatars(audit)
+}
+
+fn avatars<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::AvatarOf { user, tag }, image) = entry?;
+        let what = || key::describe(&key.encode()) + " tag";
+        audit.compare(what, &tag, &avatar_tag(&image));
+        audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
+        let used = key::UsedAvatar { key: image.key };
+        audit.expect(&key, &used, AvatarId { user, tag })?;
+    }
+    for entry in audit.view.list::<key::UsedAvatar>((), None) {
+        let (key, AvatarId { user, tag }) = entry?;
+        let (blob, avatar) = (key.key.clone(), key::AvatarOf { user, tag });
+        let claim = "an avatar that references this blob";
+        audit.expect_that(&key, &avatar, claim, move |image| image.key == blob)?;
+        let retired = key::RetiredBlob { key: key.key };
+        let what = key::describe(&retired.encode());
+        audit.lookup(&retired, move |audit, stored| {
+            if stored.is_some() {
+                audit.differ(
+                    what,
+                    "retired".to_owned(),
+                    format!("an avatar of user {user}"),
+                );
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}

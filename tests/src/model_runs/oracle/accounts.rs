@@ -1,0 +1,209 @@
+//! The oracle's rules for sessions, profiles, passwords and account recovery.
+use model::account::{CodeHash, IssueResetCode, ResetPassword, SetEmail};
+use model::command::{Operation, Reply};
+use model::error::Rejection;
+use model::id::UserId;
+use model::token::{SessionId, TokenHash};
+use model::video::BlobRef;
+
+use super::{DAY_MS, Expected, HOUR_MS, Oracle, User};
+
+/// What a user can edit. Times are expiry times.
+#[derive(Debug, Default)]
+pub(in super::super) struct Account {
+    pub(in super::super) display_name: String,
+    pub(in super::super) bio: String,
+    pub(in super::super) avatar: Option<u64>,
+    avatars: Vec<u64>,
+    pub(in super::super) codes: Vec<CodeHash>,
+    resets: Vec<(CodeHash, u64)>,
+    pub(in super::super) email: Option<String>,
+    pub(in super::super) pending: Option<(String, CodeHash, u64)>,
+    verification_mails: Vec<u64>,
+}
+
+impl Oracle {
+    /// `token` and `actor` are those of the command.
+    pub(super) fn act_on_account(
+        &mut self,
+        operation: &Operation,
+        token: Option<TokenHash>,
+        actor: Result<UserId, Rejection>,
+        now: u64,
+    ) -> Expected {
+        match operation {
+            Operation::SignUp(it) => {
+                let reply = self.register(&it.register, now)?;
+                self.agents.insert(it.register.token, it.user_agent.clone());
+                if let Some(user) = self.users.last_mut() {
+                    user.account.codes.clone_from(&it.recovery_codes);
+                }
+                return Ok(reply);
+            }
+            Operation::SignIn(it) => {
+                let reply = self.login(&it.login, now)?;
+                self.agents.insert(it.login.token, it.user_agent.clone());
+                return Ok(reply);
+            }
+            Operation::EndSession(it) => {
+                let reply = self.end(actor?, |other| it.session == other.into());
+                let is_none = reply
+                    == Reply::SessionsEnded {
+                        sessions: Vec::new(),
+                    };
+                return if is_none {
+                    Err(Rejection::SessionNotFound)
+                } else {
+                    Ok(reply)
+                };
+            }
+            Operation::EditProfile(it) => {
+                let own = &mut self.user(actor?)?.account;
+                own.display_name = it
+                    .display_name
+                    .as_ref()
+                    .unwrap_or(&own.display_name)
+                    .clone();
+                own.bio = it.bio.as_ref().unwrap_or(&own.bio).clone();
+            }
+            Operation::SetAvatar(it) => self.set_avatar(actor?, it.image.as_ref())?,
+            Operation::ChangePassword(it) => {
+                let user = actor?;
+                self.verified(user, &it.verified_hash)?
+                    .set_password(&it.password_hash);
+                return Ok(self.end(user, |other| Some(other) != token));
+            }
+            Operation::SetRecoveryCodes(it) => {
+                self.verified(actor?, &it.verified_hash)?
+                    .account
+                    .codes
+                    .clone_from(&it.codes);
+            }
+            Operation::SetEmail(it) => self.set_email(actor?, it, now)?,
+            Operation::VerifyEmail(it) => {
+                let own = &mut self.user(it.user).or(Err(Rejection::InvalidCode))?.account;
+                let valid = own
+                    .pending
+                    .take_if(|(_, code, end)| *code == it.code && *end > now);
+                own.email = Some(valid.ok_or(Rejection::InvalidCode)?.0);
+                own.resets.clear();
+            }
+            Operation::IssueResetCode(it) => self.issue_reset(it, now)?,
+            Operation::ResetPassword(it) => return self.reset(it, now),
+            other => return self.act_on_cluster(other, now),
+        }
+        Ok(Reply::Done)
+    }
+
+    fn reset(&mut self, it: &ResetPassword, now: u64) -> Expected {
+        let user = self.user(it.user).or(Err(Rejection::InvalidCode))?;
+        let own = &mut user.account;
+        let is_issued = own
+            .resets
+            .iter()
+            .any(|&(code, end)| code == it.code && end > now);
+        if !is_issued && !own.codes.contains(&it.code) {
+            return Err(Rejection::InvalidCode);
+        }
+        own.codes.retain(|code| *code != it.code);
+        user.set_password(&it.password_hash);
+        Ok(self.end(it.user, |_| true))
+    }
+
+    fn user(&mut self, id: UserId) -> Result<&mut User, Rejection> {
+        let found = self.users.iter_mut().find(|user| user.id == id);
+        found.ok_or(Rejection::UserNotFound)
+    }
+
+    fn verified(&mut self, id: UserId, password: &str) -> Result<&mut User, Rejection> {
+        let user = Some(self.user(id)?).filter(|user| user.password == password);
+        user.ok_or(Rejection::PasswordChanged)
+    }
+
+    /// Returns the sessions of `user` with their expiry times, in order. Includes expired ones.
+    fn sessions_of(&self, user: UserId) -> Vec<(u64, TokenHash)> {
+        let own = self.sessions.iter().filter(|(_, it)| it.0 == user);
+        let mut own: Vec<_> = own.map(|(token, it)| (it.1, *token)).collect();
+        own.sort_unstable();
+        own
+    }
+
+    /// Returns the expiry time, id and user agent of each valid session, latest first.
+    pub(in super::super) fn valid_sessions(
+        &self,
+        user: UserId,
+    ) -> Vec<(u64, SessionId, Option<String>)> {
+        let valid = self
+            .sessions_of(user)
+            .into_iter()
+            .rev()
+            .filter(|it| it.0 > self.clock);
+        valid
+            .map(|(end, token)| (end, token.into(), self.agents.get(&token).cloned()))
+            .collect()
+    }
+
+    fn end(&mut self, user: UserId, is_ended: impl Fn(TokenHash) -> bool) -> Reply {
+        let mut ended = self.sessions_of(user);
+        ended.retain(|(_, token)| is_ended(*token) && self.sessions.remove(token).is_some());
+        let sessions = ended.into_iter().map(|(_, token)| token.into()).collect();
+        Reply::SessionsEnded { sessions }
+    }
+
+    fn set_avatar(&mut self, user: UserId, image: Option<&BlobRef>) -> Result<(), Rejection> {
+        let tag = image
+            .and_then(|it| it.sha256.first_chunk().copied())
+            .map(u64::from_be_bytes);
+        if let Some((image, tag)) = image.zip(tag)
+            && !self.user(user)?.account.avatars.contains(&tag)
+        {
+            if self.retired.contains(&image.key) || !self.used.insert(image.key.clone()) {
+                return Err(Rejection::BlobRetired);
+            }
+            self.user(user)?.account.avatars.push(tag);
+        }
+        self.user(user)?.account.avatar = tag;
+        Ok(())
+    }
+
+    fn set_email(&mut self, user: UserId, it: &SetEmail, now: u64) -> Result<(), Rejection> {
+        let own = &mut self.verified(user, &it.verified_hash)?.account;
+        let Some((address, code)) = it.pending.clone() else {
+            (own.email, own.pending, own.resets) = (None, None, Vec::new());
+            return Ok(());
+        };
+        if own
+            .verification_mails
+            .iter()
+            .filter(|end| **end > now)
+            .count()
+            == 5
+        {
+            return Err(Rejection::TooManyCodes);
+        }
+        own.verification_mails.push(now + DAY_MS);
+        own.pending = Some((address, code, now + DAY_MS));
+        Ok(())
+    }
+
+    fn issue_reset(&mut self, it: &IssueResetCode, now: u64) -> Result<(), Rejection> {
+        let own = &mut self.user(it.user)?.account;
+        if it.mailed_to.is_none() {
+            own.resets = vec![(it.code, now + DAY_MS)];
+        } else if it.mailed_to != own.email {
+            return Err(Rejection::UserNotFound);
+        } else if own.resets.iter().filter(|(_, end)| *end > now).count() == 5 {
+            return Err(Rejection::TooManyCodes);
+        } else {
+            own.resets.push((it.code, now + HOUR_MS));
+        }
+        Ok(())
+    }
+}
+
+impl User {
+    fn set_password(&mut self, hash: &str) {
+        hash.clone_into(&mut self.password);
+        (self.account.pending, self.account.resets) = (None, Vec::new());
+    }
+}
