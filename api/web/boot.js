@@ -1,11 +1,12 @@
-// Runs inside index.html. On a slow line the app takes longer to load than a video takes to start, so the first
-// video plays before the app is there. Then the app takes over: see feed/players.js and feed/videos.js.
+// Runs inside index.html. On a slow connection the app takes longer to load than a video takes to start, so this
+// script starts the first video. The app then takes over: see feed/players.js and feed/videos.js.
 {
   /** Everything that main.js imports. Named here, so that all of it loads at once. */
   const modules = `
     vendor/preact.mjs vendor/hooks.mjs vendor/htm.mjs main.js
     feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/timeline.js feed/videos.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/store.js lib/texts.js
+    lib/times.js
     ui/html.js ui/icon.js ui/later.js ui/navigation.js ui/notice.js ui/share.js ui/theme.js
   `.trim().split(/\s+/);
   /** The app loads after this time, even if the video has not begun. */
@@ -23,10 +24,11 @@
   const startApp = () => {
     for (const module of modules.splice(0)) import(`./app/{version}/${module}`);
   };
-  const loadFirstPage = async () => {
+  const load = async (path) => {
     const token = kept("account")?.token;
-    const query = token ? `?token=${encodeURIComponent(token)}` : "";
-    const response = await fetch(`douyin/feed/${query}`, { cache: "no-store" });
+    const headers = token ? { Authorization: `Bearer ${token}` } : {};
+    const response = await fetch(`v1/${path}`, { cache: "no-store", headers });
+    if (!response.ok) throw new Error(`status ${response.status}`);
     return response.json();
   };
   const play = ({ play_url }) => {
@@ -42,10 +44,19 @@
 
   const theme = kept("theme");
   if (theme) document.documentElement.dataset.theme = theme;
-  const isFeed = /^(#\/?)?$/.test(location.hash);
+
+  // The share pages /v/ID and /@NAME become routes of the app.
+  const [, sharedVideo, sharedName] = location.pathname.match(/\/(?:v\/([^/]+)|@([^/]+))$/) ?? [];
+  if (sharedVideo) history.replaceState(null, "", `./#/video/${sharedVideo}`);
+  if (sharedName) history.replaceState(null, "", `./#/name/${sharedName}`);
+
+  const video = location.hash.match(/^#\/video\/(\d+)$/)?.[1];
+  const isFeed = video || /^(#\/?)?$/.test(location.hash);
   const isPlaying = kept("autoplay") ?? !matchMedia("(prefers-reduced-motion: reduce)").matches;
-  if (isFeed) globalThis.firstPage = loadFirstPage();
+  const path = video ? `videos/${video}` : "feeds/latest";
+  // After a failure, the app repeats the request with failover.
+  if (isFeed) globalThis.firstRequest = { path, body: load(path).catch(() => null) };
   setTimeout(startApp, SILENCE_MS);
-  if (isFeed && isPlaying) firstPage.then((page) => play(page.video_list[0])).catch(startApp);
+  if (isFeed && isPlaying) firstRequest.body.then((body) => play(video ? body : body.items[0])).catch(startApp);
   else startApp();
 }

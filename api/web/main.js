@@ -3,10 +3,10 @@ import { render } from "preact";
 import { useEffect } from "preact/hooks";
 
 import { Feed } from "./feed/feed.js";
-import { newest } from "./feed/videos.js";
-import { account, loginRequest } from "./lib/account.js";
-import { knownUser, useRecords } from "./lib/records.js";
-import { route } from "./lib/route.js";
+import { newest, startingWith } from "./feed/videos.js";
+import { loginRequest } from "./lib/account.js";
+import { knownUser, nameOf, useRecords } from "./lib/records.js";
+import { query, route } from "./lib/route.js";
 import { useStore } from "./lib/store.js";
 import { chosenLanguage, language, t } from "./lib/texts.js";
 import { html } from "./ui/html.js";
@@ -18,7 +18,17 @@ import "./ui/theme.js";
 /** At the latest then, the other pages load, even if no video plays. */
 const PAGES_AFTER_MS = 4_000;
 
-const PAGES = { upload: "Upload", messages: "Messages", settings: "Settings", me: "Me", user: "Profile" };
+/** The component and the title of each page, by the first part of its route. */
+const PAGES = new Map([
+  ["upload", ["Upload", "upload"]],
+  ["messages", ["Messages", "messages"]],
+  ["settings", ["Settings", "settings"]],
+  ["me", ["Me", "me"]],
+  ["user", ["Profile"]],
+  ["name", ["NamedProfile"]],
+  ["reset-password", ["ResetPassword", "resetPassword"]],
+  ["verify-email", ["VerifyEmail", "verifyEmail"]],
+]);
 
 function App() {
   const parts = useStore(route);
@@ -38,19 +48,22 @@ function App() {
 /** Names the page in the browser's tab. */
 function Title({ parts: [page, id] }) {
   useRecords();
-  const name = page === "user" ? knownUser(Number(id))?.name : Object.hasOwn(PAGES, page) && t(page);
+  const user = page === "user" && knownUser(id);
+  const text = PAGES.get(page)?.[1];
+  const name = user ? nameOf(user) : text && t(text);
   const title = name ? `${name} · ${t("appName")}` : t("appName");
   useEffect(() => { document.title = title; }, [title]);
   return null;
 }
 
 function Page({ parts: [page, id, kind, video] }) {
+  const parameters = useStore(query);
+  if (page === "video" && id) return html`<${Feed} list=${startingWith(id)} key=${id} />`;
   if (page === "user" && video) {
-    return html`<${Later} page="VideosOf" user=${Number(id)} kind=${kind} start=${Number(video)}
-      key=${`${id} ${kind}`} />`;
+    return html`<${Later} page="VideosOf" user=${id} kind=${kind} start=${video} key=${`${id} ${kind}`} />`;
   }
-  if (page in PAGES) return html`<${Later} page=${PAGES[page]} id=${Number(id)} tab=${kind} key=${`${page} ${id}`} />`;
-  return html`<${Feed} list=${newest} />`;
+  if (!PAGES.has(page)) return html`<${Feed} list=${newest} />`;
+  return html`<${Later} page=${PAGES.get(page)[0]} id=${id} tab=${kind} key=${`${page} ${id} ${parameters}`} />`;
 }
 
 function skipToMain(event) {
@@ -62,4 +75,3 @@ render(html`<${App} />`, document.getElementById("app"));
 
 document.addEventListener("playing", loadPages, { capture: true, once: true });
 setTimeout(loadPages, PAGES_AFTER_MS);
-account.follow(() => newest.renew());

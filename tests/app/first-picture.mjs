@@ -5,10 +5,9 @@
 // OUT gets the videos, which ffmpeg makes. `tests/tests/blackbox/app.rs` starts this in long runs.
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
-import { readFile } from "node:fs/promises";
 
 import { PHONE, openBrowser } from "./people.mjs";
-import { call } from "./sample.mjs";
+import { register } from "./sample.mjs";
 
 const LIMIT_MS = 2_000;
 const TRIES = 5;
@@ -34,7 +33,7 @@ assert.ok(median <= LIMIT_MS, `${LIMIT_MS} ms is the most`);
 
 /** Videos as phones send them to such a line, because those of the story are smaller. */
 async function publishVideos() {
-  const { token } = await call(url, "user/register/", { username: "zoe", password: "correct horse" });
+  const zoe = await register(url, "zoe");
   for (const title of CLIPS) {
     const clip = new URL(`clips/${title}.mp4`, import.meta.url).pathname;
     const video = `${out}/${title}.mp4`;
@@ -42,7 +41,7 @@ async function publishVideos() {
     const rate = ["-b:v", BITS_PER_S, "-maxrate", BITS_PER_S, "-bufsize", BITS_PER_S];
     const coding = ["-c:v", "libx264", "-preset", "veryfast", ...rate];
     execFileSync("ffmpeg", ["-v", "error", "-y", "-stream_loop", "1", "-i", clip, ...picture, ...coding, video]);
-    await call(url, "publish/action/", { token, title, data: new Blob([await readFile(video)]) });
+    await zoe.publish(title, video);
   }
 }
 

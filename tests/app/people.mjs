@@ -29,18 +29,23 @@ export function openBrowser(program) {
 }
 
 export class Person {
-  /** Faults of the page itself, such as errors and what its security policy refused. */
+  static all = [];
+  /** Faults of the page itself, such as errors, violations of its security policy, and requests to /douyin. */
   faults = [];
 
-  static async arrive(browser, url, options) {
+  /** `prepare(context)` runs before the page opens. */
+  static async arrive(browser, url, options, prepare) {
     const person = new Person();
     person.context = await browser.newContext({ locale: "en-US", ...options });
     person.page = await person.context.newPage();
+    Person.all.push(person);
     // Enough for a busy machine.
     person.page.setDefaultTimeout(90_000);
     const note = (fault) => { if (!HARMLESS.test(fault)) person.faults.push(fault); };
+    person.page.on("request", (request) => { if (request.url().includes("/douyin/")) note(request.url()); });
     person.page.on("pageerror", (error) => note(error.stack));
     person.page.on("console", (message) => { if (message.type() === "error") note(message.text()); });
+    await prepare?.(person.context);
     await person.page.goto(url);
     return person;
   }
@@ -61,14 +66,34 @@ export class Person {
     return this.page.locator("article[tabindex='0']");
   }
 
+  link(name) {
+    return this.page.getByRole("link", { name }).filter({ visible: true }).first();
+  }
+
+  field(label) {
+    return this.page.getByLabel(label, { exact: true });
+  }
+
+  /** Fills in fields by their labels, and submits the form of the last one. */
+  async submit(values) {
+    for (const [label, value] of Object.entries(values)) await this.field(label).fill(value);
+    await this.field(Object.keys(values).at(-1)).press("Enter");
+  }
+
+  open(route) {
+    return this.page.evaluate((route) => { location.hash = route; }, route);
+  }
+
   /** Signs up in the dialog that is open. */
   async signUp(name) {
-    const dialog = this.page.getByRole("dialog");
-    await dialog.getByRole("button", { name: "Sign up" }).click();
-    await dialog.getByLabel("User name").fill(name);
-    await dialog.getByLabel("Password").fill(PASSWORD);
-    await dialog.getByLabel("Password").press("Enter");
-    await dialog.waitFor({ state: "detached" });
+    await this.button("Sign up").click();
+    await this.submit({ "User name": name, Password: PASSWORD });
+    await this.button("I’ve saved them").click();
+  }
+
+  /** Returns the token that the app holds. */
+  token() {
+    return this.page.evaluate(() => JSON.parse(localStorage.getItem("yin.account")).token);
   }
 
   async write(label, text) {
@@ -79,6 +104,11 @@ export class Person {
 
   sees(text) {
     return this.page.getByText(text, { exact: true }).filter({ visible: true }).first().waitFor();
+  }
+
+  /** Waits for a text that contains `part`. */
+  reads(part) {
+    return this.page.getByText(part).filter({ visible: true }).first().waitFor();
   }
 
   /** Waits until a picture moves. No other video plays. */
@@ -97,11 +127,17 @@ export class Person {
   /** Shows the page in a light or dark system. Firefox can't be told that, so there the theme is a setting. */
   async inTheme(colorScheme) {
     await this.page.emulateMedia({ colorScheme });
-    if (this.context.browser().browserType() !== firefox) return;
+    if (!this.usesFirefox) return;
     await this.page.evaluate((theme) => { document.documentElement.dataset.theme = theme; }, colorScheme);
   }
 
-  hasNoFaults() {
-    assert.deepEqual(this.faults, []);
+  get usesFirefox() {
+    return this.context.browser().browserType() === firefox;
+  }
+
+  /** `statuses` are the HTTP errors that the story has provoked. Browsers log each as an error. */
+  hasNoFaults(...statuses) {
+    const isProvoked = (fault) => statuses.some((status) => fault.includes(`status of ${status}`));
+    assert.deepEqual(this.faults.filter((fault) => !isProvoked(fault)), []);
   }
 }

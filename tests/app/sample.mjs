@@ -1,6 +1,8 @@
 // People and videos that are there before the story begins. They come over the HTTP API.
 import { readFile } from "node:fs/promises";
 
+import { PASSWORD } from "./people.mjs";
+
 const VIDEOS = [
   ["lin", "dunes", "Four friends, no hurry"],
   ["lin", "city", "Rain at two in the morning. I opened the window and just listened."],
@@ -14,32 +16,54 @@ const COMMENTS = [
 ];
 
 export async function addSample(node) {
-  const tokens = {};
-  for (const name of ["emil", "maya", "noa", "lin"]) {
-    tokens[name] = await call(node, "user/register/", { username: name, password: "correct horse" });
-  }
+  const people = {};
+  for (const name of ["emil", "maya", "noa", "lin"]) people[name] = await register(node, name);
+  const { lin } = people;
+  await lin.call("PATCH", "me", { display_name: "Lin Xiaoyu", bio: "Night walks and slow boats.\nOne clip a week." });
+  const videos = [];
   for (const [name, clip, title] of VIDEOS) {
-    const data = new Blob([await readFile(new URL(`clips/${clip}.mp4`, import.meta.url))]);
-    await call(node, "publish/action/", { token: tokens[name].token, title, data });
+    videos.push(await people[name].publish(title, new URL(`clips/${clip}.mp4`, import.meta.url)));
   }
-  for (const name of ["emil", "maya", "noa"]) {
-    const { token } = tokens[name];
-    await call(node, "relation/action/", { token, to_user_id: tokens.lin.user_id, action_type: 1 });
+  for (const person of Object.values(people)) {
+    if (person !== lin) await person.call("PUT", `users/${lin.id}/follow`);
+    await Promise.all(videos.map((video) => person.call("PUT", `videos/${video.id}/like`)));
   }
-  const { video_list: videos } = await fetch(`${node}/douyin/feed/`).then((answer) => answer.json());
-  for (const { token } of Object.values(tokens)) {
-    for (const video of videos) await call(node, "favorite/action/", { token, video_id: video.id, action_type: 1 });
-  }
-  for (const [name, comment_text] of COMMENTS) {
-    const { token } = tokens[name];
-    await call(node, "comment/action/", { token, video_id: videos[0].id, action_type: 1, comment_text });
-  }
+  const path = `videos/${videos.at(-1).id}/comments`;
+  let comment;
+  for (const [name, text] of COMMENTS) comment = await people[name].call("POST", path, { text });
+  await lin.call("POST", path, { text: "That stays a secret.", reply_to: comment.id });
+  return people;
 }
 
-export async function call(node, path, fields) {
-  const form = new FormData();
-  for (const [name, value] of Object.entries(fields)) form.append(name, value);
-  const answer = await fetch(`${node}/douyin/${path}`, { method: "POST", body: form }).then((answer) => answer.json());
-  if (answer.status_code !== 0) throw new Error(`${path}: ${answer.status_msg}`);
-  return answer;
+/** Returns a client of the API for a new user. */
+export async function register(node, name) {
+  return clientOf(node, await call(node, undefined, "POST", "users", { name, password: PASSWORD }));
+}
+
+/** Returns a client of the API with a new session. */
+export async function logIn(node, name, password = PASSWORD) {
+  return clientOf(node, await call(node, undefined, "POST", "sessions", { name, password }));
+}
+
+/** Sends `body` as JSON, unless it is a form. A failure throws an error that has the response's `status`. */
+export async function call(node, token, method, path, body) {
+  const isJson = body && !(body instanceof FormData);
+  const headers = {
+    ...(token && { Authorization: `Bearer ${token}` }),
+    ...(isJson && { "Content-Type": "application/json" }),
+  };
+  const response = await fetch(`${node}/v1/${path}`, { method, headers, body: isJson ? JSON.stringify(body) : body });
+  const text = await response.text();
+  if (!response.ok) throw Object.assign(new Error(`${method} ${path}: ${text}`), { status: response.status });
+  return text && JSON.parse(text);
+}
+
+function clientOf(node, { user, token }) {
+  const publish = async (title, file) => {
+    const form = new FormData();
+    form.append("title", title);
+    form.append("file", new Blob([await readFile(file)]));
+    return call(node, token, "POST", "videos", form);
+  };
+  return { id: user.id, call: (...request) => call(node, token, ...request), publish };
 }

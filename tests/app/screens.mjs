@@ -19,7 +19,8 @@ const SCREENS = {
   },
   comments: async (person) => {
     await person.button("Comments").click();
-    await person.page.locator(".comments li").first().waitFor();
+    await person.button("View 1 reply").click();
+    await person.sees("That stays a secret.");
   },
   profile: async (person) => {
     await person.button("Close").click();
@@ -32,10 +33,10 @@ const SCREENS = {
   },
   messages: async (person) => {
     await person.menu("Messages").click();
-    await person.page.locator(".friends .rows a").first().waitFor();
+    await person.page.locator(".inbox .rows a").first().waitFor();
   },
   conversation: async (person) => {
-    await person.page.locator(".friends .rows a").first().click();
+    await person.page.locator(".inbox .rows a").first().click();
     await person.page.locator(".bubble").first().waitFor();
   },
   upload: async (person) => {
@@ -44,12 +45,9 @@ const SCREENS = {
     await person.page.locator("input[type=file]").setInputFiles(clip);
     await person.page.getByLabel("Title").fill("Another wish");
   },
-  settings: (person) => person.page.evaluate(() => { location.hash = "#/settings"; }),
-  login: async (person) => {
-    await person.button("Log out").click();
-    await person.page.evaluate(() => { location.hash = "#/"; });
-    await person.button("Like").click();
-    await person.page.getByRole("dialog").waitFor();
+  settings: async (person) => {
+    await person.open("#/settings");
+    await person.reads(/\d+ left/);
   },
 };
 
@@ -75,6 +73,20 @@ export async function lookAtScreens(browser, url, storageState, out) {
   }
   await putTogether(browser, out);
   assert.deepEqual(faults, []);
+}
+
+/** Takes a picture of the current screen in both sizes, and audits it. For screens that only the story reaches. */
+export async function lookAt(person, name, out) {
+  const before = person.page.viewportSize();
+  for (const variant of AUDITED) {
+    const [size, colorScheme] = variant.split("-");
+    await person.page.setViewportSize(SIZES[size].viewport);
+    await person.inTheme(colorScheme);
+    await settled(person.page);
+    await person.page.screenshot({ path: `${out}/${name}-${variant}.jpg`, quality: 85 });
+    for (const fault of await audit(person.page)) person.faults.push(`${name}-${variant}: ${fault}`);
+  }
+  await person.page.setViewportSize(before);
 }
 
 /** Waits until all pictures are there and nothing moves but the video and its line. */

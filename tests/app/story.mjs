@@ -1,16 +1,18 @@
 // Plays the app's story in Chromium or Firefox against three nodes, as people would, and kills one node on the way.
 // Then it looks at every screen. Exits with 1 at the first fault.
 //
-//   node story.mjs BROWSER OUT URL=PID URL=PID URL=PID
+//   YIN_APP_SMTP_PORT=PORT node story.mjs BROWSER OUT URL=PID URL=PID URL=PID
 //
-// BROWSER is the path of the program. OUT gets the pictures. `tests/tests/blackbox/app.rs` starts this.
+// BROWSER is the path of the program. OUT gets the pictures. The nodes send mail to PORT.
+// `tests/tests/blackbox/app.rs` starts this.
 import { strict as assert } from "node:assert";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { accountStory, upgradeStory } from "./accounts.mjs";
 import { checkModules } from "./modules.mjs";
-import { DESKTOP, PASSWORD, PHONE, Person, openBrowser } from "./people.mjs";
-import { addSample, call } from "./sample.mjs";
-import { lookAtScreens } from "./screens.mjs";
+import { DESKTOP, PHONE, Person, openBrowser } from "./people.mjs";
+import { addSample, logIn, register } from "./sample.mjs";
+import { lookAt, lookAtScreens } from "./screens.mjs";
 
 /**
  * The app goes on at another node within this time, besides what a message takes on this machine. It takes 2 s with
@@ -21,6 +23,8 @@ const GOES_ON_MS = 6_000;
 const LATE_MS = 100;
 /** A node with such answers is far away. */
 const FAR_MS = 150;
+/** Its clocks differ from UTC even in their minutes. */
+const FAR_ZONE = "Asia/Kathmandu";
 
 const [program, out, ...given] = process.argv.slice(2);
 const nodes = given.map((text) => {
@@ -32,10 +36,11 @@ const clip = new URL("clips/sea.mp4", import.meta.url).pathname;
 const title = "My first evening here";
 
 await checkModules();
-await addSample(third.url);
+const sample = await addSample(third.url);
 const browser = await openBrowser(program);
 const ada = await Person.arrive(browser, home.url, PHONE);
 const ben = await Person.arrive(browser, second.url, DESKTOP);
+const stage = { browser, home, third, out, sample, step };
 
 await step("ada likes a video and registers without leaving it", async () => {
   await ada.watches();
@@ -47,14 +52,19 @@ await step("ada likes a video and registers without leaving it", async () => {
   await ada.watches();
 });
 
-await step("ada uploads a clip", async () => {
+await step("ada uploads a clip, and corrects its title", async () => {
   await ada.menu("Upload").click();
   await ada.page.locator("input[type=file]").setInputFiles(clip);
-  await ada.page.getByLabel("Title").pressSequentially(title);
+  await ada.page.getByLabel("Title").pressSequentially("My frist evening");
   await ada.button("Post").click();
   await ada.sees("Your video is there for everyone.");
   await ada.page.getByRole("link", { name: "Watch it" }).click();
   await ada.watches();
+  await ada.button("Edit").click();
+  await ada.field("Title").fill(title);
+  await lookAt(ada, "edit-title", out);
+  await ada.button("Save").click();
+  await ada.video.getByText(title).waitFor();
 });
 
 await step("ben registers at another node and sees it in his feed", async () => {
@@ -76,9 +86,18 @@ await step("ben likes it with a double click, follows ada, and comments", async 
   await ben.sees("What a light!");
 });
 
-await step("ada reads that, and follows him back", async () => {
+await step("ada replies, and follows him back", async () => {
   await ada.button("Comments").click();
   await ada.sees("What a light!");
+  await ada.button("Reply").click();
+  await ada.page.getByRole("textbox", { name: "Add a reply…" }).fill("It only lasted a minute.");
+  await lookAt(ada, "reply", out);
+  await ada.button("Send").click();
+  await ada.page.locator(".replies").getByText("It only lasted a minute.").waitFor();
+  await ben.button("Close").click();
+  await ben.button("Comments").click();
+  await ben.button("View 1 reply").click();
+  await ben.sees("It only lasted a minute.");
   await ada.button("Close").click();
   await ada.menu("Profile").click();
   await ada.page.getByRole("link", { name: "1 follower" }).click();
@@ -87,8 +106,9 @@ await step("ada reads that, and follows him back", async () => {
 });
 
 await step("they talk", async () => {
-  await ben.menu("Messages").click();
-  await ben.page.getByRole("link", { name: "ada" }).click();
+  await ben.video.locator(".author").click();
+  await ben.sees("Follows you");
+  await ben.page.getByRole("link", { name: "Message", exact: true }).click();
   await ben.write("Message…", "Hi Ada! Where was that?");
   await ada.page.getByRole("navigation").getByLabel("1 unread").waitFor();
   await ada.menu("Messages").click();
@@ -98,23 +118,20 @@ await step("they talk", async () => {
   await ben.sees("Just behind my house.");
 });
 
-await step("dora scrolls back to the start of a long conversation", async () => {
-  const dora = await Person.arrive(browser, home.url, PHONE);
+await step("dora gets many messages from a stranger, and scrolls back to the first", async () => {
+  const dora = await Person.arrive(browser, home.url, { ...PHONE, timezoneId: FAR_ZONE });
   await dora.menu("Profile").click();
   await dora.button("Log in").click();
   await dora.signUp("dora");
-  const { token } = await call(third.url, "user/login/", { username: "dora", password: PASSWORD });
-  const { user_id: peer } = await call(third.url, "user/register/", { username: "eric", password: PASSWORD });
-  for (let number = 1; number <= 70; number++) {
-    await call(third.url, "message/action/", { token, to_user_id: peer, action_type: 1, content: `Note ${number}` });
-  }
-  // As with `api.chat_messages_max = 30`.
-  await dora.context.route("**/message/chat/**", (route) => {
-    const url = new URL(route.request().url());
-    url.searchParams.set("limit", 30);
-    return route.continue({ url: url.href });
-  });
-  await dora.page.evaluate((peer) => { location.hash = `#/messages/${peer}`; }, peer);
+  const [eric, elsewhere] = await Promise.all([register(third.url, "eric"), logIn(third.url, "dora")]);
+  const write = (person, text) => person.call("POST", `conversations/${elsewhere.id}/messages`, { text });
+  await write(sample.lin, "Welcome, Dora!");
+  const first = await write(eric, "Note 1");
+  for (let number = 2; number <= 70; number++) await write(eric, `Note ${number}`);
+  await dora.menu("Messages").click();
+  await dora.page.getByRole("navigation").getByLabel("71 unread").waitFor();
+  await lookAt(dora, "inbox", out);
+  await dora.link("eric").click();
   await dora.sees("Note 70");
   const log = dora.page.getByRole("log");
   for (const [shown, older] of [[41, 11], [11, 1]]) {
@@ -127,6 +144,11 @@ await step("dora scrolls back to the start of a long conversation", async () => 
   await log.evaluate((log) => { log.scrollTop = 0; });
   await log.locator(".list-end").waitFor({ state: "detached" });
   assert.equal(await log.locator(".bubble").count(), 70);
+  const local = new Date(first.created_at).toLocaleTimeString("en-US", { timeZone: FAR_ZONE, timeStyle: "short" });
+  assert.ok((await log.locator("time").first().textContent()).includes(local.split(/\s/)[0]), `it was ${local}`);
+  await dora.page.getByRole("navigation").getByLabel("1 unread", { exact: true }).waitFor();
+  const { items } = await elsewhere.call("GET", "conversations");
+  assert.deepEqual(items.map((item) => item.unread_count), [0, 1], "her other devices know what she has read");
   dora.hasNoFaults();
   await dora.context.close();
 });
@@ -146,6 +168,8 @@ await step("cleo's node is far away, so a nearer one serves her", async () => {
   await cleo.page.locator(".setting code", { hasNotText: new URL(home.url).host }).waitFor();
   await cleo.context.close();
 });
+
+await upgradeStory(stage);
 
 await step("ben's node dies while he types: nothing is lost, nothing is sent twice", async () => {
   const text = "Then I know where I’m going tomorrow.";
@@ -195,6 +219,7 @@ ben.hasNoFaults();
 const account = await ada.context.storageState();
 // Videos that play would slow down the rest.
 for (const { context } of [ada, ben]) await context.close();
+await accountStory(stage);
 await step("every screen looks well, in both themes and sizes", () => lookAtScreens(browser, home.url, account, out));
 await browser.close();
 
@@ -220,9 +245,9 @@ async function step(name, play) {
     await play();
   } catch (error) {
     console.error(`FAULT ${name}\n${error.stack}`);
-    for (const [who, person] of Object.entries({ ada, ben })) {
-      await person.page.screenshot({ path: `${out}/fault-${who}.png` }).catch(() => {});
-      console.error(`${who}: ${person.page.url()}\n${person.faults.join("\n")}`);
+    for (const [number, person] of Person.all.filter(({ page }) => !page.isClosed()).entries()) {
+      await person.page.screenshot({ path: `${out}/fault-${number}.png` }).catch(() => {});
+      console.error(`fault-${number}.png: ${person.page.url()}\n${person.faults.join("\n")}`);
     }
     process.exit(1);
   }

@@ -25,7 +25,8 @@ export function Feed({ list, onWatch }) {
   useRecords();
   const [place, setPlace] = useState(list.place);
   const [size, box] = useSize();
-  const isTalking = useStore(panel) === "comments";
+  const opened = useStore(panel);
+  const isTalking = opened === "comments";
   const { videos } = list;
   const video = videos[place];
 
@@ -57,7 +58,7 @@ export function Feed({ list, onWatch }) {
 
   useFeedKeys({
     move: (step) => scrollTo(Math.max(0, Math.min(videos.length, place + step))),
-    like: () => video && like(video, !video.is_favorite),
+    like: () => video && like(video, !video.liked),
     comments: () => (isTalking ? closePanel() : video && openPanel("comments")),
     pause: () => togglePlayer(place),
     sound: () => setSound(!isLoud.value),
@@ -72,8 +73,7 @@ export function Feed({ list, onWatch }) {
             <article key=${video.id} tabindex=${at === place ? 0 : -1} aria-posinset=${at + 1} aria-setsize="-1"
               aria-label=${t("videoBy", { name: video.author.name, title: video.title })}>
               ${Math.abs(at - place) <= DRAWN && html`
-                <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place}
-                  onComments=${() => openPanel("comments")} />
+                <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place} />
               `}
             </article>
           `)}
@@ -83,6 +83,7 @@ export function Feed({ list, onWatch }) {
         <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
       </div>
       ${isTalking && video && html`<${Later} page="Comments" video=${video} key=${video.id} />`}
+      ${opened === "title" && video && html`<${Later} page="EditTitle" video=${video} key=${video.id} />`}
     </div>
   `;
 }
@@ -91,6 +92,15 @@ export function Feed({ list, onWatch }) {
 function End({ list }) {
   if (!list.isComplete && !list.failure) {
     return html`<article class="end" aria-label=${t("loading")}><div class="spinner"></div></article>`;
+  }
+  if (list.failure?.status === 404) {
+    return html`
+      <article class="end" aria-label=${t("videoGone")}>
+        <h2>${t("videoGone")}</h2>
+        <p>${t("goneHint")}</p>
+        <a class="button" href="#/">${t("watchOthers")}</a>
+      </article>
+    `;
   }
   const [title, hint] = list.failure
     ? [t("noConnection"), explain(list.failure)]

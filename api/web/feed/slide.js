@@ -6,12 +6,14 @@ import { Timeline } from "./timeline.js";
 import { account } from "../lib/account.js";
 import { follow, like } from "../lib/reactions.js";
 import { change } from "../lib/records.js";
+import { openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
+import { ago } from "../lib/times.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { shareVideo } from "../ui/share.js";
+import { share } from "../ui/share.js";
 
 /** Two taps within this time like the video; a single one pauses it. */
 const DOUBLE_TAP_MS = 260;
@@ -19,16 +21,16 @@ const UPRIGHT = 9 / 16;
 /** A video that nearly has the shape of a phone's screen fills it, and loses at most this part. */
 const CUT_MAX = 0.16;
 
-export function Slide({ video, player, screen, isCurrent, onComments }) {
+export function Slide({ video, player, screen, isCurrent }) {
   const state = useStore(player.state);
   const [hearts, burst] = useHearts();
-  const ratio = video.ratio ?? UPRIGHT;
+  const ratio = video.ratio ?? (video.height ? video.width / video.height : UPRIGHT);
   const cut = 1 - Math.min(ratio / screen, screen / ratio);
   const onTap = useTaps({
     onSingle: () => toggle(player),
     onDouble: (event) => {
       burst(event);
-      if (!video.is_favorite) like(video, true);
+      if (!video.liked) like(video, true);
     },
   });
   return html`
@@ -42,7 +44,7 @@ export function Slide({ video, player, screen, isCurrent, onComments }) {
       <div class="overlay">
         <${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />
         <${Caption} video=${video} />
-        <${Actions} video=${video} onComments=${onComments} />
+        <${Actions} video=${video} />
         ${isCurrent && html`<${Timeline} media=${player.element} />`}
       </div>
       ${hearts}
@@ -63,9 +65,9 @@ function Picture({ player, video }) {
   return html`<div class="picture" ref=${place}></div>`;
 }
 
-/** The cover is there before the video, and has its shape. */
-function measure(video, cover) {
-  if (!video.ratio && cover.naturalHeight) change(video, { ratio: cover.naturalWidth / cover.naturalHeight });
+/** Videos from earlier releases have no stored size. The cover loads before the video, and has its shape. */
+function measure(video, { naturalWidth, naturalHeight }) {
+  if (!video.ratio && !video.height && naturalHeight) change(video, { ratio: naturalWidth / naturalHeight });
 }
 
 function toggle(player) {
@@ -98,10 +100,11 @@ function Caption({ video }) {
   const [isLong, setLong] = useState(false);
   const [isOpen, setOpen] = useState(false);
   const text = useRef();
-  useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title, video.ratio]);
+  useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title]);
   return html`
     <div class="caption">
-      <a class="author" href="#/user/${video.author.id}">@${video.author.name}</a>
+      <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
+      <time datetime=${video.created_at}>${ago(video.created_at)}</time>
       <p ref=${text} class=${isOpen ? "" : "is-short"}>${video.title}</p>
       ${isLong && html`
         <button class="more" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
@@ -112,28 +115,33 @@ function Caption({ video }) {
   `;
 }
 
-function Actions({ video, onComments }) {
+function Actions({ video }) {
   const { author } = video;
-  const isOwn = account.value?.id === author.id;
+  const isOwn = useStore(account)?.id === author.id;
   return html`
     <div class="actions">
       <div class="portrait">
         <a href="#/user/${author.id}" aria-label=${`@${author.name}`}>
-          <img class="avatar" src=${reachable(author.avatar)} alt="" />
+          <img class="avatar" src=${reachable(author.avatar_url)} alt="" />
         </a>
-        ${!isOwn && !author.is_follow && html`
+        ${!isOwn && !author.followed && html`
           <button aria-label="${t("follow")} @${author.name}" onClick=${() => follow(author, true)}>
             <${Icon} name="plus" />
           </button>
         `}
       </div>
-      <button class="action like" aria-pressed=${video.is_favorite} onClick=${() => like(video, !video.is_favorite)}>
-        <${Icon} name="heart" /><span class="off-screen">${t("like")}</span> ${short(video.favorite_count)}
+      <button class="action like" aria-pressed=${video.liked} onClick=${() => like(video, !video.liked)}>
+        <${Icon} name="heart" /><span class="off-screen">${t("like")}</span> ${short(video.like_count)}
       </button>
-      <button class="action" onClick=${onComments}>
+      <button class="action" onClick=${() => openPanel("comments")}>
         <${Icon} name="comment" /><span class="off-screen">${t("comments")}</span> ${short(video.comment_count)}
       </button>
-      <button class="action" onClick=${() => shareVideo(video)}><${Icon} name="share" />${t("share")}</button>
+      <button class="action" onClick=${() => share(video.title, video.share_url)}>
+        <${Icon} name="share" />${t("share")}
+      </button>
+      ${isOwn && html`
+        <button class="action" onClick=${() => openPanel("title")}><${Icon} name="pencil" />${t("edit")}</button>
+      `}
     </div>
   `;
 }

@@ -1,10 +1,11 @@
 // Lists of videos that load page by page. A list stays when its page is left, so Back leads to the same place.
-import { token } from "../lib/account.js";
+import { account, read, readPage } from "../lib/account.js";
 import { keepVideo } from "../lib/records.js";
-import { SILENCE_MS, get } from "../lib/server.js";
+import { SILENCE_MS } from "../lib/server.js";
 import { Store } from "../lib/store.js";
 
-const PAGE = 30;
+/** In a list that begins with a shared video, the cursor for the first page of the newest videos. */
+const NEWEST = Symbol("newest");
 
 class VideoList {
   videos = [];
@@ -87,36 +88,44 @@ class VideoList {
 }
 
 /** The videos of all users, newest first. */
-export const newest = new VideoList(async (cursor) => {
-  const body = (await takeFirstPage(cursor)) ?? (await get("douyin/feed/", { latest_time: cursor, token: token() }));
-  return {
-    videos: body.video_list.map(keepVideo),
-    cursor: body.video_list.length ? body.next_time : null,
-  };
-});
+export const newest = new VideoList((cursor) => pageOf("feeds/latest", cursor));
 
 const lists = new Map();
+let shared = null;
 
 /** The videos that a user published (`"video"`) or likes (`"liked"`). */
 export function videosOf(user, kind) {
-  const name = `${kind}/${user}`;
-  if (!lists.has(name)) lists.set(name, new VideoList((cursor) => pageOf(user, kind, cursor)));
-  return lists.get(name);
+  const path = `users/${user}/${kind === "liked" ? "likes" : "videos"}`;
+  if (!lists.has(path)) lists.set(path, new VideoList((cursor) => pageOf(path, cursor)));
+  return lists.get(path);
 }
 
-async function pageOf(user_id, kind, cursor) {
-  const path = kind === "liked" ? "douyin/favorite/list/" : "douyin/publish/list/";
-  const body = await get(path, { user_id, token: token(), limit: PAGE, cursor });
-  const videos = body.video_list.map(keepVideo);
-  return { videos, cursor: videos.length === PAGE ? videos.at(-1).id : null };
+/** The video with this id, followed by the newest videos. */
+export function startingWith(id) {
+  const fetchPage = async (cursor) => {
+    if (cursor) return pageOf("feeds/latest", cursor === NEWEST ? undefined : cursor);
+    const video = (await takeFirst(`videos/${id}`)) ?? (await read(`videos/${id}`));
+    return { videos: [keepVideo(video)], cursor: NEWEST };
+  };
+  if (shared?.id !== id) shared = { id, list: new VideoList(fetchPage) };
+  return shared.list;
 }
 
-/** index.html asks for the first page while the modules load. Returns it once, if that goes well soon. */
-async function takeFirstPage(cursor) {
-  const page = cursor ? null : globalThis.firstPage;
-  globalThis.firstPage = null;
-  if (!page) return null;
-  const silence = new Promise((resolve) => setTimeout(resolve, SILENCE_MS));
-  const body = await Promise.race([page.catch(() => null), silence]);
-  return body?.status_code === 0 ? body : null;
+async function pageOf(path, cursor) {
+  const first = cursor ? null : await takeFirst(path);
+  const page = first?.items.length ? first : await readPage(path, cursor);
+  return { videos: page.items.map(keepVideo), cursor: page.next_cursor };
 }
+
+/** boot.js sends the first request while the modules load. Returns its body once, if it succeeds in time. */
+function takeFirst(path) {
+  const first = globalThis.firstRequest;
+  globalThis.firstRequest = null;
+  if (first?.path !== path) return null;
+  return Promise.race([first.body, new Promise((resolve) => setTimeout(resolve, SILENCE_MS))]);
+}
+
+account.follow(() => {
+  newest.renew();
+  shared?.list.renew();
+});

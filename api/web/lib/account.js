@@ -1,69 +1,139 @@
-// The account of the person at this browser, and the wish to log in before something is done.
-import { post } from "./server.js";
+// The account that is logged in at this browser, and requests to /v1 in its name.
+import { request } from "./server.js";
 import { Store, keptStore } from "./store.js";
+import { t } from "./texts.js";
+import { say } from "../ui/notice.js";
 
-const TOKEN_MISSING = 2001;
-const TOKEN_INVALID = 2002;
-const PASSWORD_CHANGED = 2005;
 const NAME_TAKEN = 2004;
+/** The options of requests that hash a password, which may take long. */
+export const PATIENT = { isPatient: true };
 
 /** `{ id, name, token }`, or `null`. */
 export const account = keptStore("account", null);
-/** While the login dialog is open: a function that gets `true` after a login, else `false`. */
+// Earlier releases stored the id as a number.
+if (typeof account.value?.id === "number") account.value = { ...account.value, id: String(account.value.id) };
+
+/** While the login dialog is open: the function that closes it. */
 export const loginRequest = new Store(null);
 
-/** Returns the token for requests that also work without one. */
-export function token() {
-  return account.value?.token;
+/** Returns `send(token)`; without a login, the token is undefined. If the session has ended, forgets it and throws. */
+export async function withToken(send) {
+  const token = account.value?.token;
+  try {
+    return await send(token);
+  } catch (failure) {
+    if (failure.status === 401 && token && account.value?.token === token) {
+      account.value = null;
+      say(t("sessionEnded"));
+    }
+    throw failure;
+  }
 }
 
-/** Returns whether there is an account, after the login dialog if necessary. */
+/** Sends a request to `/v1/{path}`, with the token if there is one. The options are those of `request`. */
+export function call(method, path, options) {
+  return withToken((token) => request(method, `v1/${path}`, { ...options, token }));
+}
+
+/** Reads a resource. If the session has ended, reads it again without a login. */
+export function read(path, query) {
+  const send = () => call("GET", path, { query });
+  return send().catch((failure) => (failure.status === 401 ? send() : Promise.reject(failure)));
+}
+
+/** Reads the next page of a list. Skips empty pages, which the API may return before the end. */
+export async function readPage(path, cursor, query) {
+  let page = { next_cursor: cursor };
+  do page = await read(path, { ...query, cursor: page.next_cursor });
+  while (page.items.length === 0 && page.next_cursor);
+  return page;
+}
+
+/** Returns whether there is an account, after showing the login dialog if necessary. */
 export async function isLoggedIn() {
   if (account.value) return true;
-  loginRequest.value?.(false);
+  loginRequest.value?.();
   return new Promise((resolve) => {
-    loginRequest.value = (isDone) => {
+    loginRequest.value = () => {
       loginRequest.value = null;
-      resolve(isDone);
+      resolve(account.value !== null);
     };
   });
 }
 
-/**
- * Returns what `request(token)` returns. Without a login, or when it has ended, the person logs in first.
- * Returns `undefined` if they don't.
- */
-export async function asUser(request) {
+/** Returns `send()`. If there is no valid session, asks the user to log in first; returns `undefined` if they don't. */
+export async function asUser(send) {
   while (await isLoggedIn()) {
-    const { token } = account.value;
     try {
-      return await request(token);
-    } catch (error) {
-      if (!hasEnded(error)) throw error;
-      if (account.value?.token === token) account.value = null;
+      return await send();
+    } catch (failure) {
+      if (failure.status !== 401) throw failure;
     }
   }
 }
 
-/** Returns whether a request failed because the login has ended. */
-export function hasEnded(error) {
-  return [TOKEN_MISSING, TOKEN_INVALID, PASSWORD_CHANGED].includes(error.code);
-}
-
 export async function logIn(name, password) {
-  const body = await post("douyin/user/login/", { username: name, password }, { isPatient: true });
-  account.value = { id: body.user_id, name, token: body.token };
+  begin(await request("POST", "v1/sessions", { body: { name, password }, ...PATIENT }));
 }
 
+/** Creates an account and logs in. Returns its recovery codes; there are none during an upgrade. */
 export async function register(name, password) {
-  const path = "douyin/user/register/";
   try {
-    const body = await post(path, { username: name, password }, { isPatient: true });
-    account.value = { id: body.user_id, name, token: body.token };
-  } catch (error) {
-    // The first node may have died after it registered the name.
-    if (error.code !== NAME_TAKEN || !error.isRepeated) throw error;
-    // If it was another person's name, the password is wrong.
-    await logIn(name, password).catch((refusal) => { throw refusal.isRefusal ? error : refusal; });
+    const body = await request("POST", "v1/users", { body: { name, password }, ...PATIENT });
+    begin(body);
+    return body.recovery_codes;
+  } catch (failure) {
+    if (failure.code !== NAME_TAKEN || !failure.isRepeated) throw failure;
+    await logInAfterLostResponse(name, password, failure);
+    // The codes were in the lost response. If this fails too, the settings show that the user can create some.
+    return newRecoveryCodes(password).catch(() => []);
   }
+}
+
+/** Replaces the recovery codes. It has no idempotency key, because each attempt generates different codes. */
+export async function newRecoveryCodes(password) {
+  return (await call("POST", "me/recovery-codes", { body: { password }, ...PATIENT })).recovery_codes;
+}
+
+export async function changePassword(old_password, new_password) {
+  const send = (old_password) => call("PUT", "me/password", { body: { old_password, new_password }, ...PATIENT });
+  try {
+    await send(old_password);
+  } catch (failure) {
+    if (failure.status !== 403 || !failure.isRepeated) throw failure;
+    // An attempt whose response was lost may have changed it.
+    await send(new_password);
+  }
+}
+
+/** Sets a new password with a one-time code, and logs in. */
+export async function resetPassword(name, code, new_password) {
+  try {
+    await request("POST", "v1/password-resets", { body: { name, code, new_password }, ...PATIENT });
+  } catch (failure) {
+    if (!failure.isRefusal || !failure.isRepeated) throw failure;
+    return logInAfterLostResponse(name, new_password, failure);
+  }
+  await logIn(name, new_password);
+}
+
+/** Ends the session. This browser forgets it even if the cluster is unreachable, and then says so. */
+export async function logOut() {
+  const { token } = account.value;
+  account.value = null;
+  try {
+    await request("DELETE", "v1/me/sessions/current", { token });
+  } catch (failure) {
+    if (failure.status !== 401) return say(t("loggedOutHere"));
+  }
+  say(t("loggedOut"));
+}
+
+/** A retry was rejected with `failure`, perhaps because the first attempt succeeded. Then the password works. */
+function logInAfterLostResponse(name, password, failure) {
+  return logIn(name, password).catch((rejection) => { throw rejection.isRefusal ? failure : rejection; });
+}
+
+function begin({ user, token }) {
+  account.value = { id: user.id, name: user.name, token };
 }

@@ -1,96 +1,80 @@
-// The friends of the person, each with the latest message, and how many messages are unread.
-//
-// The cluster does not know what was read, so this browser remembers it. Friends are asked for while the page
-// is visible; a conversation that is open has its own long poll.
-import { account, hasEnded } from "./account.js";
+// The conversations of the account, and the number of unread messages. They are polled while the page is visible,
+// which also detects a session that was ended elsewhere.
+import { account, call, readPage } from "./account.js";
 import { keepUser } from "./records.js";
-import { get } from "./server.js";
-import { Store, keptStore } from "./store.js";
+import { Store } from "./store.js";
 import { unread } from "../ui/navigation.js";
 
-const PAUSE_MS = 5_000;
-const FRIENDS_PAGE = 100;
-const MESSAGES_MAX = 100;
-const RECEIVED = 0;
+const POLL_MS = 5_000;
+const PAGE = { limit: 50 };
+const EMPTY = { items: null, cursor: undefined, failure: null };
 
-/** `null` until loaded, then `{ user, text, isOwn, unread, since }`, latest message first. `since`: see `readTimes`. */
-export const friends = new Store(null);
-/** Whether the person may have friends beyond those in `friends`. */
-export const hasMoreFriends = new Store(false);
-/** How many pages of friends are kept current. */
-let pages = 1;
-/** Times of the last message that was read, by `reader/writer`. */
-const readTimes = keptStore("read", {});
+/** `items` (most recent first; `null` until loaded), the `cursor` of the next page, and the last `failure`. */
+export const inbox = new Store(EMPTY);
+/** Counts the requests for the first page, so that a late response does not replace a newer one. */
+let requested = 0;
+let shown = 0;
 
-export function markRead(peer, time) {
-  const name = `${account.value.id}/${peer}`;
-  if ((readTimes.value[name] ?? 0) >= time) return;
-  readTimes.value = { ...readTimes.value, [name]: time };
-  if (friends.value) show(friends.value.map((friend) => (friend.user.id === peer ? { ...friend, unread: 0 } : friend)));
+/** Reloads the first page. */
+export async function refreshInbox() {
+  if (!account.value) return;
+  const number = ++requested;
+  const changes = await readPage("conversations", undefined, PAGE).then(withFirstPage, (failure) => ({ failure }));
+  if (number <= shown) return;
+  shown = number;
+  show(changes);
 }
 
-export async function loadFriends() {
-  if (!account.value) return show(null);
-  const { id, token } = account.value;
-  const listed = await listFriends(id, token);
-  const known = new Map((friends.value ?? []).map((friend) => [friend.user.id, friend]));
-  const loaded = await Promise.all(listed.map(async ({ message, msgType, ...user }, at) => {
-    const friend = { user: keepUser(user), text: message, isOwn: msgType !== RECEIVED, unread: 0 };
-    if (!message || friend.isOwn) return friend;
-    const before = known.get(user.id);
-    const since = readTimes.value[`${id}/${user.id}`];
-    // A new message moves its writer to the top. So elsewhere, the same text is the same message.
-    const isSame = before?.text === message && before.since === since && at > 0;
-    return { ...friend, since, unread: isSame ? before.unread : await countUnread(id, token, user.id, since) };
-  }));
-  if (account.value?.id === id) show(loaded);
+export async function loadMoreConversations() {
+  const { cursor } = inbox.value;
+  const append = (page) => ({ items: merged(inbox.value.items ?? [], kept(page)), cursor: page.next_cursor });
+  const changes = await readPage("conversations", cursor, PAGE).then(append, (failure) => ({ failure }));
+  if (inbox.value.cursor === cursor) show(changes);
 }
 
-export function loadMoreFriends() {
-  pages = Math.ceil(friends.value.length / FRIENDS_PAGE) + 1;
-  return loadFriends();
+/** Marks the messages from `peer` as read, up to and including `message_id`. */
+export async function markRead(peer, message_id) {
+  await call("PUT", `conversations/${peer}/read`, { body: { message_id } });
+  // The conversation may be beyond the first page.
+  const isRead = (item) => item.user.id === peer && item.last_message.id === message_id;
+  show({ items: inbox.value.items?.map((item) => (isRead(item) ? { ...item, unread_count: 0 } : item)) ?? null });
+  await refreshInbox();
 }
 
-async function listFriends(id, token) {
-  // A message between two requests changes the order, so a friend may come twice.
-  const byId = new Map();
-  let [cursor, isFull] = [undefined, true];
-  for (let page = 0; page < pages && isFull; page++) {
-    const body = await get("douyin/relation/friend/list/", { user_id: id, token, limit: FRIENDS_PAGE, cursor });
-    const before = byId.size;
-    for (const friend of body.user_list) byId.set(friend.id, friend);
-    cursor = body.user_list.at(-1)?.id;
-    isFull = body.user_list.length === FRIENDS_PAGE && byId.size > before;
-  }
-  hasMoreFriends.value = isFull;
-  return [...byId.values()];
+/** Later pages stay if the new first page reaches them, that is, if its last conversation is unchanged. */
+function withFirstPage(page) {
+  const items = kept(page);
+  const known = inbox.value.items ?? [];
+  const last = items.at(-1);
+  const isSame = (item) => item.user === last.user && item.last_message.id === last.last_message.id;
+  const isJoined = page.next_cursor && known.some(isSame);
+  return isJoined ? { items: merged(items, known) } : { items, cursor: page.next_cursor };
 }
 
-async function countUnread(id, token, peer, since) {
-  const parameters = { token, to_user_id: peer, pre_msg_time: since, limit: MESSAGES_MAX };
-  const { message_list: messages } = await get("douyin/message/chat/", parameters);
-  if (since) return messages.filter((message) => message.from_user_id === peer).length;
-  // A new browser: what came after one's own last message counts.
-  const answered = messages.findLastIndex((message) => message.from_user_id === id);
-  return messages.length - 1 - answered;
+function kept(page) {
+  return page.items.map((item) => ({ ...item, user: keepUser(item.user) }));
 }
 
-function show(list) {
-  friends.value = list;
-  unread.value = (list ?? []).reduce((sum, friend) => sum + friend.unread, 0);
+function merged(first, second) {
+  const users = new Set(first.map((item) => item.user));
+  return [...first, ...second.filter((item) => !users.has(item.user))];
 }
 
-async function keepLoading() {
-  for (;;) {
-    const own = account.value;
-    if (own && !document.hidden) {
-      await loadFriends().catch((error) => {
-        if (hasEnded(error) && account.value?.token === own.token) account.value = null;
-      });
-    }
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-  }
+function show(changes) {
+  inbox.value = { ...inbox.value, failure: null, ...changes };
+  unread.value = (inbox.value.items ?? []).reduce((sum, item) => sum + item.unread_count, 0);
 }
 
-account.follow(() => loadFriends().catch(() => {}));
-keepLoading();
+async function poll() {
+  if (!document.hidden) await refreshInbox();
+  setTimeout(poll, POLL_MS);
+}
+
+account.follow(() => {
+  // Discards the responses for the previous account.
+  shown = requested;
+  show(EMPTY);
+  refreshInbox();
+});
+document.addEventListener("visibilitychange", () => document.hidden || refreshInbox());
+poll();

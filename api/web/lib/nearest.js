@@ -1,6 +1,6 @@
 // Uses the nearest node. The app measures the ways only when the first video plays, so this delays no picture, and
 // again when the network changes, or when an answer says that another node is nearer.
-import { currentNode, get, nearerNode, nodes } from "./server.js";
+import { currentNode, nearerNode, nodes, request } from "./server.js";
 
 /** Another node must be nearer by so much, and by a quarter, to be worth a change. */
 const MARGIN_MS = 20;
@@ -20,7 +20,7 @@ let timer;
 async function lookForNearest() {
   if (nodes.length < 2) return;
   lookedAt = performance.now();
-  const answer = await get("edge/nearest", { limit: CANDIDATES });
+  const answer = await request("GET", "edge/nearest", { query: { limit: CANDIDATES } });
   // The policy of this page forbids nodes that have joined since.
   const known = answer.nodes.map(({ url }) => `${url}/`).filter((url) => nodes.includes(url));
   const current = currentNode.value;

@@ -28,12 +28,18 @@ export function knownUser(id) {
   return users.get(id);
 }
 
+/** Returns the name to show for a user. */
+export function nameOf(user) {
+  return user.display_name || user.name;
+}
+
+/** Stores a loaded user and returns the shared record. Without a login, responses omit `followed`. */
 export function keepUser(user) {
-  return merged(users, user);
+  return merged(users, { followed: false, follows_you: false, ...user });
 }
 
 export function keepVideo(video) {
-  return merged(videos, { ...video, author: keepUser(video.author) });
+  return merged(videos, { liked: false, ...video, author: keepUser(video.author) });
 }
 
 function merged(records, loaded) {

@@ -1,14 +1,21 @@
-// Addresses within the app. They stand behind the `#`, so every node and every path prefix serves them:
+// Routes within the app. They follow the `#`, so they work on every node and under every path prefix:
 //
 //   #/                     the newest videos
+//   #/video/7              one video, followed by the newest; /v/7 leads here
 //   #/user/5               a profile; also /liked, /followers, /following
+//   #/name/ada             redirects to the profile with this name; /@ada leads here
 //   #/user/5/video/7       the videos of a user, from this one on; also /liked/7
 //   #/messages/5           a conversation
-//   #/upload, #/settings
+//   #/settings             also /profile, /password, /recovery-codes, /email, /sessions
+//   #/reset-password       links in emails add ?name=…&code=…
+//   #/verify-email         likewise
+//   #/upload, #/me
 import { Store } from "./store.js";
 
 /** The parts of the address, such as `["user", "5"]`. */
 export const route = new Store(readRoute());
+/** The part of the route after the `?`. */
+export const query = new Store(readQuery());
 /** What is open beside the page, such as `"comments"`. Back closes it. */
 export const panel = new Store(null);
 
@@ -51,7 +58,11 @@ export function closePanel() {
 }
 
 function readRoute() {
-  return location.hash.replace(/^#\/?/, "").split("/").filter(Boolean);
+  return location.hash.replace(/^#\/?|\?.*/g, "").split("/").filter(Boolean);
+}
+
+function readQuery() {
+  return location.hash.replace(/^[^?]*\??/, "");
 }
 
 function update() {
@@ -66,6 +77,7 @@ function update() {
   depth = history.state.depth;
   const parts = readRoute();
   if (parts.join("/") !== route.value.join("/")) route.value = parts;
+  query.value = readQuery();
   panel.value = history.state.panel ?? null;
   isOnPanel = panel.value !== null;
   address = location.hash;

@@ -1,8 +1,7 @@
-// Requests to the cluster. Every node answers all of them, so when one fails or keeps silent, the next
-// one is asked.
+// Requests to the cluster. Every node serves all of them, so when one fails or does not respond, the next is tried.
 //
-// A request that is sent twice must have the effect of one, also if the first one arrives last. So likes, follows,
-// comments, messages and uploads have a key: the cluster answers a repeated key with its first answer.
+// A request that is sent twice must have the effect of one, even if the first attempt arrives last. Writes therefore
+// carry an idempotency key: the cluster returns the first response for a repeated key.
 import { Store } from "./store.js";
 
 /** After this time without an answer, the next node is asked as well. */
@@ -16,6 +15,7 @@ const PAUSE_MS = 700;
 const REPEATS_MAX = 2;
 /** A node says when to ask it again (`Retry-After`). That is respected up to this time. */
 const REST_MAX_MS = 5_000;
+const PATH_UNKNOWN = 4001;
 
 /** The URL of this page, with a slash at the end. */
 export const home = new URL("./", document.baseURI).href;
@@ -26,36 +26,44 @@ export const currentNode = new Store(home);
 /** The node that the last answer called nearer, or null. */
 export const nearerNode = new Store(null);
 
-/** Why a request failed: the code of the cluster's answer (see CONTRACT.md), or 0 without an answer. */
+/** A failed request, with the members of the API's problem object. `status` and `code` are 0 if there was none. */
 export class Failure extends Error {
-  /** More than one node was asked, so an earlier one may have done it. */
+  /** More than one attempt was made, so an earlier one may have been applied. */
   isRepeated = false;
-  /** For this long, the node that answered is not to be asked again. */
+  /** How long to wait before the next request to the node that responded. */
   restMs = 0;
 
-  constructor(code, message) {
-    super(message);
+  constructor({ status = 0, code = 0, name, detail, errors = [] }) {
+    super(errors[0]?.detail ?? detail);
+    this.status = status;
     this.code = code;
+    /** The request field that was rejected, if any. */
+    this.field = errors[0]?.field;
+    /** The feature is unavailable until all nodes are upgraded. */
+    this.isUpgrading = name === "upgrade_in_progress";
   }
 
-  /** The request itself is the cause, so no other node would answer it in another way. */
+  /** Every node would reject the request. An unknown path does not count: a newer node may know it. */
   get isRefusal() {
-    return this.code > 0 && this.code < 5000;
+    return this.isUpgrading || (this.status >= 400 && this.status < 500 && this.code !== PATH_UNKNOWN);
   }
 }
 
-export function get(path, parameters, options = {}) {
-  const query = new URLSearchParams(given(parameters));
-  return askNodes((node, signal) => answerOf(`${node}${path}?${query}`, { signal }), options);
-}
-
-export function post(path, parameters, options = {}) {
-  const request = {
-    method: "POST",
-    body: new URLSearchParams(given(parameters)),
-    headers: options.key ? { "Idempotency-Key": options.key } : {},
-  };
-  return askNodes((node, signal) => answerOf(node + path, { ...request, signal }), options);
+/**
+ * Sends a request with failover. Returns the response body (`{}` if there is none), or throws a [Failure].
+ *
+ * `body` is a Blob or is sent as JSON. `key` is the idempotency key. The other options are those of [askNodes].
+ */
+export function request(method, path, { query = {}, body, token, key, ...options } = {}) {
+  const search = new URLSearchParams(given(query)).toString();
+  const isJson = body !== undefined && !(body instanceof Blob);
+  const headers = given({
+    Authorization: token && `Bearer ${token}`,
+    "Idempotency-Key": key,
+    "Content-Type": isJson && "application/json",
+  });
+  const sent = { method, headers, body: isJson ? JSON.stringify(body) : body };
+  return askNodes((node, signal) => bodyOf(node + path + (search && `?${search}`), { ...sent, signal }), options);
 }
 
 /**
@@ -116,7 +124,7 @@ export function askNodes(send, { isPatient = false, signal } = {}) {
       );
     };
     // Also between two requests.
-    ends.addEventListener("abort", () => reject(new Failure(0, "cancelled")));
+    ends.addEventListener("abort", () => reject(new Failure({ detail: "cancelled" })));
     askNext();
   });
   return answer.finally(() => {
@@ -125,10 +133,12 @@ export function askNodes(send, { isPatient = false, signal } = {}) {
   });
 }
 
-/** Returns the body of an answer, or throws a [Failure]. `retryAfter` is that header of the answer. */
-export function checked(body, retryAfter) {
-  if (body?.status_code === 0) return body;
-  const failure = new Failure(body?.status_code ?? 0, body?.status_msg ?? "no answer");
+/** Returns the parsed `body` of a successful response, or throws a [Failure]. `retryAfter` is that header. */
+export function checked(status, body, retryAfter) {
+  if (status === 202 || status === 204) return {};
+  if (status < 300 && body) return body;
+  // A response without a problem object comes from a proxy, or from a node that is too old to have /v1.
+  const failure = new Failure(body?.code ? { ...body, status } : { detail: `status ${status}` });
   failure.restMs = Math.min(Number(retryAfter) * 1_000, REST_MAX_MS);
   throw failure;
 }
@@ -144,19 +154,19 @@ export function leaveNode() {
   currentNode.value = nodes[(nodes.indexOf(currentNode.value) + 1) % nodes.length];
 }
 
-async function answerOf(url, request) {
+async function bodyOf(url, options) {
   let response;
   try {
-    response = await fetch(url, { cache: "no-store", ...request });
+    response = await fetch(url, { cache: "no-store", ...options });
   } catch (error) {
-    throw new Failure(0, error.message);
+    throw new Failure({ detail: error.message });
   }
   nearerNode.value = response.headers.get("X-Yin-Nearest");
-  return checked(await response.json().catch(() => null), response.headers.get("Retry-After"));
+  return checked(response.status, await response.json().catch(() => null), response.headers.get("Retry-After"));
 }
 
 function given(parameters) {
-  return Object.entries(parameters).filter(([, value]) => value !== undefined && value !== null && value !== "");
+  return Object.entries(parameters).filter(([, value]) => value);
 }
 
 function otherNodes() {

@@ -21,11 +21,15 @@ export function short(count) {
 
 /** Says why a request failed, and what to do. */
 export function explain(failure) {
+  if (failure.isUpgrading) return t("upgrading");
+  if (failure.status === 403 && /password$/.test(failure.field)) return t("wrongPassword");
+  if (failure.field === "code") return t("wrongCode");
+  if (failure.field === "email") return t("wrongEmail");
   const name = `error${failure.code}`;
   if (name in TEXTS) return t(name);
-  if (failure.code >= 5000) return t("error5001");
-  // The cluster's own text is English, but says more than nothing.
-  return failure.code > 0 ? failure.message : t("error0");
+  if (failure.status >= 500) return t("error5001");
+  // The server's text is always English, but it is better than none.
+  return failure.code ? failure.message : t("error0");
 }
 
 const TEXTS = {
@@ -45,6 +49,18 @@ const TEXTS = {
   reload: ["Reload", "重新加载"],
   loading: ["Loading…", "加载中…"],
   unread: ["{count} unread", "{count} 条未读"],
+  save: ["Save", "保存"],
+  saved: ["Saved", "已保存"],
+  edit: ["Edit", "编辑"],
+  remove: ["Remove", "移除"],
+  confirm: ["Confirm", "确认"],
+  justNow: ["just now", "刚刚"],
+  upgrading: [
+    "This site is being upgraded. This feature will be available as soon as that is finished.",
+    "网站正在升级，升级完成后即可使用此功能。",
+  ],
+  goneHint: ["The link may be wrong or out of date.", "链接可能有误或已失效。"],
+  watchOthers: ["Watch the latest videos", "看看最新视频"],
 
   feed: ["Videos, newest first", "最新视频"],
   videoBy: ["Video by {name}: {title}", "{name} 的视频：{title}"],
@@ -72,6 +88,7 @@ const TEXTS = {
   ],
   videoGone: ["This video is no longer there.", "这个视频已不存在。"],
   videoUnreachable: ["The video doesn’t arrive right now.", "视频暂时无法加载。"],
+  editTitle: ["Edit title", "编辑标题"],
   download: ["Get the file", "下载文件"],
 
   logIn: ["Log in", "登录"],
@@ -84,8 +101,134 @@ const TEXTS = {
   noAccount: ["New here?", "还没有账号？"],
   hasAccount: ["Already have an account?", "已有账号？"],
   logInToSee: ["Log in to see your profile", "登录后查看个人主页"],
-  logInToTalk: ["Log in to talk to your friends", "登录后和朋友聊天"],
+  logInToTalk: ["Log in to see your messages", "登录后查看消息"],
+  logInToManage: ["Log in to manage your account", "登录后管理账号"],
   logInToUpload: ["Log in to share a video", "登录后发布视频"],
+  showPassword: ["Show password", "显示密码"],
+  hidePassword: ["Hide password", "隐藏密码"],
+  passwordHint: ["At least {count} characters", "至少 {count} 个字符"],
+  wrongPassword: ["This isn’t your current password.", "当前密码不正确。"],
+  loggedOut: ["You’re logged out.", "已退出登录。"],
+  loggedOutHere: [
+    "Logged out here, but the server didn’t confirm it. To be sure, log in and check Settings › Devices.",
+    "已在本机退出，但服务器未确认。请重新登录后在“设置 › 登录设备”中检查。",
+  ],
+  sessionEnded: ["Your session has ended. Please log in again.", "登录已失效，请重新登录。"],
+
+  recoveryCodes: ["Recovery codes", "恢复码"],
+  saveCodes: ["Save your recovery codes", "请保存恢复码"],
+  codesHint: [
+    "If you forget your password, each code lets you set a new one, once. Keep them somewhere safe: they won’t be shown again.",
+    "忘记密码时，每个恢复码可重设一次密码。恢复码不会再次显示，请妥善保管。",
+  ],
+  codesFile: [
+    "Recovery codes for {name}. Each works once, at {url}",
+    "{name} 的恢复码，每个限用一次：{url}",
+  ],
+  copy: ["Copy", "复制"],
+  codesCopied: ["Copied", "已复制"],
+  notCopied: ["Can’t copy", "无法复制"],
+  saveFile: ["Download", "下载"],
+  codesSaved: ["I’ve saved them", "我已保存"],
+  codesLater: [
+    "Welcome! Remember to create recovery codes in Settings later.",
+    "欢迎！请稍后在“设置”中生成恢复码。",
+  ],
+  codesPurpose: [
+    "A recovery code lets you back in if you forget your password.",
+    "忘记密码时，可以用恢复码找回账号。",
+  ],
+  codesLeft: ["{count} left", "剩余 {count} 个"],
+  codesReplace: [
+    "You have {count} unused code. New codes replace it.|You have {count} unused codes. New codes replace them.",
+    "你还有 {count} 个未使用的恢复码，生成新的后它们将失效。",
+  ],
+  noCodes: ["You have no recovery codes.", "你还没有恢复码。"],
+  newCodes: ["Create new codes", "生成新的恢复码"],
+
+  forgotPassword: ["Forgot your password?", "忘记密码？"],
+  resetPassword: ["Reset password", "重设密码"],
+  resetHint: [
+    "Enter one of your recovery codes, or a code that you were sent. You’ll be logged out on all other devices.",
+    "请输入一个恢复码或你收到的验证码。其他设备都将退出登录。",
+  ],
+  resetLinkHint: [
+    "Choose a new password. You’ll be logged out on all other devices.",
+    "请设置新密码。其他设备都将退出登录。",
+  ],
+  code: ["Code", "验证码或恢复码"],
+  wrongCode: [
+    "This code is wrong, used or expired. Check the user name, too.",
+    "此码有误、已使用或已过期，也请检查用户名。",
+  ],
+  mailCode: ["Email me a code", "通过邮件获取验证码"],
+  haveCode: ["I have a code", "我已有验证码或恢复码"],
+  mailCodeHint: [
+    "We’ll send a code to the email address that you confirmed for your account.",
+    "我们会把验证码发送到账号已验证的邮箱。",
+  ],
+  sendCode: ["Send code", "发送验证码"],
+  codeMailed: [
+    "If this account has a confirmed email address, a code is on its way.",
+    "如果该账号有已验证的邮箱，验证码已发出。",
+  ],
+  noCodeHint: ["No code? The people who run this site can give you one.", "没有恢复码？可以向网站管理员索取。"],
+
+  changePassword: ["Change password", "修改密码"],
+  changePasswordHint: [
+    "You’ll stay logged in here, and be logged out on all other devices.",
+    "本设备保持登录，其他设备都将退出登录。",
+  ],
+  currentPassword: ["Current password", "当前密码"],
+  newPassword: ["New password", "新密码"],
+  passwordChanged: ["Your password was changed.", "密码已修改。"],
+
+  email: ["Email", "邮箱"],
+  emailAddress: ["Email address", "邮箱地址"],
+  newEmail: ["New email address", "新邮箱地址"],
+  emailPurpose: [
+    "With a confirmed address, you can reset your password by email. Other users never see it.",
+    "验证邮箱后，可以通过邮件重设密码。其他用户看不到你的邮箱。",
+  ],
+  emailIs: ["{email} is confirmed.", "{email} 已验证。"],
+  emailSent: [
+    "We sent a code to {email}. Enter it here, or open the link in the email.",
+    "验证码已发送至 {email}。请在此输入，或打开邮件中的链接。",
+  ],
+  removeEmailHint: ["Leave it empty to remove your address.", "留空则移除邮箱。"],
+  emailRemoved: ["Your email address was removed.", "邮箱已移除。"],
+  wrongEmail: ["This email address can’t be used. Check it for typos.", "无法使用此邮箱地址，请检查是否有误。"],
+  verifyEmail: ["Confirm your email", "验证邮箱"],
+  verifyHint: ["Confirm only if this is your account.", "请确认这是你本人的账号。"],
+  emailVerified: ["Your email address is confirmed.", "邮箱已验证。"],
+  notSet: ["Not set up", "未设置"],
+  unconfirmed: ["Not confirmed", "未验证"],
+
+  sessions: ["Devices", "登录设备"],
+  sessionsHint: [
+    "You’re logged in on these devices. If you don’t recognize one, log it out and change your password.",
+    "你已在以下设备登录。如有陌生设备，请将其退出并修改密码。",
+  ],
+  thisDevice: ["This device", "本设备"],
+  device: ["{browser} on {system}", "{system} 上的 {browser}"],
+  unknownDevice: ["Unknown device", "未知设备"],
+  loggedInAt: ["Logged in {time}", "登录于 {time}"],
+  expiresAt: ["Expires {time}", "{time} 到期"],
+  sessionRevoked: ["The device was logged out.", "该设备已退出登录。"],
+
+  editProfile: ["Edit profile", "编辑资料"],
+  displayName: ["Display name", "昵称"],
+  displayNameHint: ["Your user name stays @{name}.", "你的用户名仍是 @{name}。"],
+  bio: ["Bio", "简介"],
+  bioHint: ["Up to {count} characters", "最多 {count} 个字符"],
+  choosePhoto: ["Choose a photo", "选择照片"],
+  newPhoto: ["Your new photo", "你的新头像"],
+  defaultPhoto: ["Default picture", "默认头像"],
+  noPhotoPreview: ["No preview", "无法预览"],
+  notAPhoto: [
+    "This picture can’t be read. Choose a JPEG or PNG.",
+    "无法识别该图片，请选择 JPEG 或 PNG 格式。",
+  ],
 
   follow: ["Follow", "关注"],
   following: ["Following", "已关注"],
@@ -100,6 +243,8 @@ const TEXTS = {
   noUploads: ["No videos yet", "还没有作品"],
   noLiked: ["No liked videos yet", "还没有喜欢的视频"],
   noPeople: ["No people yet", "这里还没有人"],
+  followsYou: ["Follows you", "关注了你"],
+  shareProfile: ["Share this profile", "分享主页"],
   profileGone: ["This profile doesn’t exist.", "这个用户不存在。"],
 
   writeComment: ["Add a comment…", "说点什么…"],
@@ -107,19 +252,29 @@ const TEXTS = {
   noCommentsHint: ["Say the first word.", "来发表第一条评论吧。"],
   deleteComment: ["Delete this comment", "删除这条评论"],
   askDelete: ["Delete this comment for good?", "确定删除这条评论吗？"],
+  askDeleteThread: ["Delete this comment and its replies for good?", "确定删除这条评论及其回复吗？"],
+  reply: ["Reply", "回复"],
+  writeReply: ["Add a reply…", "写下回复…"],
+  replyingTo: ["Replying to {name}", "回复 {name}"],
+  showReplies: ["View {count} reply|View {count} replies", "查看 {count} 条回复"],
+  moreReplies: ["View {count} more", "再看 {count} 条"],
+  creator: ["Creator", "作者"],
   deleted: ["Deleted", "已删除"],
   send: ["Send", "发送"],
 
   writeMessage: ["Message…", "发消息…"],
-  noFriends: ["No conversations yet", "还没有对话"],
-  noFriendsHint: [
-    "People you follow who also follow you appear here.",
-    "互相关注的人会出现在这里。",
+  noConversations: ["No conversations yet", "还没有对话"],
+  noConversationsHint: [
+    "To write to someone, open their profile and choose Message.",
+    "打开对方的主页，点“私信”即可开始聊天。",
   ],
-  chooseFriend: ["Choose a conversation", "选择一个对话"],
+  inboxUpgrading: [
+    "This site is being upgraded, and your inbox will be back afterwards. Until then, open a conversation from the other person’s profile.",
+    "网站正在升级，完成后即可查看消息列表。在此之前，可以从对方的主页打开对话。",
+  ],
+  chooseConversation: ["Choose a conversation", "选择一个对话"],
   sayHello: ["Say hello to {name}", "和 {name} 打个招呼吧"],
   you: ["You: {text}", "我：{text}"],
-  newFriend: ["You follow each other now", "你们已互相关注"],
   conversation: ["Conversation with {name}", "和 {name} 的对话"],
 
   chooseVideo: ["Choose a video", "选择视频"],
@@ -135,7 +290,7 @@ const TEXTS = {
   published: ["Your video is there for everyone.", "视频发布成功。"],
   watchIt: ["Watch it", "去看看"],
   anotherUpload: ["Post another one", "再发一个"],
-  atMost: ["at most {size}", "最大 {size}"],
+  videoTooLarge: ["This video is too large. The limit is {size}.", "视频文件过大，最大 {size}。"],
   noPreview: [
     "This browser can’t preview the file. You can still post it.",
     "此浏览器无法预览，但仍可发布。",
@@ -157,6 +312,7 @@ const TEXTS = {
 
   error0: ["No connection. Check your network and try again.", "网络连接失败，请检查网络后重试。"],
   error1004: ["This text is too long, or empty.", "内容过长或为空。"],
+  error1010: ["This text contains a word that isn’t allowed here.", "内容含有不允许使用的词语。"],
   error2002: ["Please log in again.", "请重新登录。"],
   error2003: ["Wrong user name or password.", "用户名或密码错误。"],
   error2004: ["This name is taken. Choose another one.", "用户名已被占用，请换一个。"],
@@ -170,7 +326,7 @@ const TEXTS = {
     "无法识别该视频，请使用 MP4、MOV 或 WebM 格式。",
   ],
   error3009: ["That took too long. Please post it again.", "上传时间过长，请重新发布。"],
-  error4003: ["This video is too large for this server.", "视频文件过大。"],
+  error4003: ["This file is too large for this server.", "文件过大。"],
   error4004: ["That was a bit fast. Wait a moment and try again.", "操作太频繁，请稍后再试。"],
   error4005: ["The connection is too slow for this file.", "网络太慢，上传失败。"],
   error5001: ["The server can’t do this right now. Try again in a moment.", "服务暂时不可用，请稍后再试。"],

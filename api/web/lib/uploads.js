@@ -1,6 +1,7 @@
 // The upload that is under way. It goes on while other pages are open, and at another node if one fails.
-import { account, asUser } from "./account.js";
+import { account, asUser, withToken } from "./account.js";
 import { newKey } from "./keys.js";
+import { keepVideo } from "./records.js";
 import { Failure, askNodes, checked } from "./server.js";
 import { Store, keep, readKept } from "./store.js";
 import { t } from "./texts.js";
@@ -16,7 +17,7 @@ let owner = account.value?.id;
 
 /**
  * `file`, `title`, `progress` from 0 to 1, `failure`, and `step`: `"editing"`, `"sending"`, `"checking"` when
- * the last byte is sent, or `"done"` when the cluster has accepted the video.
+ * the last byte is sent, or `"done"` when the cluster has accepted the `video`.
  */
 export const upload = new Store(blank());
 let sending = null;
@@ -38,14 +39,14 @@ export async function publish() {
   isSent = false;
   set({ step: "sending", progress: 0, failure: null });
   try {
-    const body = await asUser((token) => {
-      // The token first: the node keeps few bytes without one.
-      const fields = { token, title: title.trim(), data: file };
-      return askNodes((node, signal) => send(node, fields, requestKey, signal), { signal, isPatient: true });
-    });
-    if (!body) return set({ step: "editing" });
+    const fields = { title: title.trim(), file };
+    const video = await asUser(() => withToken((token) => {
+      const headers = { Authorization: `Bearer ${token}`, "Idempotency-Key": requestKey };
+      return askNodes((node, signal) => send(node, fields, headers, signal), { signal, isPatient: true });
+    }));
+    if (!video) return set({ step: "editing" });
     keep(`draft.title.${owner}`, null);
-    set({ step: "done" });
+    set({ step: "done", video: keepVideo(video) });
   } catch (failure) {
     set({ step: "editing", failure: signal.aborted ? null : failure });
   }
@@ -70,14 +71,14 @@ function set(changes) {
 }
 
 /** Sends a form. `fetch` cannot tell how much is sent. */
-function send(node, fields, key, signal) {
+function send(node, fields, headers, signal) {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const form = new FormData();
     for (const [name, value] of Object.entries(fields)) form.append(name, value);
     const request = new XMLHttpRequest();
-    request.open("POST", `${node}douyin/publish/action/`);
-    request.setRequestHeader("Idempotency-Key", key);
+    request.open("POST", `${node}v1/videos`);
+    for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
     request.responseType = "json";
     let timer;
     const abortAfter = (time) => {
@@ -98,12 +99,12 @@ function send(node, fields, key, signal) {
     request.onloadend = () => clearTimeout(timer);
     request.onload = () => {
       try {
-        resolve(checked(request.response, request.getResponseHeader("Retry-After")));
+        resolve(checked(request.status, request.response, request.getResponseHeader("Retry-After")));
       } catch (failure) {
         reject(failure);
       }
     };
-    request.onerror = () => reject(new Failure(0, "the connection broke off"));
+    request.onerror = () => reject(new Failure({ detail: "the connection was lost" }));
     request.onabort = request.onerror;
     signal.addEventListener("abort", () => request.abort());
     request.send(form);

@@ -1,52 +1,46 @@
-// A conversation. New messages arrive by a long poll, which runs only while the page is visible: browsers allow
-// six connections to a node, for all tabs together.
+// A conversation. Older messages load when the user scrolls up; new ones are polled while the page is visible.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import { account, asUser } from "../lib/account.js";
-import { loadFriends, markRead } from "../lib/inbox.js";
-import { keepUser, knownUser, useRecords } from "../lib/records.js";
+import { asUser, call, read, readPage } from "../lib/account.js";
+import { markRead, refreshInbox } from "../lib/inbox.js";
+import { keepUser, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { goBack } from "../lib/route.js";
-import { currentNode, get, post, reachable } from "../lib/server.js";
-import { explain, language, t } from "../lib/texts.js";
+import { reachable } from "../lib/server.js";
+import { useIsMissing } from "../lib/site.js";
+import { explain, t } from "../lib/texts.js";
+import { moment } from "../lib/times.js";
 import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { ListEnd } from "../ui/lists.js";
+import { ListEnd, joined } from "../ui/lists.js";
 
-const WAIT_MS = 20_000;
-const RETRY_MS = 1_000;
-/** So many messages are loaded after one was sent. */
-const LATEST = 20;
-/** So many older messages are loaded at a time. */
-const OLDER = 100;
-/** A longer silence is shown with its time. */
-const SILENCE_MS = 15 * 60_000;
+const POLL_MS = 1_000;
+const PAGE = { limit: 30 };
+/** After a longer gap, the time is shown. */
+const GAP_MS = 15 * 60_000;
+/** A new message scrolls into view only if the user is at most this far from the end. */
+const NEAR_END_PX = 160;
 
-export function Conversation({ peer }) {
-  const [messages, failure, add] = useMessages(peer);
-  const own = account.value.id;
+export function Conversation({ peer, own }) {
+  const path = `conversations/${peer}/messages`;
+  const { loaded, failure, older } = useMessages(path, peer);
+  // Acknowledged messages are shown at once. Polling then puts them in order.
+  const [sent, setSent] = useState([]);
+  const messages = joined(loaded ?? [], sent);
+  const log = useScrolling(messages, sent.length);
   const user = knownUser(peer);
-  const end = useRef();
-  const older = useOlder(peer, messages?.[0]?.id, add, end);
   useRecords();
-  useEffect(() => {
-    if (user) return;
-    asUser(async (token) => keepUser((await get("douyin/user/", { user_id: peer, token })).user)).catch(() => {});
-  }, [peer]);
-  useLayoutEffect(() => end.current.scrollIntoView({ block: "end" }), [messages?.at(-1)?.id]);
+  // If the user does not exist, loading the messages reports it.
+  useEffect(() => { read(`users/${peer}`).then(keepUser, () => {}); }, []);
 
-  const send = async (content, key) => {
-    const body = await asUser(async (token) => {
-      await post("douyin/message/action/", { token, to_user_id: peer, action_type: 1, content }, { key });
-      // That answer has neither id nor time. If this request fails, the text stays in its field with its key.
-      return get("douyin/message/chat/", { token, to_user_id: peer, limit: LATEST });
-    });
-    if (!body) return false;
-    add(body.message_list);
-    loadFriends().catch(() => {});
+  const send = async (text, key) => {
+    const message = await asUser(() => call("POST", path, { body: { text }, key }));
+    if (!message) return false;
+    setSent((sent) => joined(sent, [message]));
+    refreshInbox();
     return true;
   };
-  const name = user?.name ?? "";
+  const name = user ? nameOf(user) : "";
   return html`
     <section class="conversation" aria-label=${t("conversation", { name })}>
       <header class="bar">
@@ -54,130 +48,100 @@ export function Conversation({ peer }) {
           <${Icon} name="back" />
         </button>
         ${user && html`
-          <a href="#/user/${peer}"><img class="avatar" src=${reachable(user.avatar)} alt="" /><b>${name}</b></a>
+          <a href="#/user/${peer}">
+            <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+            <span><b>${name}</b><small>@${user.name}</small></span>
+          </a>
         `}
       </header>
-      <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")}>
-        ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-        ${messages?.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
+      <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${log}>
+        ${loaded && messages.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
         ${!older.isComplete && html`<${ListEnd} ...${older} />`}
-        ${messages?.map((message, at) => html`
-          ${isAfterSilence(messages, at) && html`<time>${moment(message.create_time)}</time>`}
-          <p class="bubble ${message.from_user_id === own ? "is-own" : ""}">${message.content}</p>
+        ${messages.map((message, at) => html`
+          <${Message} key=${message.id} ...${message} isOwn=${message.sender_id === own} previous=${messages[at - 1]} />
         `)}
-        <div ref=${end}></div>
       </div>
-      <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send} />
+      <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send}>
+        ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
+      <//>
     </section>
   `;
 }
 
-/** Returns the properties of a `ListEnd` that loads the messages before `oldest`. `end` is in the scrolling element. */
-function useOlder(peer, oldest, add, end) {
-  // The first message of the whole conversation, once it is known.
-  const [first, setFirst] = useState();
+function Message({ text, created_at, isOwn, previous }) {
+  const isAfterGap = !previous || Date.parse(created_at) - Date.parse(previous.created_at) > GAP_MS;
+  return html`
+    ${isAfterGap && html`<time datetime=${created_at}>${moment(created_at)}</time>`}
+    <p class="bubble ${isOwn ? "is-own" : ""}" title=${moment(created_at)}>${text}</p>
+  `;
+}
+
+/** Returns the `loaded` messages (oldest first), the `failure` of polling, and `older` for a `ListEnd`. */
+function useMessages(path, peer) {
+  const [loaded, setLoaded] = useState(null);
   const [failure, setFailure] = useState(null);
-  const fromBottom = useRef(null);
-  // What the person is reading stays where it is.
-  useLayoutEffect(() => {
-    const log = end.current.parentNode;
-    if (fromBottom.current !== null) log.scrollTop = log.scrollHeight - fromBottom.current;
-    fromBottom.current = null;
-  }, [oldest]);
+  const [{ cursor, failure: olderFailure }, setOlder] = useState({});
+  const canMark = useRef();
+  canMark.current = !useIsMissing("conversations");
+
+  useEffect(() => {
+    let [isClosed, timer, after, unmarked] = [false];
+    const load = async () => {
+      const page = await call("GET", path, { query: { ...PAGE, after } });
+      if (isClosed) return false;
+      const fresh = after ? page.items : page.items.toReversed();
+      if (!after) setOlder({ cursor: page.next_cursor });
+      if (!after || fresh.length > 0) setLoaded((loaded) => joined(loaded ?? [], fresh));
+      const hasMore = Boolean(after && page.next_cursor && fresh.length > 0);
+      after = fresh.at(-1)?.id ?? after ?? "0";
+      if (fresh.some((message) => message.sender_id === peer)) unmarked = after;
+      if (unmarked && canMark.current) {
+        await markRead(peer, unmarked);
+        unmarked = undefined;
+      }
+      return hasMore;
+    };
+    const poll = async () => {
+      let hasMore = false;
+      try {
+        if (!document.hidden) hasMore = await load();
+        setFailure(null);
+      } catch (error) {
+        setFailure(error);
+        if (error.status === 404) return;
+      }
+      if (!isClosed) timer = setTimeout(poll, hasMore ? 0 : POLL_MS);
+    };
+    poll();
+    return () => {
+      isClosed = true;
+      clearTimeout(timer);
+    };
+  }, []);
+
   const more = async () => {
-    setFailure(null);
     try {
-      const body = await asUser((token) =>
-        get("douyin/message/chat/", { token, to_user_id: peer, cursor: oldest, limit: OLDER }));
-      // A short page proves nothing: the operator may allow fewer. An older node ignores the cursor.
-      if (!body?.message_list.some((message) => message.id < oldest)) return setFirst(oldest);
-      const log = end.current?.parentNode;
-      if (log) fromBottom.current = log.scrollHeight - log.scrollTop;
-      add(body.message_list);
-    } catch (error) {
-      setFailure(error);
+      const page = await readPage(path, cursor, PAGE);
+      setLoaded((loaded) => joined(page.items.toReversed(), loaded));
+      setOlder({ cursor: page.next_cursor });
+    } catch (failure) {
+      setOlder({ cursor, failure });
     }
   };
-  return { isComplete: oldest === undefined || oldest === first, failure, more };
+  return { loaded, failure, older: { isComplete: !cursor, failure: olderFailure, more } };
 }
 
-/** Returns the messages, why they can't be loaded, and a function that adds some. */
-function useMessages(peer) {
-  const [messages, setMessages] = useState(null);
-  const [failure, setFailure] = useState(null);
-  const add = (fresh) => setMessages((messages) => merge(messages ?? [], fresh));
-  // If the latest messages do not reach back to the known ones, those in between would never be loaded.
-  const resume = (latest) => setMessages((known) =>
-    merge(known?.some((message) => message.id === latest[0]?.id) ? known : [], latest));
-  useEffect(() => {
-    let reading;
-    const restart = () => {
-      reading?.abort();
-      reading = new AbortController();
-      if (!document.hidden) read(peer, reading.signal, resume, add, setFailure);
-    };
-    restart();
-    document.addEventListener("visibilitychange", restart);
-    const unfollow = currentNode.follow(restart);
-    return () => {
-      reading.abort();
-      document.removeEventListener("visibilitychange", restart);
-      unfollow();
-    };
-  }, [peer]);
-  return [messages, failure, add];
-}
-
-/** Loads the conversation, then waits for one message after the other. */
-async function read(peer, signal, onLatest, onMessages, onFailure) {
-  const ask = (parameters) => asUser((token) =>
-    get("douyin/message/chat/", { token, to_user_id: peer, ...parameters }, { signal, isPatient: true }));
-  // Later than no message: from here on, only received ones are wanted.
-  let last = 1;
-  let isLoaded = false;
-  while (!signal.aborted) {
-    const began = performance.now();
-    try {
-      const body = await ask(isLoaded ? { pre_msg_time: last, wait_ms: WAIT_MS } : {});
-      if (!body || signal.aborted) return;
-      const { message_list: messages } = body;
-      onFailure(null);
-      if (!isLoaded) onLatest(messages);
-      else if (messages.length > 0) onMessages(messages);
-      if (messages.length > 0) {
-        last = messages.at(-1).create_time;
-        markRead(peer, last);
-      } else if (isLoaded && performance.now() - began < RETRY_MS) {
-        // A node that shuts down, or has too many polls, does not wait.
-        await pause();
-      }
-      isLoaded = true;
-    } catch (error) {
-      if (signal.aborted) return;
-      onFailure(error);
-      if (error.isRefusal) return;
-      await pause();
-    }
-  }
-}
-
-function pause() {
-  return new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-}
-
-/** Adds messages. Some may be there already. */
-function merge(messages, fresh) {
-  const byId = new Map([...messages, ...fresh].map((message) => [message.id, message]));
-  return [...byId.values()].sort((one, other) => one.create_time - other.create_time);
-}
-
-function isAfterSilence(messages, at) {
-  return at === 0 || messages[at].create_time - messages[at - 1].create_time > SILENCE_MS;
-}
-
-function moment(time) {
-  const date = new Date(time);
-  const isToday = date.toDateString() === new Date().toDateString();
-  const day = isToday ? {} : { month: "short", day: "numeric" };
-  return new Intl.DateTimeFormat(language(), { ...day, hour: "2-digit", minute: "2-digit" }).format(date);
+/** Returns a reference for the log, and keeps the log at its end, or at the messages that the user is reading. */
+function useScrolling(messages, sentCount) {
+  const ref = useRef();
+  const log = ref.current;
+  // Measured before this render changes the log.
+  const fromEnd = log ? log.scrollHeight - log.scrollTop - log.clientHeight : 0;
+  const scrollTo = (distance) => {
+    ref.current.scrollTop = ref.current.scrollHeight - ref.current.clientHeight - distance;
+  };
+  useLayoutEffect(() => scrollTo(fromEnd), [messages[0]?.id]);
+  useLayoutEffect(() => { if (fromEnd <= NEAR_END_PX) scrollTo(0); }, [messages.length]);
+  useLayoutEffect(() => scrollTo(0), [sentCount]);
+  return ref;
 }

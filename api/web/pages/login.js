@@ -1,72 +1,43 @@
-// The dialog to log in or sign up. It opens over the page, so a video that plays stays where it is.
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+// The dialog to log in or sign up.
+import { useState } from "preact/hooks";
 
-import { logIn, loginRequest, register } from "../lib/account.js";
-import { explain, t } from "../lib/texts.js";
+import { account, logIn, loginRequest, register } from "../lib/account.js";
+import { t } from "../lib/texts.js";
+import { Codes } from "../ui/codes.js";
+import { Dialog } from "../ui/dialog.js";
+import { Form, NameField, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
-import { Icon } from "../ui/icon.js";
-
-const NAME_MAX = 32;
-const PASSWORD_MAX = 128;
+import { say } from "../ui/notice.js";
 
 export function Login() {
-  const dialog = useRef();
-  const pressed = useRef();
   const [isNew, setNew] = useState(false);
-  const [isWaiting, setWaiting] = useState(false);
-  const [failure, setFailure] = useState(null);
-  const end = (isDone) => loginRequest.value?.(isDone);
-  useLayoutEffect(() => {
-    const element = dialog.current;
-    element.showModal();
-    // Gives the focus back.
-    return () => element.close();
-  }, []);
-  // Not when a text is selected with the mouse, and the button released outside.
-  const closeOutside = ({ target }) => {
-    if (target === dialog.current && target === pressed.current) end(false);
-  };
-
-  const submit = async (event) => {
-    event.preventDefault();
-    const { username, password } = event.target.elements;
-    setWaiting(true);
-    setFailure(null);
-    try {
-      await (isNew ? register : logIn)(username.value.trim(), password.value);
-      end(true);
-    } catch (error) {
-      setFailure(explain(error));
-      setWaiting(false);
-    }
-  };
-  const change = () => {
-    setNew(!isNew);
-    setFailure(null);
+  const [codes, setCodes] = useState(null);
+  const close = () => loginRequest.value?.();
+  if (codes) {
+    return html`
+      <${Dialog} title=${t("saveCodes")} icon="key" onClose=${close} isSticky key="codes">
+        <${Codes} name=${account.value?.name} codes=${codes} onDone=${close} />
+      <//>
+    `;
+  }
+  const submit = async ({ name, password }) => {
+    if (!isNew) return logIn(name.trim(), password).then(close);
+    const codes = await register(name.trim(), password);
+    // The user may have closed the dialog while waiting.
+    if (codes.length > 0 && loginRequest.value) return setCodes(codes);
+    say(t("codesLater"));
+    close();
   };
   return html`
-    <dialog class="login" aria-labelledby="login-title" ref=${dialog} onCancel=${() => end(false)}
-      onPointerDown=${(event) => { pressed.current = event.target; }} onClick=${closeOutside}>
-      <form onSubmit=${submit}>
-        <button type="button" class="plain close" aria-label=${t("close")} onClick=${() => end(false)}>
-          <${Icon} name="close" />
-        </button>
-        <span class="sign"><${Icon} name="logo" /></span>
-        <h1 id="login-title">${t(isNew ? "createAccount" : "welcomeBack")}</h1>
-        <label>${t("name")}
-          <input name="username" maxlength=${NAME_MAX} required autofocus
-            autocomplete="username" autocapitalize="none" spellcheck=${false} />
-        </label>
-        <label>${t("password")}
-          <input name="password" type="password" maxlength=${PASSWORD_MAX} required
-            autocomplete=${isNew ? "new-password" : "current-password"} />
-        </label>
-        ${failure && html`<p class="problem" role="alert">${failure}</p>`}
-        <button class="button main" disabled=${isWaiting}>${t(isNew ? "register" : "logIn")}</button>
-        <p class="other">${t(isNew ? "hasAccount" : "noAccount")}
-          <button type="button" class="link" onClick=${change}>${t(isNew ? "logIn" : "register")}</button>
-        </p>
-      </form>
-    </dialog>
+    <${Dialog} title=${t(isNew ? "createAccount" : "welcomeBack")} icon="logo" onClose=${close}>
+      <${Form} action=${t(isNew ? "register" : "logIn")} onSubmit=${submit}>
+        <${NameField} autofocus />
+        <${PasswordField} isNew=${isNew} />
+        ${!isNew && html`<a class="link forgot" href="#/reset-password" onClick=${close}>${t("forgotPassword")}</a>`}
+      <//>
+      <p class="other">${t(isNew ? "hasAccount" : "noAccount")}
+        <button class="link" onClick=${() => setNew(!isNew)}>${t(isNew ? "logIn" : "register")}</button>
+      </p>
+    <//>
   `;
 }

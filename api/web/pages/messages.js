@@ -1,12 +1,15 @@
-// The friends of the person, and the conversation with one of them.
-import { useState } from "preact/hooks";
+// The inbox, and the conversation that is open.
+import { useEffect } from "preact/hooks";
 
 import { Conversation } from "./conversation.js";
 import { account } from "../lib/account.js";
-import { friends, hasMoreFriends, loadMoreFriends } from "../lib/inbox.js";
+import { inbox, loadMoreConversations, refreshInbox } from "../lib/inbox.js";
+import { nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
+import { ago } from "../lib/times.js";
+import { Upgrading } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -17,42 +20,43 @@ export function Messages({ id }) {
   if (!own) return html`<${Invitation} icon="messages" text=${t("logInToTalk")} />`;
   return html`
     <div class="messages ${id ? "is-open" : ""}">
-      <section class="friends" aria-labelledby="friends-title">
-        <h1 id="friends-title">${t("messages")}</h1>
-        <${Friends} current=${id} />
+      <section class="inbox" aria-labelledby="inbox-title">
+        <h1 id="inbox-title">${t("messages")}</h1>
+        <${Inbox} current=${id} />
       </section>
       ${id
-        ? html`<${Conversation} peer=${id} key=${id} />`
-        : html`<div class="conversation none"><${Icon} name="messages" /><p>${t("chooseFriend")}</p></div>`}
+        ? html`<${Conversation} peer=${id} own=${own.id} key="${own.id} ${id}" />`
+        : html`<div class="conversation none"><${Icon} name="messages" /><p>${t("chooseConversation")}</p></div>`}
     </div>
   `;
 }
 
-function Friends({ current }) {
-  const list = useStore(friends);
-  const hasMore = useStore(hasMoreFriends);
-  const [failure, setFailure] = useState(null);
-  const more = () => loadMoreFriends().then(() => setFailure(null), setFailure);
-  if (!list) return html`<div class="spinner" role="status" aria-label=${t("loading")}></div>`;
-  if (list.length === 0) return html`<${Empty} title=${t("noFriends")} hint=${t("noFriendsHint")} />`;
+function Inbox({ current }) {
+  const { items, cursor, failure } = useStore(inbox);
+  useEffect(() => { refreshInbox(); }, []);
+  if (failure?.isUpgrading) return html`<${Upgrading} text=${t("inboxUpgrading")} />`;
+  if (!items && !failure) return html`<div class="spinner" role="status" aria-label=${t("loading")}></div>`;
+  if (!items) return html`<${ListEnd} failure=${failure} more=${refreshInbox} />`;
+  if (items.length === 0) return html`<${Empty} title=${t("noConversations")} hint=${t("noConversationsHint")} />`;
   return html`
     <ul class="rows">
-      ${list.map((friend) => html`
-        <li key=${friend.user.id}>
-          <a href="#/messages/${friend.user.id}" class=${friend.unread ? "is-unread" : ""}
-            aria-current=${friend.user.id === current ? "page" : undefined}>
-            <img class="avatar" src=${reachable(friend.user.avatar)} alt="" />
-            <span><b>${friend.user.name}</b><small>${preview(friend)}</small></span>
-            ${friend.unread > 0 && html`<em aria-label=${t("unread", { count: friend.unread })}>${friend.unread}</em>`}
-          </a>
-        </li>
-      `)}
+      ${items.map((item) => html`<${Row} key=${item.user.id} ...${item} isCurrent=${item.user.id === current} />`)}
     </ul>
-    ${hasMore && html`<${ListEnd} failure=${failure} more=${more} />`}
+    ${cursor && html`<${ListEnd} failure=${failure} more=${loadMoreConversations} />`}
   `;
 }
 
-function preview({ text, isOwn }) {
-  if (!text) return t("newFriend");
-  return isOwn ? t("you", { text }) : text;
+function Row({ user, last_message: { sender_id, text, created_at }, unread_count: count, isCurrent }) {
+  return html`
+    <li>
+      <a href="#/messages/${user.id}" class=${count ? "is-unread" : ""} aria-current=${isCurrent ? "page" : undefined}>
+        <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+        <span><b>${nameOf(user)}</b><small>${sender_id === user.id ? text : t("you", { text })}</small></span>
+        <div class="when">
+          <time datetime=${created_at}>${ago(created_at)}</time>
+          ${count > 0 && html`<em aria-label=${t("unread", { count })}>${count > 99 ? "99+" : count}</em>`}
+        </div>
+      </a>
+    </li>
+  `;
 }

@@ -3,9 +3,11 @@ import "../lib/inbox.js";
 import "../lib/nearest.js";
 
 export { Comments } from "./comments.js";
+export { EditTitle } from "./edit_title.js";
 export { Login } from "./login.js";
 export { Me } from "./me.js";
 export { Messages } from "./messages.js";
-export { Profile, VideosOf } from "./profile.js";
+export { NamedProfile, Profile, VideosOf } from "./profile.js";
+export { ResetPassword, VerifyEmail } from "./recovery.js";
 export { Settings } from "./settings.js";
 export { Upload } from "./upload.js";

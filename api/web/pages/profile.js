@@ -4,35 +4,28 @@ import { useEffect, useState } from "preact/hooks";
 import { People } from "./people.js";
 import { Feed } from "../feed/feed.js";
 import { videosOf } from "../feed/videos.js";
-import { account, asUser, token } from "../lib/account.js";
-import { keepUser, keepVideo, knownUser, useRecords } from "../lib/records.js";
-import { goBack, rename } from "../lib/route.js";
-import { get, reachable } from "../lib/server.js";
+import { account, read } from "../lib/account.js";
+import { keepUser, knownUser, nameOf, useRecords } from "../lib/records.js";
+import { go, goBack, rename } from "../lib/route.js";
+import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd } from "../ui/lists.js";
-
-const USER_NOT_FOUND = 3001;
+import { share } from "../ui/share.js";
 
 export function Profile({ id, tab = "video" }) {
   const own = useStore(account)?.id;
   const [failure, setFailure] = useState(null);
-  const [isLoaded, setLoaded] = useState(false);
   useRecords();
   useEffect(() => {
     setFailure(null);
-    loadUser(id).then(() => setLoaded(true), setFailure);
+    read(`users/${id}`).then(keepUser, setFailure);
   }, [id, own]);
   const user = knownUser(id);
-  if (!user && failure) {
-    const title = t(failure.code === USER_NOT_FOUND ? "profileGone" : "noConnection");
-    return html`<div class="page"><${Empty} title=${title} hint=${explain(failure)} /></div>`;
-  }
-  // Without a login, a person without videos has no name.
-  if (!user) return isLoaded && html`<div class="page"><${Empty} title=${t("noUploads")} /></div>`;
+  if (!user) return failure && html`<${Missing} failure=${failure} />`;
   if (tab === "followers" || tab === "following") return html`<${People} user=${user} kind=${tab} key=${tab} />`;
   return html`
     <div class="page profile">
@@ -46,22 +39,54 @@ export function Profile({ id, tab = "video" }) {
   `;
 }
 
+/** Redirects to the profile of the user whose URL-encoded name is `id`. */
+export function NamedProfile({ id = "" }) {
+  const [failure, setFailure] = useState(null);
+  const open = async () => {
+    // Unlike decodeURIComponent, this accepts malformed input.
+    const name = new URLSearchParams(`name=${id.replace(/[+&]/g, encodeURIComponent)}`).get("name");
+    const { items: [user] } = await read("users", { name });
+    if (user) go(`/user/${keepUser(user).id}`, { isReplacing: true });
+    else setFailure({ status: 404 });
+  };
+  useEffect(() => { open().catch(setFailure); }, [id]);
+  return failure && html`<${Missing} failure=${failure} />`;
+}
+
+function Missing({ failure }) {
+  const isGone = failure.status === 404 || failure.status === 400;
+  const [title, hint] = isGone ? [t("profileGone"), t("goneHint")] : [t("noConnection"), explain(failure)];
+  return html`
+    <div class="page">
+      <${Empty} title=${title} hint=${hint}><a class="button" href="#/">${t("watchOthers")}</a><//>
+    </div>
+  `;
+}
+
 function Head({ user, isOwn }) {
   return html`
     <header class="head">
-      <img class="avatar" src=${reachable(user.avatar)} alt="" />
+      <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
       <div class="about">
-        <h1>${user.name}</h1>
-        <ul class="figures">
-          <li><a href="#/user/${user.id}/following"><${Figure} name="followed" count=${user.follow_count} /></a></li>
-          <li><a href="#/user/${user.id}/followers"><${Figure} name="followers" count=${user.follower_count} /></a></li>
-          <li><${Figure} name="likesReceived" count=${user.total_favorited} /></li>
-        </ul>
+        <h1>${nameOf(user)}</h1>
+        <p class="handle">@${user.name}${user.follows_you && html`<span class="tag">${t("followsYou")}</span>`}</p>
       </div>
+      <ul class="figures">
+        <li><a href="#/user/${user.id}/following"><${Figure} name="followed" count=${user.following_count} /></a></li>
+        <li><a href="#/user/${user.id}/followers"><${Figure} name="followers" count=${user.follower_count} /></a></li>
+        <li><${Figure} name="likesReceived" count=${user.received_like_count} /></li>
+      </ul>
+      ${user.bio && html`<p class="bio">${user.bio}</p>`}
       <div class="buttons">
         ${isOwn
-          ? html`<a class="button" href="#/settings"><${Icon} name="settings" />${t("settings")}</a>`
+          ? html`
+            <a class="button" href="#/settings/profile">${t("editProfile")}</a>
+            <a class="button" href="#/settings">${t("settings")}</a>
+          `
           : html`<${FollowButton} user=${user} /><a class="button" href="#/messages/${user.id}">${t("message")}</a>`}
+        <button class="round" aria-label=${t("shareProfile")} onClick=${() => share(nameOf(user), user.share_url)}>
+          <${Icon} name="share" />
+        </button>
       </div>
     </header>
   `;
@@ -84,7 +109,7 @@ function Grid({ user, kind }) {
         <li key=${video.id}>
           <a href="#/user/${user}/${kind}/${video.id}">
             <img src=${reachable(video.cover_url)} alt=${video.title} loading="lazy" />
-            <span><${Icon} name="heart" />${short(video.favorite_count)}</span>
+            <span><${Icon} name="heart" />${short(video.like_count)}</span>
           </a>
         </li>
       `)}
@@ -111,14 +136,4 @@ export function VideosOf({ user, kind, start }) {
     </button>
     <${Feed} list=${list} onWatch=${(video) => rename(`/user/${user}/${kind}/${video.id}`)} />
   `;
-}
-
-/** Loads a profile. Without a login, only the videos of a user tell about them. */
-async function loadUser(user_id) {
-  if (account.value) {
-    await asUser(async (token) => keepUser((await get("douyin/user/", { user_id, token })).user));
-  } else {
-    const body = await get("douyin/publish/list/", { user_id, token: token(), limit: 1 });
-    body.video_list.forEach(keepVideo);
-  }
 }

@@ -1,8 +1,9 @@
 // Publishes a video: choose it, look at it, name it, send it.
 import { useEffect, useMemo, useState } from "preact/hooks";
 
-import { newest, videosOf } from "../feed/videos.js";
+import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
+import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { cancel, edit, publish, startAnew, upload } from "../lib/uploads.js";
@@ -10,8 +11,7 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 
-const TITLE_MAX = 100;
-const TOO_LARGE = 4003;
+export const TITLE_MAX = 100;
 
 export function Upload() {
   const own = useStore(account);
@@ -21,7 +21,7 @@ export function Upload() {
     <div class="page upload">
       <h1>${t("upload")}</h1>
       ${current.step === "done"
-        ? html`<${Done} own=${own.id} />`
+        ? html`<${Done} video=${current.video} />`
         : html`
           <div class="sheet">
             ${current.file ? html`<${Preview} ...${current} />` : html`<${Chooser} />`}
@@ -83,6 +83,8 @@ function Preview({ file, step }) {
 
 function Form({ file, title, step, progress, failure }) {
   const isEditing = step === "editing";
+  const limit = useStore(site)?.max_upload_bytes ?? Infinity;
+  const isTooLarge = file?.size > limit;
   const submit = async (event) => {
     event.preventDefault();
     await publish();
@@ -96,9 +98,10 @@ function Form({ file, title, step, progress, failure }) {
           onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })}></textarea>
       </label>
       ${file && html`<p class="file">${file.name} · ${sizeOf(file.size)}</p>`}
-      ${failure && html`<p class="problem" role="alert">${explainUpload(failure)}</p>`}
+      ${isTooLarge && html`<p class="problem" role="alert">${t("videoTooLarge", { size: sizeOf(limit) })}</p>`}
+      ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
       ${isEditing
-        ? html`<button class="button main" disabled=${!file || !title.trim()}>${t("publish")}</button>`
+        ? html`<button class="button main" disabled=${!file || isTooLarge || !title.trim()}>${t("publish")}</button>`
         : html`<${Progress} step=${step} progress=${progress} />`}
     </form>
   `;
@@ -115,30 +118,17 @@ function Progress({ step, progress }) {
   `;
 }
 
-function Done({ own }) {
-  const [video, setVideo] = useState(null);
-  useEffect(() => {
-    const list = videosOf(own, "video");
-    list.refresh().then(() => setVideo(list.videos[0]));
-  }, []);
+function Done({ video }) {
   return html`
     <div class="empty" role="status">
       <${Icon} name="check" />
       <h2>${t("published")}</h2>
       <div class="buttons">
-        ${video && html`
-          <a class="button main" href="#/user/${own}/video/${video.id}" onClick=${startAnew}>${t("watchIt")}</a>
-        `}
+        <a class="button main" href="#/video/${video.id}" onClick=${startAnew}>${t("watchIt")}</a>
         <button class="button" onClick=${startAnew}>${t("anotherUpload")}</button>
       </div>
     </div>
   `;
-}
-
-/** The cluster's answer names its limit. */
-function explainUpload(failure) {
-  const limit = failure.code === TOO_LARGE && /(\d+) bytes/.exec(failure.message);
-  return limit ? `${explain(failure)} (${t("atMost", { size: sizeOf(Number(limit[1])) })})` : explain(failure);
 }
 
 function sizeOf(bytes) {

@@ -14,8 +14,8 @@ const CHARACTERS_MAX = 500;
 /** The key of the text that was sent last. */
 const sentKey = new Store(null);
 
-/** `send(text, key)` returns whether the text was sent. `name` tells the drafts apart. */
-export function Composer({ name, label, send }) {
+/** `send(text, key)` returns whether the text was sent. `name` identifies the draft. `children` precede the field. */
+export function Composer({ name, label, send, isFocused, children }) {
   const draft = useRef(null);
   draft.current ??= keptDraft(name) ?? { text: "" };
   const [text, setText] = useState(draft.current.text);
@@ -30,6 +30,7 @@ export function Composer({ name, label, send }) {
   };
   // This field may be a new one: its page was left and opened again while the text was being sent.
   useLayoutEffect(() => sentKey.follow((key) => { if (draft.current.key === key) change(""); }), []);
+  useLayoutEffect(() => { if (isFocused) field.current.focus(); }, [isFocused]);
   const submit = async (event) => {
     event.preventDefault();
     if (!text.trim() || isSending) return;
@@ -56,6 +57,7 @@ export function Composer({ name, label, send }) {
   return html`
     <form class="composer" onSubmit=${submit} aria-busy=${isSending}>
       ${failure && html`<p class="problem" role="alert">${failure}</p>`}
+      ${children}
       <div class="field">
         <textarea rows="1" maxlength=${CHARACTERS_MAX} enterkeyhint="send" placeholder=${label} aria-label=${label}
           value=${text} readonly=${isSending} ref=${field}

@@ -5,7 +5,7 @@ import { t } from "../lib/texts.js";
 
 export function FollowButton({ user }) {
   return html`
-    <button class="button ${user.is_follow ? "" : "main"}" aria-pressed=${user.is_follow}
-      onClick=${() => follow(user, !user.is_follow)}>${t(user.is_follow ? "following" : "follow")}</button>
+    <button class="button ${user.followed ? "" : "main"}" aria-pressed=${user.followed}
+      onClick=${() => follow(user, !user.followed)}>${t(user.followed ? "following" : "follow")}</button>
   `;
 }

@@ -2,30 +2,34 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { html } from "./html.js";
+import { readPage } from "../lib/account.js";
 import { explain, t } from "../lib/texts.js";
 
-/**
- * Loads a list page by page. `fetchPage(last)` returns the items after `last`, at most `size` of them.
- * `setItems` changes what is already there.
- */
-export function usePages(fetchPage, size) {
+/** Loads a list of the API page by page. `keep` converts each item. `setItems` changes the loaded items. */
+export function usePages(path, keep = (item) => item) {
   const [items, setItems] = useState([]);
   const [isComplete, setComplete] = useState(false);
   const [failure, setFailure] = useState(null);
-  const last = useRef();
+  const cursor = useRef();
   const more = async () => {
     setFailure(null);
     try {
-      const page = await fetchPage(last.current);
-      last.current = page.at(-1) ?? last.current;
-      // What was added here meanwhile may be in the page, too.
-      setItems((items) => [...items, ...page.filter((one) => items.every((item) => item.id !== one.id))]);
-      setComplete(page.length < size);
+      const page = await readPage(path, cursor.current);
+      cursor.current = page.next_cursor;
+      const loaded = page.items.map(keep);
+      setItems((items) => joined(items, loaded));
+      setComplete(!page.next_cursor);
     } catch (error) {
       setFailure(error);
     }
   };
   return { items, setItems, isComplete, failure, more };
+}
+
+/** Returns `first`, followed by the items of `second` whose ids are not in `first`. */
+export function joined(first, second) {
+  const ids = new Set(first.map((item) => item.id));
+  return [...first, ...second.filter((item) => !ids.has(item.id))];
 }
 
 /** The end of a list. Calls `more` when it comes into view. */

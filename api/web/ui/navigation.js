@@ -14,7 +14,7 @@ export function Navigation() {
   const [page, id] = useStore(route);
   const count = useStore(unread);
   const own = useStore(account)?.id;
-  const isOwn = page === "user" && Number(id) === own;
+  const isOwn = page === "user" && id === own;
   return html`
     <nav aria-label=${t("mainMenu")}>
       <a class="brand" href="#/" aria-label=${t("appName")} tabindex="-1"><${Icon} name="logo" /><b>yin</b></a>

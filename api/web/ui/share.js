@@ -1,31 +1,32 @@
-// Passes on the address of a video.
+// Shares links and copies text.
 import { say } from "./notice.js";
+import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 
-export async function shareVideo(video) {
-  const url = new URL(`#/user/${video.author.id}/video/${video.id}`, document.baseURI).href;
-  try {
-    if (navigator.share && matchMedia("(pointer: coarse)").matches) {
-      await navigator.share({ title: video.title, url });
-      return;
-    }
-    // Browsers have no clipboard on plain HTTP, as in a home network.
-    if (navigator.clipboard) await navigator.clipboard.writeText(url);
-    else copyBySelection(url);
-    say(t("copied"));
-  } catch (error) {
-    if (error.name === "AbortError") return;
-    copyBySelection(url);
-    say(t("copied"));
+/** Opens the share sheet on phones. Elsewhere, or if that fails, copies the link. */
+export async function share(title, link) {
+  const url = reachable(link);
+  if (navigator.share && matchMedia("(pointer: coarse)").matches) {
+    const isHandled = await navigator.share({ title, url }).then(() => true, (error) => error.name === "AbortError");
+    if (isHandled) return;
   }
+  say((await copy(url)) ? t("copied") : url);
+}
+
+/** Returns whether the text was copied. Over plain HTTP, browsers have no `navigator.clipboard`. */
+export async function copy(text) {
+  if (!navigator.clipboard) return copyBySelection(text);
+  return navigator.clipboard.writeText(text).then(() => true, () => copyBySelection(text));
 }
 
 function copyBySelection(text) {
-  const field = document.createElement("textarea");
-  field.value = text;
-  field.className = "off-screen";
-  document.body.append(field);
+  const focused = document.activeElement;
+  const field = Object.assign(document.createElement("textarea"), { value: text, className: "off-screen" });
+  // Nothing outside of a modal dialog can be selected.
+  (document.querySelector("dialog[open]") ?? document.body).append(field);
   field.select();
-  document.execCommand("copy");
+  const isCopied = document.execCommand("copy");
   field.remove();
+  focused?.focus({ preventScroll: true });
+  return isCopied;
 }

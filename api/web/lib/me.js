@@ -1,0 +1,29 @@
+// The private profile of the account that is logged in: the response of /v1/me.
+import { useEffect, useState } from "preact/hooks";
+
+import { account, call } from "./account.js";
+import { keepUser } from "./records.js";
+import { Store, useStore } from "./store.js";
+
+const me = new Store(null);
+
+/** Stores a response that has the whole private profile. */
+export function keepMe(loaded) {
+  if (loaded.id !== account.value?.id) return;
+  keepUser(loaded);
+  me.value = loaded;
+}
+
+export async function loadMe() {
+  keepMe(await call("GET", "me"));
+}
+
+/** Returns the last known profile (or `null`) and reloads it when the component appears. */
+export function useMe() {
+  const [failure, setFailure] = useState(null);
+  const reload = () => loadMe().then(() => setFailure(null), setFailure);
+  useEffect(() => { reload(); }, []);
+  return { me: useStore(me), failure, reload };
+}
+
+account.follow(() => { me.value = null; });

@@ -1,0 +1,105 @@
+// The form for one's own display name, bio and avatar.
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+
+import { PATIENT, call } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { keepMe } from "../lib/me.js";
+import { goBack } from "../lib/route.js";
+import { reachable } from "../lib/server.js";
+import { t } from "../lib/texts.js";
+import { Field, Form } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { say } from "../ui/notice.js";
+
+const DISPLAY_NAME_MAX = 50;
+const BIO_MAX = 300;
+const AVATAR_BYTES_MAX = 10 * 2 ** 20;
+const AVATAR_PIXELS = 512;
+const JPEG_QUALITY = 0.9;
+const REMOVED = Symbol("removed");
+
+export function EditProfile({ me }) {
+  // `null` if unchanged, `REMOVED`, or a promise of the result of `prepare`.
+  const chosen = useRef(null);
+  const save = async ({ display_name, bio }) => {
+    const avatar = await chosen.current;
+    if (avatar === REMOVED) await call("DELETE", "me/avatar", { key: newKey() });
+    else if (avatar) await call("PUT", "me/avatar", { body: avatar.blob, key: newKey(), ...PATIENT });
+    const body = { display_name: display_name.trim(), bio: bio.trim() };
+    keepMe(await call("PATCH", "me", { body, key: newKey() }));
+    say(t("saved"));
+    goBack(`/user/${me.id}`);
+  };
+  return html`
+    <${Form} action=${t("save")} feature="accounts" onSubmit=${save}>
+      <${Avatar} me=${me} onChange=${(avatar) => { chosen.current = avatar; }} />
+      <${Field} label=${t("displayName")} name="display_name" maxlength=${DISPLAY_NAME_MAX} autocomplete="nickname"
+        defaultValue=${me.display_name} placeholder=${me.name} hint=${t("displayNameHint", { name: me.name })} />
+      <${Field} label=${t("bio")} name="bio" rows="4" maxlength=${BIO_MAX} defaultValue=${me.bio}
+        hint=${t("bioHint", { count: BIO_MAX })} />
+    <//>
+  `;
+}
+
+function Avatar({ me, onChange }) {
+  const [avatar, setAvatar] = useState(null);
+  const [isRejected, setRejected] = useState(false);
+  const choose = async ({ target }) => {
+    const [file] = target.files;
+    if (!file) return;
+    const preparing = prepare(file);
+    onChange(preparing);
+    const prepared = await preparing;
+    // The same file can then be chosen again.
+    target.value = "";
+    setAvatar(prepared);
+    setRejected(!prepared);
+  };
+  const remove = () => {
+    onChange(REMOVED);
+    setAvatar(REMOVED);
+    setRejected(false);
+  };
+  return html`
+    <div class="portrait-editor">
+      ${!avatar && html`<img class="avatar" src=${reachable(me.avatar_url)} alt="" />`}
+      ${avatar?.canvas && html`<${Preview} canvas=${avatar.canvas} />`}
+      ${avatar && !avatar.canvas && html`
+        <small class="avatar">${t(avatar === REMOVED ? "defaultPhoto" : "noPhotoPreview")}</small>
+      `}
+      <div class="buttons">
+        <label class="button">
+          <input type="file" accept="image/*" class="off-screen" onChange=${choose} />${t("choosePhoto")}
+        </label>
+        <button type="button" class="button" disabled=${avatar === REMOVED} onClick=${remove}>${t("remove")}</button>
+      </div>
+      ${isRejected && html`<p class="problem" role="alert">${t("notAPhoto")}</p>`}
+    </div>
+  `;
+}
+
+/** Shows the canvas itself, because the Content Security Policy allows no `blob:` images. */
+function Preview({ canvas }) {
+  const place = useRef();
+  useLayoutEffect(() => place.current.replaceChildren(canvas), [canvas]);
+  return html`<div class="avatar" role="img" aria-label=${t("newPhoto")} ref=${place}></div>`;
+}
+
+/**
+ * Returns the `blob` to upload and a `canvas` that shows it: a small square JPEG, because phones take photos that
+ * are too large or in formats such as HEIC. A file that the browser cannot decode is left to the server, without a
+ * canvas. Returns `null` if it is too large for that.
+ */
+async function prepare(file) {
+  const image = await createImageBitmap(file).catch(() => null);
+  if (!image) return file.size <= AVATAR_BYTES_MAX ? { blob: file } : null;
+  const side = Math.min(image.width, image.height);
+  const size = Math.min(side, AVATAR_PIXELS);
+  const canvas = Object.assign(document.createElement("canvas"), { width: size, height: size });
+  const context = Object.assign(canvas.getContext("2d"), { fillStyle: "#fff", imageSmoothingQuality: "high" });
+  // JPEG has no transparency.
+  context.fillRect(0, 0, size, size);
+  context.drawImage(image, (image.width - side) / 2, (image.height - side) / 2, side, side, 0, 0, size, size);
+  image.close();
+  return { canvas, blob: await new Promise((resolve) => canvas.toBlob(resolve, "image/jpeg", JPEG_QUALITY)) };
+}

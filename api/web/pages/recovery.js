@@ -1,0 +1,87 @@
+// The pages that take a one-time code and need no login. Links in emails fill in their fields.
+import { useState } from "preact/hooks";
+
+import { PATIENT, account, resetPassword } from "../lib/account.js";
+import { go, query } from "../lib/route.js";
+import { request } from "../lib/server.js";
+import { site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { t } from "../lib/texts.js";
+import { CodeField, Form, NameField, PasswordField } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { say } from "../ui/notice.js";
+import { Subpage } from "../ui/subpage.js";
+
+export function ResetPassword() {
+  const link = linkParameters();
+  const hasEmail = useStore(site)?.features.includes("email");
+  const [isAskingForMail, setAskingForMail] = useState(false);
+  const [mailedName, setMailedName] = useState(null);
+  const mail = async ({ name }) => {
+    await request("POST", "v1/password-reset-requests", { body: { name: name.trim() }, ...PATIENT });
+    setMailedName(name.trim());
+    setAskingForMail(false);
+  };
+  const reset = async ({ name, code, new_password }) => {
+    await resetPassword(name.trim(), code.trim(), new_password);
+    say(t("passwordChanged"));
+    go("/me", { isReplacing: true });
+  };
+  const byMail = html`
+    <${Form} action=${t("sendCode")} feature="accounts" onSubmit=${mail} key="mail">
+      <p class="hint">${t("mailCodeHint")}</p>
+      <${NameField} defaultValue=${link.name} />
+    <//>
+  `;
+  const byCode = html`
+    <${Form} action=${t("resetPassword")} feature="accounts" onSubmit=${reset} key="code">
+      ${mailedName
+        ? html`<p class="note" role="status"><${Icon} name="mail" />${t("codeMailed")}</p>`
+        : html`<p class="hint">${t(link.code ? "resetLinkHint" : "resetHint")}</p>`}
+      <${NameField} defaultValue=${mailedName ?? link.name} />
+      <${CodeField} defaultValue=${link.code} />
+      <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
+    <//>
+  `;
+  return html`
+    <${Subpage} title=${t("resetPassword")} parent="/">
+      <div class="stack">
+        ${isAskingForMail ? byMail : byCode}
+        ${hasEmail && html`
+          <button class="link" onClick=${() => setAskingForMail(!isAskingForMail)}>
+            ${t(isAskingForMail ? "haveCode" : "mailCode")}
+          </button>
+        `}
+        <small class="other">${t("noCodeHint")}</small>
+      </div>
+    <//>
+  `;
+}
+
+/** It takes a click, so that a mail scanner that opens the link confirms nothing. */
+export function VerifyEmail() {
+  const link = linkParameters();
+  const verify = async ({ name, code }) => {
+    await verifyEmail(name.trim(), code);
+    go(account.value ? "/settings" : "/", { isReplacing: true });
+  };
+  return html`
+    <${Subpage} title=${t("verifyEmail")} parent="/">
+      <${Form} action=${t("confirm")} feature="accounts" onSubmit=${verify}>
+        <p class="hint">${t("verifyHint")}</p>
+        <${NameField} defaultValue=${link.name} />
+        <${CodeField} defaultValue=${link.code} />
+      <//>
+    <//>
+  `;
+}
+
+export async function verifyEmail(name, code) {
+  await request("POST", "v1/email-verifications", { body: { name, code: code.trim() }, ...PATIENT });
+  say(t("emailVerified"));
+}
+
+function linkParameters() {
+  return Object.fromEntries(new URLSearchParams(query.value));
+}

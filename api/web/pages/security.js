@@ -1,0 +1,77 @@
+// The settings that require the password: a new password, new recovery codes, and the email address.
+import { useState } from "preact/hooks";
+
+import { verifyEmail } from "./recovery.js";
+import { PATIENT, call, changePassword, newRecoveryCodes } from "../lib/account.js";
+import { keepMe, loadMe } from "../lib/me.js";
+import { goBack } from "../lib/route.js";
+import { t } from "../lib/texts.js";
+import { Codes } from "../ui/codes.js";
+import { CodeField, Field, Form, PasswordField } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { say } from "../ui/notice.js";
+
+export function Password({ me }) {
+  const save = async ({ old_password, new_password }) => {
+    await changePassword(old_password, new_password);
+    say(t("passwordChanged"));
+    goBack("/settings");
+  };
+  // The hidden name tells password managers which entry to update.
+  return html`
+    <${Form} action=${t("changePassword")} feature="accounts" onSubmit=${save}>
+      <p class="hint">${t("changePasswordHint")}</p>
+      <input hidden autocomplete="username" value=${me.name} />
+      <${PasswordField} label=${t("currentPassword")} name="old_password" />
+      <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
+    <//>
+  `;
+}
+
+export function RecoveryCodes({ me }) {
+  const [codes, setCodes] = useState(null);
+  if (codes) {
+    return html`<div class="stack"><${Codes} name=${me.name} codes=${codes} onDone=${() => goBack("/settings")} /></div>`;
+  }
+  const count = me.recovery_code_count;
+  const create = async ({ password }) => setCodes(await newRecoveryCodes(password));
+  return html`
+    <${Form} action=${t("newCodes")} feature="accounts" onSubmit=${create}>
+      <p class="hint">${t("codesPurpose")}</p>
+      <p class="note"><${Icon} name="key" />${count ? t("codesReplace", { count }) : t("noCodes")}</p>
+      <${PasswordField} />
+    <//>
+  `;
+}
+
+export function Email({ me }) {
+  const save = async ({ email, password }, form) => {
+    keepMe(await call("PUT", "me/email", { body: { email: email.trim(), password }, ...PATIENT }));
+    form.reset();
+    if (!email.trim()) say(t("emailRemoved"));
+  };
+  const verify = async ({ code }) => {
+    await verifyEmail(me.name, code);
+    await loadMe();
+  };
+  const hasAddress = Boolean(me.email ?? me.pending_email);
+  return html`
+    <div class="stack">
+      <p class="hint">${t("emailPurpose")}</p>
+      ${me.email && html`<p class="note"><${Icon} name="check" />${t("emailIs", { email: me.email })}</p>`}
+      ${me.pending_email && html`
+        <${Form} action=${t("confirm")} feature="accounts" onSubmit=${verify}>
+          <p class="note" role="status"><${Icon} name="mail" />${t("emailSent", { email: me.pending_email })}</p>
+          <${CodeField} />
+        <//>
+        <hr />
+      `}
+      <${Form} action=${t("save")} feature="accounts" onSubmit=${save} isSecondary=${me.pending_email}>
+        <${Field} label=${t(hasAddress ? "newEmail" : "emailAddress")} name="email" type="email" autocomplete="email"
+          required=${!hasAddress} hint=${hasAddress ? t("removeEmailHint") : undefined} />
+        <${PasswordField} />
+      <//>
+    </div>
+  `;
+}

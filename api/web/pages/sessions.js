@@ -1,0 +1,69 @@
+// The devices on which the account is logged in.
+import { call, logOut } from "../lib/account.js";
+import { useIsMissing } from "../lib/site.js";
+import { explain, t } from "../lib/texts.js";
+import { day, moment } from "../lib/times.js";
+import { Upgrading } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { ListEnd, usePages } from "../ui/lists.js";
+import { say } from "../ui/notice.js";
+
+/** The first match counts, because user agents also name the products that they imitate. */
+const BROWSERS = { Edge: /Edg\w*\//, Opera: /OPR\//, Firefox: /Firefox|FxiOS/, Chrome: /Chrome|CriOS/, Safari: /Safari/ };
+const SYSTEMS = {
+  iPhone: /iPhone/, iPad: /iPad/, Android: /Android/, Windows: /Windows/, macOS: /Macintosh/, ChromeOS: /CrOS/,
+  Linux: /Linux/,
+};
+
+export function Sessions() {
+  const sessions = usePages("me/sessions");
+  const isMissing = useIsMissing("accounts");
+  const end = async (session) => {
+    try {
+      await call("DELETE", `me/sessions/${session.id}`);
+    } catch (failure) {
+      if (failure.status !== 404) return say(explain(failure));
+    }
+    sessions.setItems((items) => items.filter((item) => item !== session));
+    say(t("sessionRevoked"));
+  };
+  return html`
+    <div class="stack">
+      ${isMissing && html`<${Upgrading} />`}
+      <p class="hint">${t("sessionsHint")}</p>
+      <ul class="sessions">
+        ${sessions.items.toSorted((one, other) => other.current - one.current).map((session) => html`
+          <${Session} key=${session.id} session=${session} canEnd=${session.current || !isMissing}
+            onEnd=${session.current ? logOut : () => end(session)} />
+        `)}
+      </ul>
+      <${ListEnd} ...${sessions} />
+    </div>
+  `;
+}
+
+function Session({ session: { user_agent = "", created_at, expires_at, current }, canEnd, onEnd }) {
+  const device = deviceOf(user_agent);
+  return html`
+    <li>
+      <${Icon} name=${/Mobile|Android/.test(user_agent) ? "phone" : "computer"} />
+      <span>
+        <b>${device}</b>
+        ${current && html`<small class="current">${t("thisDevice")}</small>`}
+        <small>
+          ${created_at ? t("loggedInAt", { time: moment(created_at) }) : t("expiresAt", { time: day(expires_at) })}
+        </small>
+      </span>
+      <button class="button" aria-label="${t("logOut")}: ${device}" disabled=${!canEnd} onClick=${onEnd}>
+        ${t("logOut")}
+      </button>
+    </li>
+  `;
+}
+
+function deviceOf(agent) {
+  const find = (patterns) => Object.keys(patterns).find((name) => patterns[name].test(agent));
+  const [browser, system] = [find(BROWSERS), find(SYSTEMS)];
+  return browser && system ? t("device", { browser, system }) : agent.split(" ")[0] || t("unknownDevice");
+}

@@ -1,0 +1,33 @@
+// A modal dialog. It opens over the page, so a video keeps playing.
+import { useLayoutEffect, useRef } from "preact/hooks";
+
+import { html } from "./html.js";
+import { Icon } from "./icon.js";
+import { t } from "../lib/texts.js";
+
+/** `isSticky`: a click outside does not close it. */
+export function Dialog({ title, icon, onClose, isSticky, children }) {
+  const dialog = useRef();
+  const pressed = useRef();
+  useLayoutEffect(() => {
+    const element = dialog.current;
+    element.showModal();
+    // Returns the focus.
+    return () => element.close();
+  }, []);
+  // Not when text is selected with the mouse and the button is released outside.
+  const closeOutside = ({ target }) => {
+    if (!isSticky && target === dialog.current && target === pressed.current) onClose();
+  };
+  return html`
+    <dialog aria-label=${title} ref=${dialog} onCancel=${onClose}
+      onPointerDown=${(event) => { pressed.current = event.target; }} onClick=${closeOutside}>
+      <div class="stack">
+        <button class="plain close" aria-label=${t("close")} onClick=${onClose}><${Icon} name="close" /></button>
+        ${icon && html`<span class="sign"><${Icon} name=${icon} /></span>`}
+        <h1>${title}</h1>
+        ${children}
+      </div>
+    </dialog>
+  `;
+}

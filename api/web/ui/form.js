@@ -1,0 +1,93 @@
+// Forms and their fields.
+import { useId, useState } from "preact/hooks";
+
+import { html } from "./html.js";
+import { Icon } from "./icon.js";
+import { site, useIsMissing } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { explain, t } from "../lib/texts.js";
+
+const NAME_MAX = 32;
+const PASSWORD_MAX = 128;
+
+/**
+ * Calls `onSubmit(values, form)`, and shows the failure that it throws. Fields are named as in the API, so that a
+ * rejected one gets the focus. The form is disabled while the site lacks `feature`.
+ */
+export function Form({ action, feature, onSubmit, isSecondary, children }) {
+  const [isWaiting, setWaiting] = useState(false);
+  const [failure, setFailure] = useState(null);
+  const isMissing = useIsMissing(feature);
+  const submit = async (event) => {
+    event.preventDefault();
+    const form = event.currentTarget;
+    setWaiting(true);
+    setFailure(null);
+    try {
+      await onSubmit(Object.fromEntries(new FormData(form)), form);
+    } catch (error) {
+      setFailure(error);
+      if (error.field) form.elements.namedItem(error.field)?.focus();
+    }
+    setWaiting(false);
+  };
+  return html`
+    <form class="stack" onSubmit=${submit} aria-busy=${isWaiting}>
+      ${isMissing && html`<${Upgrading} />`}
+      ${children}
+      ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
+      <button class="button ${isSecondary ? "" : "main"}" disabled=${isWaiting || isMissing}>${action}</button>
+    </form>
+  `;
+}
+
+/** Says that a feature is unavailable during a rolling upgrade. */
+export function Upgrading({ text = t("upgrading") }) {
+  return html`<p class="note" role="status"><${Icon} name="clock" />${text}</p>`;
+}
+
+/** An input with a label. `rows` makes it a text area. `children` are placed inside its right edge. */
+export function Field({ label, hint, children, ...input }) {
+  const id = useId();
+  return html`
+    <div class="input">
+      <label for=${id}>${label}</label>
+      <div>
+        <${input.rows ? "textarea" : "input"} id=${id} aria-describedby=${hint && `${id}-hint`} ...${input} />
+        ${children}
+      </div>
+      ${hint && html`<small id="${id}-hint">${hint}</small>`}
+    </div>
+  `;
+}
+
+export function NameField(input) {
+  return html`
+    <${Field} label=${t("name")} name="name" maxlength=${NAME_MAX} required
+      autocomplete="username" autocapitalize="none" spellcheck=${false} ...${input} />
+  `;
+}
+
+export function CodeField(input) {
+  return html`
+    <${Field} label=${t("code")} name="code" required
+      autocomplete="one-time-code" autocapitalize="none" spellcheck=${false} ...${input} />
+  `;
+}
+
+/** A password that can be revealed. `isNew`: it must have the site's minimum length. */
+export function PasswordField({ label = t("password"), name = "password", isNew }) {
+  const [isRevealed, setRevealed] = useState(false);
+  const minimum = useStore(site)?.min_password_length;
+  const count = isNew ? minimum : undefined;
+  return html`
+    <${Field} label=${label} name=${name} type=${isRevealed ? "text" : "password"} required
+      minlength=${count} maxlength=${PASSWORD_MAX} hint=${count && t("passwordHint", { count })}
+      autocomplete=${isNew ? "new-password" : "current-password"} autocapitalize="none" spellcheck=${false}>
+      <button type="button" class="plain" aria-label=${t(isRevealed ? "hidePassword" : "showPassword")}
+        onMouseDown=${(event) => event.preventDefault()} onClick=${() => setRevealed(!isRevealed)}>
+        <${Icon} name=${isRevealed ? "eyeOff" : "eye"} />
+      </button>
+    <//>
+  `;
+}

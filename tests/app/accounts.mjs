@@ -1,0 +1,222 @@
+// The parts of the story about accounts, shared links and rolling upgrades. story.mjs plays them.
+import { strict as assert } from "node:assert";
+import { readFile } from "node:fs/promises";
+
+import { openMailbox } from "./mailbox.mjs";
+import { PASSWORD, PHONE, Person } from "./people.mjs";
+import { call, logIn } from "./sample.mjs";
+import { lookAt } from "./screens.mjs";
+
+/** It needs escaping in links. */
+const NAME = "fay 菲";
+const [SECOND, THIRD, FOURTH] = ["battery staple", "another long one", "the last of them"];
+
+/** One node is dead by now. */
+export async function accountStory({ browser, home, third, out, sample, step }) {
+  const nextMail = openMailbox(Number(process.env.YIN_APP_SMTP_PORT));
+  const { items: videos } = await sample.lin.call("GET", "feeds/latest");
+  const video = videos.at(-1);
+  const fay = await Person.arrive(browser, video.share_url, PHONE, asOverPlainHttp);
+  const look = (name) => lookAt(fay, name, out);
+  const hasEnded = (token) => assert.rejects(call(third.url, token, "GET", "me"), { status: 401 });
+  let codes;
+
+  await step("fay opens shared links without a login", async () => {
+    await fay.video.getByText(video.title).waitFor();
+    await fay.watches();
+    await fay.button("Share").click();
+    await fay.sees("Link copied");
+    assert.equal(await copied(fay), video.share_url);
+    await fay.page.goto(`${home.url}/v/999999`);
+    await fay.sees("This video is no longer there.");
+    await look("missing-video");
+    await fay.page.goto(`${home.url}/@nobody`);
+    await fay.sees("This profile doesn’t exist.");
+    await fay.page.goto(video.author.share_url);
+    await fay.page.getByRole("heading", { name: "Lin Xiaoyu" }).waitFor();
+    await fay.reads("Night walks");
+  });
+
+  await step("she signs up, and keeps her recovery codes", async () => {
+    await fay.button("Follow").click();
+    await fay.link("Forgot your password?").waitFor();
+    await look("login");
+    await fay.button("Sign up").click();
+    await fay.field("User name").fill(NAME);
+    await fay.field("Password").fill(PASSWORD);
+    await fay.button("Show password").click();
+    await fay.field("Password").and(fay.page.locator("[type=text]")).waitFor();
+    await look("sign-up");
+    await fay.field("Password").press("Enter");
+    await fay.button("Copy").click();
+    await fay.button("Copied").waitFor();
+    codes = await fay.page.locator(".codes code").allTextContents();
+    assert.ok(codes.length > 1 && (await copied(fay)).includes(codes.join("\n")));
+    // Playwright sees no downloads in Firefox.
+    if (!fay.usesFirefox) {
+      const [download] = await Promise.all([fay.page.waitForEvent("download"), fay.link("Download").click()]);
+      assert.equal(await readFile(await download.path(), "utf8"), await copied(fay));
+    }
+    await look("sign-up-codes");
+    await fay.button("I’ve saved them").click();
+    await fay.button("Following").waitFor();
+  });
+
+  await step("she edits her profile, with a photo that is too large to upload as it is", async () => {
+    await fay.menu("Profile").click();
+    await fay.link("Edit profile").click();
+    await fay.page.locator("input[type=file]").setInputFiles({ name: "me.bmp", mimeType: "image/bmp", buffer: photo() });
+    await fay.page.getByRole("img", { name: "Your new photo" }).waitFor();
+    await fay.field("Display name").fill("Fay Wong");
+    await fay.field("Bio").fill("Mostly sunsets.");
+    await look("edit-profile");
+    await fay.button("Save").click();
+    await fay.page.getByRole("heading", { name: "Fay Wong" }).waitFor();
+    const { items: [user] } = await sample.lin.call("GET", `users?name=${encodeURIComponent(NAME)}`);
+    assert.equal(user.bio, "Mostly sunsets.");
+    await fay.page.goto(user.share_url);
+    await fay.sees("Mostly sunsets.");
+    const [red, green, blue] = await fay.page.locator(".head .avatar").evaluate(topColor);
+    assert.ok(red > 220 && Math.abs(green - 150) < 30 && blue < 110, `her avatar is ${[red, green, blue]}`);
+    await look("own-profile");
+  });
+
+  await step("she logs out another device, changes her password, and replaces her codes", async () => {
+    const other = await logIn(third.url, NAME);
+    await fay.link("Settings").click();
+    await fay.link("Devices").click();
+    await fay.sees("This device");
+    await look("sessions");
+    await fay.page.locator(".sessions li", { hasNotText: "This device" }).getByRole("button").click();
+    await fay.sees("The device was logged out.");
+    await assert.rejects(other.call("GET", "me"), { status: 401 });
+    await fay.button("Back").click();
+    await fay.link("Change password").click();
+    await fay.submit({ "Current password": "not this one", "New password": SECOND });
+    await fay.sees("This isn’t your current password.");
+    await look("password");
+    await fay.submit({ "Current password": PASSWORD });
+    await fay.link("Recovery codes").click();
+    await fay.reads(`You have ${codes.length} unused codes.`);
+    await look("recovery-codes");
+    await fay.submit({ Password: SECOND });
+    await fay.button("Copy").waitFor();
+    codes = await fay.page.locator(".codes code").allTextContents();
+    await fay.button("I’ve saved them").click();
+  });
+
+  await step("she confirms an email address, and logs out", async () => {
+    await fay.link("Email").click();
+    await fay.submit({ "Email address": "fay@example.org", Password: SECOND });
+    await fay.reads("We sent a code to fay@example.org");
+    await look("email");
+    await fay.open(await nextMail());
+    await fay.sees("Confirm your email");
+    await look("verify-email");
+    await fay.button("Confirm").click();
+    await fay.sees("fay@example.org");
+    const token = await fay.token();
+    await fay.button("Log out").click();
+    await fay.sees("You’re logged out.");
+    await hasEnded(token);
+  });
+
+  await step("she forgets her password, and gets back in with a recovery code", async () => {
+    await fay.menu("Profile").click();
+    await fay.button("Log in").click();
+    await fay.link("Forgot your password?").click();
+    await fay.page.getByRole("dialog").waitFor({ state: "detached" });
+    await fay.submit({ "User name": NAME, Code: "a guess", "New password": THIRD });
+    await fay.reads("This code is wrong");
+    await look("reset-password");
+    await fay.submit({ Code: codes[0] });
+    await fay.link("Edit profile").waitFor();
+  });
+
+  await step("a reset by mail in another browser ends her session here", async () => {
+    const away = await Person.arrive(browser, `${third.url}/#/reset-password`, PHONE);
+    await away.button("Email me a code").click();
+    await away.field("User name").fill(NAME);
+    await lookAt(away, "mail-code", out);
+    await away.button("Send code").click();
+    await away.reads("a code is on its way");
+    await away.open(await nextMail());
+    await away.reads("Choose a new password");
+    await away.submit({ "New password": FOURTH });
+    await away.link("Edit profile").waitFor();
+    await Promise.all([fay.reads("Your session has ended"), fay.menu("Messages").click()]);
+    await fay.button("Log in").click();
+    await fay.submit({ "User name": NAME, Password: FOURTH });
+    await fay.sees("No conversations yet");
+    fay.hasNoFaults(400, 401, 403, 404);
+    away.hasNoFaults();
+    for (const { context } of [fay, away]) await context.close();
+  });
+}
+
+/** The browser alters the responses, since all three nodes run the same build. */
+export function upgradeStory({ browser, home, out, step }) {
+  const headers = { "Access-Control-Allow-Origin": "*" };
+  const pretend = async (context) => {
+    const site = { ...(await call(home.url, undefined, "GET", "site")), features: [] };
+    const problem = { status: 503, name: "upgrade_in_progress", code: 5008, detail: "not yet" };
+    await context.route("**/v1/site", (route) => route.fulfill({ headers, json: site }));
+    await context.route("**/v1/conversations?*", (route) => route.fulfill({ headers, status: 503, json: problem }));
+    await context.route(`${home.url}/v1/**`, (route) => route.fulfill({ status: 404, json: { status_code: 4001 } }));
+  };
+  return step("in a rolling upgrade, noa's node has no /v1 yet, and the app says what is missing", async () => {
+    const noa = await Person.arrive(browser, home.url, PHONE, pretend);
+    await noa.watches();
+    await noa.menu("Messages").click();
+    await noa.button("Log in").click();
+    await noa.submit({ "User name": "noa", Password: PASSWORD });
+    await noa.reads("your inbox will be back");
+    await noa.open("#/settings/profile");
+    await noa.reads("This feature will be available");
+    assert.ok(await noa.button("Save").isDisabled());
+    await lookAt(noa, "upgrade", out);
+    noa.hasNoFaults(404);
+    await noa.context.close();
+  });
+}
+
+/** Browsers trust loopback addresses like HTTPS. This removes what they would withhold, and records what is copied. */
+function asOverPlainHttp(context) {
+  return context.addInitScript(() => {
+    for (const name of ["clipboard", "share"]) delete Navigator.prototype[name];
+    document.addEventListener("copy", () => {
+      const { value, selectionStart, selectionEnd } = document.activeElement;
+      globalThis.copied = value.slice(selectionStart, selectionEnd);
+    });
+  });
+}
+
+function copied(person) {
+  return person.page.evaluate(() => globalThis.copied);
+}
+
+/** Returns a BMP file of 10.3 MiB, which exceeds the API's limit: a sun in an orange sky, above a blue sea. */
+function photo() {
+  const [width, height, start] = [2400, 1500, 54];
+  const file = Buffer.alloc(start + width * height * 3);
+  file.write("BM");
+  const header = [file.length, 0, start, 40, width, height, 1 + (24 << 16)];
+  header.forEach((number, at) => file.writeUInt32LE(number, 2 + 4 * at));
+  // Rows run upwards, and colors are blue, green, red.
+  const [sea, sun, sky] = [[130, 70, 30], [200, 240, 255], [70, 150, 250]];
+  for (let y = 0; y < height; y++) {
+    for (let x = 0; x < width; x++) {
+      const isSun = (x - width / 2) ** 2 + (y - 700) ** 2 < 300 ** 2;
+      file.set(y < 600 ? sea : isSun ? sun : sky, start + (y * width + x) * 3);
+    }
+  }
+  return file;
+}
+
+/** Runs in the page. Returns the color near the top of an image. */
+async function topColor(image) {
+  const bitmap = await createImageBitmap(await (await fetch(image.src)).blob());
+  const context = new OffscreenCanvas(10, 10).getContext("2d");
+  context.drawImage(bitmap, 0, 0, 10, 10);
+  return [...context.getImageData(5, 0, 1, 1).data];
+}
