@@ -1,4 +1,4 @@
-// Starts the app: the navigation, and the page that the address names.
+// Starts the app: the navigation, and the page that the route selects.
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
 

@@ -8,7 +8,7 @@ import { call, logIn } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
 /** It needs escaping in links. */
-const NAME = "fay 菲";
+const NAME = "fay & zoë";
 const [SECOND, THIRD, FOURTH] = ["battery staple", "another long one", "the last of them"];
 
 /** One node is dead by now. */
@@ -28,7 +28,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.sees("Link copied");
     assert.equal(await copied(fay), video.share_url);
     await fay.page.goto(`${home.url}/v/999999`);
-    await fay.sees("This video is no longer there.");
+    await fay.sees("This video isn’t available.");
     await look("missing-video");
     await fay.page.goto(`${home.url}/@nobody`);
     await fay.sees("This profile doesn’t exist.");
@@ -142,9 +142,12 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await away.reads("a code is on its way");
     await away.open(await nextMail());
     await away.reads("Choose a new password");
-    await away.submit({ "New password": FOURTH });
-    await away.link("Edit profile").waitFor();
-    await Promise.all([fay.reads("Your session has ended"), fay.menu("Messages").click()]);
+    const reset = async () => {
+      await away.submit({ "New password": FOURTH });
+      await away.link("Edit profile").waitFor();
+      await fay.menu("Messages").click();
+    };
+    await Promise.all([fay.reads("Your session has ended"), reset()]);
     await fay.button("Log in").click();
     await fay.submit({ "User name": NAME, Password: FOURTH });
     await fay.sees("No conversations yet");

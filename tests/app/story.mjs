@@ -1,5 +1,5 @@
-// Plays the app's story in Chromium or Firefox against three nodes, as people would, and kills one node on the way.
-// Then it looks at every screen. Exits with 1 at the first fault.
+// Plays a scenario with several users in Chromium or Firefox against three nodes, and kills one node on the way.
+// Takes screenshots of every screen. Exits with status 1 at the first failure.
 //
 //   YIN_APP_SMTP_PORT=PORT node story.mjs BROWSER OUT URL=PID URL=PID URL=PID
 //
@@ -57,7 +57,7 @@ await step("ada uploads a clip, and corrects its title", async () => {
   await ada.page.locator("input[type=file]").setInputFiles(clip);
   await ada.page.getByLabel("Title").pressSequentially("My frist evening");
   await ada.button("Post").click();
-  await ada.sees("Your video is there for everyone.");
+  await ada.sees("Your video is published.");
   await ada.page.getByRole("link", { name: "Watch it" }).click();
   await ada.watches();
   await ada.button("Edit").click();

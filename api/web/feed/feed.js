@@ -1,5 +1,5 @@
-// The feed: one video fills the screen, and the next one is a swipe, a turn of the wheel or a key away. The
-// browser's own scroll snapping moves it.
+// The feed: one video fills the screen, and a swipe, the mouse wheel or a key moves to the next. It uses the
+// browser's scroll snapping.
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { useFeedKeys } from "./keys.js";
@@ -79,8 +79,10 @@ export function Feed({ list, onWatch }) {
           `)}
           <${End} list=${list} key=${`end ${videos.length}`} />
         </div>
-        <${SoundButton} />
-        <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
+        ${videos.length > 0 && html`
+          <${SoundButton} />
+          <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
+        `}
       </div>
       ${isTalking && video && html`<${Later} page="Comments" video=${video} key=${video.id} />`}
       ${opened === "title" && video && html`<${Later} page="EditTitle" video=${video} key=${video.id} />`}
@@ -93,7 +95,7 @@ function End({ list }) {
   if (!list.isComplete && !list.failure) {
     return html`<article class="end" aria-label=${t("loading")}><div class="spinner"></div></article>`;
   }
-  if (list.failure?.status === 404) {
+  if (list.failure?.isNotFound && list.videos.length === 0) {
     return html`
       <article class="end" aria-label=${t("videoGone")}>
         <h2>${t("videoGone")}</h2>

@@ -1,4 +1,4 @@
-// The feed's keys. They rest while a text is typed, and when a key for the browser or system is held.
+// The feed's keyboard shortcuts. They are ignored in text fields and while a modifier key is held.
 import { useEffect, useRef } from "preact/hooks";
 
 const ACTIONS = {

@@ -1,6 +1,5 @@
-// The three <video> elements that all feeds share. One plays, the next one loads, and the last one is still
-// there to go back to. More would cost memory, and phones refuse them. They are also reused because a phone
-// lets only those play with sound that a tap has started.
+// The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
+// and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
 import { change } from "../lib/records.js";
 import { askNodes, currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
 import { Store, keep, keptStore, readKept } from "../lib/store.js";

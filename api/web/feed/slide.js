@@ -1,4 +1,4 @@
-// One video of a feed: the picture, what it is, and what can be done with it.
+// One video of a feed, with its caption and actions.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { GONE, UNREACHABLE } from "./players.js";

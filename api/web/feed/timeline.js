@@ -1,4 +1,4 @@
-// The thin line that shows and changes the position in a video.
+// The seek bar of a video.
 import { useLayoutEffect, useRef } from "preact/hooks";
 
 import { t } from "../lib/texts.js";

@@ -1,4 +1,4 @@
-// Lists of videos that load page by page. A list stays when its page is left, so Back leads to the same place.
+// Paginated lists of videos. A list outlives its page, so Back returns to the same position.
 import { account, read, readPage } from "../lib/account.js";
 import { keepVideo } from "../lib/records.js";
 import { SILENCE_MS } from "../lib/server.js";

@@ -1,4 +1,4 @@
-// Keys for writes that must not happen twice.
+// Idempotency keys.
 
 /** Returns a new `Idempotency-Key`. (`crypto.randomUUID` is missing on plain HTTP.) */
 export function newKey() {

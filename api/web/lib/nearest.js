@@ -1,5 +1,5 @@
-// Uses the nearest node. The app measures the ways only when the first video plays, so this delays no picture, and
-// again when the network changes, or when an answer says that another node is nearer.
+// Selects the nearest node. Latency is measured after the first video has started, when the network changes, and
+// when a response names a nearer node.
 import { currentNode, nearerNode, nodes, request } from "./server.js";
 
 /** Another node must be nearer by so much, and by a quarter, to be worth a change. */

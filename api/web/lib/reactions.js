@@ -1,4 +1,4 @@
-// Likes and follows. They show at once, and are taken back if the cluster refuses them.
+// Likes and follows. They are shown at once, and reverted if the cluster rejects them.
 import { asUser, call, isLoggedIn } from "./account.js";
 import { newKey } from "./keys.js";
 import { change } from "./records.js";

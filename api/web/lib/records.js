@@ -1,5 +1,5 @@
-// The newest state of every user and video that was loaded. All pages share these objects, so a like in the
-// feed also shows in the profile.
+// The latest state of every loaded user and video. All pages share these objects, so a like in the feed also shows
+// in the profile.
 import { Store, useStore } from "./store.js";
 
 const users = new Map();

@@ -43,6 +43,11 @@ export class Failure extends Error {
     this.isUpgrading = name === "upgrade_in_progress";
   }
 
+  /** The id in the request is unknown or malformed. */
+  get isNotFound() {
+    return this.isRefusal && (this.status === 404 || this.status === 400);
+  }
+
   /** Every node would reject the request. An unknown path does not count: a newer node may know it. */
   get isRefusal() {
     return this.isUpgrading || (this.status >= 400 && this.status < 500 && this.code !== PATH_UNKNOWN);

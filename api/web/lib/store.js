@@ -1,4 +1,4 @@
-// Values that components follow: when one changes, they are drawn again.
+// Observable values. A component that uses one renders again when it changes.
 import { useEffect, useState } from "preact/hooks";
 
 export class Store {

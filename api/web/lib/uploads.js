@@ -1,4 +1,4 @@
-// The upload that is under way. It goes on while other pages are open, and at another node if one fails.
+// The current upload. It continues while other pages are open, and restarts on another node if one fails.
 import { account, asUser, withToken } from "./account.js";
 import { newKey } from "./keys.js";
 import { keepVideo } from "./records.js";

@@ -22,14 +22,15 @@ export function Comments({ video }) {
   // While a reply is written: the `comment` that it answers, and the `add` function of its thread.
   const [target, setTarget] = useState(null);
   const isReplyMissing = useIsMissing("replies");
+  // After a failure, the count is merely out of date.
+  const recount = () => read(`videos/${video.id}`).then(keepVideo, () => {});
   useEffect(() => {
+    recount();
     const before = document.activeElement;
     panel.current.focus();
     return () => before?.focus?.({ preventScroll: true });
   }, []);
 
-  // After a failure, the count is merely out of date.
-  const recount = () => read(`videos/${video.id}`).then(keepVideo, () => {});
   const send = async (text, key) => {
     const posted = await asUser(() => call("POST", path, { body: { text, reply_to: target?.comment.id }, key }));
     if (!posted) return false;
@@ -46,7 +47,7 @@ export function Comments({ video }) {
     try {
       if (!(await asUser(() => call("DELETE", `${path}/${comment.id}`)))) return false;
     } catch (failure) {
-      if (failure.status !== 404) return say(explain(failure));
+      if (!failure.isNotFound) return say(explain(failure));
     }
     comments.setItems((items) => items.filter((item) => item.id !== comment.id));
     setTarget(null);

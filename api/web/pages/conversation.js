@@ -85,7 +85,11 @@ function useMessages(path, peer) {
   canMark.current = !useIsMissing("conversations");
 
   useEffect(() => {
-    let [isClosed, timer, after, unmarked] = [false];
+    let isClosed = false;
+    let timer;
+    // The id of the last loaded message, and of the last one that is not yet marked as read.
+    let after;
+    let unmarked;
     const load = async () => {
       const page = await call("GET", path, { query: { ...PAGE, after } });
       if (isClosed) return false;
@@ -108,7 +112,7 @@ function useMessages(path, peer) {
         setFailure(null);
       } catch (error) {
         setFailure(error);
-        if (error.status === 404) return;
+        if (error.isNotFound) return;
       }
       if (!isClosed) timer = setTimeout(poll, hasMore ? 0 : POLL_MS);
     };

@@ -1,4 +1,4 @@
-// Leads to one's own profile, after a login.
+// Redirects to one's own profile, after a login if necessary.
 import { useEffect } from "preact/hooks";
 
 import { account } from "../lib/account.js";

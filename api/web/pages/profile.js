@@ -1,4 +1,4 @@
-// A person: the profile with its videos, and the same videos as a feed.
+// A user's profile with a grid of videos, and the same videos as a feed.
 import { useEffect, useState } from "preact/hooks";
 
 import { People } from "./people.js";
@@ -47,15 +47,16 @@ export function NamedProfile({ id = "" }) {
     const name = new URLSearchParams(`name=${id.replace(/[+&]/g, encodeURIComponent)}`).get("name");
     const { items: [user] } = await read("users", { name });
     if (user) go(`/user/${keepUser(user).id}`, { isReplacing: true });
-    else setFailure({ status: 404 });
+    else setFailure({ isNotFound: true });
   };
   useEffect(() => { open().catch(setFailure); }, [id]);
   return failure && html`<${Missing} failure=${failure} />`;
 }
 
 function Missing({ failure }) {
-  const isGone = failure.status === 404 || failure.status === 400;
-  const [title, hint] = isGone ? [t("profileGone"), t("goneHint")] : [t("noConnection"), explain(failure)];
+  const [title, hint] = failure.isNotFound
+    ? [t("profileGone"), t("goneHint")]
+    : [t("noConnection"), explain(failure)];
   return html`
     <div class="page">
       <${Empty} title=${title} hint=${hint}><a class="button" href="#/">${t("watchOthers")}</a><//>

@@ -23,7 +23,7 @@ export function Sessions() {
     try {
       await call("DELETE", `me/sessions/${session.id}`);
     } catch (failure) {
-      if (failure.status !== 404) return say(explain(failure));
+      if (!failure.isNotFound) return say(explain(failure));
     }
     sessions.setItems((items) => items.filter((item) => item !== session));
     say(t("sessionRevoked"));

@@ -62,7 +62,6 @@ function Overview({ own }) {
           <code>${new URL(node).host}</code>
         </div>
       </div>
-      ${own && html`<button class="button log-out" onClick=${logOut}>${t("logOut")}</button>`}
     </div>
   `;
 }
@@ -85,6 +84,7 @@ function Account({ name }) {
       <${Entry} to="recovery-codes" icon="key" value=${me && (count ? t("codesLeft", { count }) : t("notSet"))} />
       ${hasEmail && html`<${Entry} to="email" icon="mail" value=${me && email} />`}
       <${Entry} to="sessions" icon="computer" />
+      <li><button class="log-out" onClick=${logOut}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
     </ul>
   `;
 }

@@ -1,4 +1,4 @@
-// Publishes a video: choose it, look at it, name it, send it.
+// The upload page: file selection, preview, title and progress.
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { newest } from "../feed/videos.js";

@@ -1,5 +1,5 @@
-// A field for a comment or a message. Its text is kept until the cluster has it: through Back, a reload, a node
-// that fails. All tries for one text have the same key, so it is stored once.
+// The input for a comment or a message. The text survives navigation, reloads and node failures until the cluster
+// has acknowledged it. All attempts to send one text have the same idempotency key.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { html } from "./html.js";

@@ -1,4 +1,4 @@
-// The button that follows a person, or ends that.
+// The button that follows or unfollows a user.
 import { html } from "./html.js";
 import { follow } from "../lib/reactions.js";
 import { t } from "../lib/texts.js";

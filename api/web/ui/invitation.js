@@ -1,4 +1,4 @@
-// What a page shows that needs a login.
+// The placeholder of a page that requires a login.
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { isLoggedIn } from "../lib/account.js";

@@ -1,5 +1,5 @@
-// Pages that the first screen does not need. They load once a video plays, so that they neither delay it nor
-// are missing when the node of this page dies.
+// Loads the pages that the first screen does not need. They load as soon as a video plays: earlier would delay the
+// video, and later the node that serves them might be down.
 import { useEffect, useState } from "preact/hooks";
 
 import { html } from "./html.js";

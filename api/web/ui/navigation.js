@@ -1,4 +1,4 @@
-// The way to the main pages: a bar below on phones, a column at the side on wide screens.
+// The main menu: a bottom bar on phones, a sidebar on wide screens.
 import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { route } from "../lib/route.js";

@@ -1,4 +1,4 @@
-// A short notice at the edge of the screen, which screen readers say aloud.
+// A short notice at the bottom of the screen, which screen readers announce.
 import { html } from "./html.js";
 import { Store, useStore } from "../lib/store.js";
 

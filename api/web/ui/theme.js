@@ -1,4 +1,4 @@
-// Light or dark: the system's choice, or that of the person.
+// The light or dark theme, as chosen by the user or the system.
 import { keptStore } from "../lib/store.js";
 
 /** `"light"`, `"dark"`, or `null` for the system's. */
