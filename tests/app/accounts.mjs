@@ -47,6 +47,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.button("Show password").click();
     await fay.field("Password").and(fay.page.locator("[type=text]")).waitFor();
     await look("sign-up");
+    await loseResponse(fay, "users");
     await fay.field("Password").press("Enter");
     await fay.button("Copy").click();
     await fay.button("Copied").waitFor();
@@ -95,6 +96,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.submit({ "Current password": "not this one", "New password": SECOND });
     await fay.sees("This isn’t your current password.");
     await look("password");
+    await loseResponse(fay, "me/password");
     await fay.submit({ "Current password": PASSWORD });
     await fay.link("Recovery codes").click();
     await fay.reads(`You have ${codes.length} unused codes.`);
@@ -129,6 +131,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.submit({ "User name": NAME, Code: "a guess", "New password": THIRD });
     await fay.reads("This code is wrong");
     await look("reset-password");
+    await loseResponse(fay, "password-resets");
     await fay.submit({ Code: codes[0] });
     await fay.link("Edit profile").waitFor();
   });
@@ -151,7 +154,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.button("Log in").click();
     await fay.submit({ "User name": NAME, Password: FOURTH });
     await fay.sees("No conversations yet");
-    fay.hasNoFaults(400, 401, 403, 404);
+    fay.hasNoFaults(400, 401, 403, 404, 409);
     away.hasNoFaults();
     for (const { context } of [fay, away]) await context.close();
   });
@@ -192,6 +195,11 @@ function asOverPlainHttp(context) {
       globalThis.copied = value.slice(selectionStart, selectionEnd);
     });
   });
+}
+
+/** The next request to this path is applied, but its response is lost. The app's retry is then rejected. */
+function loseResponse(person, path) {
+  return person.context.route(`**/v1/${path}`, (route) => route.fetch().then(() => route.abort()), { times: 1 });
 }
 
 function copied(person) {

@@ -24,7 +24,7 @@ const CUT_MAX = 0.16;
 export function Slide({ video, player, screen, isCurrent }) {
   const state = useStore(player.state);
   const [hearts, burst] = useHearts();
-  const ratio = video.ratio ?? (video.height ? video.width / video.height : UPRIGHT);
+  const ratio = video.ratio ?? UPRIGHT;
   const cut = 1 - Math.min(ratio / screen, screen / ratio);
   const onTap = useTaps({
     onSingle: () => toggle(player),
@@ -65,9 +65,9 @@ function Picture({ player, video }) {
   return html`<div class="picture" ref=${place}></div>`;
 }
 
-/** Videos from earlier releases have no stored size. The cover loads before the video, and has its shape. */
+/** The cover loads before the video, and has its shape. */
 function measure(video, { naturalWidth, naturalHeight }) {
-  if (!video.ratio && !video.height && naturalHeight) change(video, { ratio: naturalWidth / naturalHeight });
+  if (!video.ratio && naturalHeight) change(video, { ratio: naturalWidth / naturalHeight });
 }
 
 function toggle(player) {

@@ -32,7 +32,9 @@ export function Password({ me }) {
 export function RecoveryCodes({ me }) {
   const [codes, setCodes] = useState(null);
   if (codes) {
-    return html`<div class="stack"><${Codes} name=${me.name} codes=${codes} onDone=${() => goBack("/settings")} /></div>`;
+    return html`
+      <div class="stack"><${Codes} name=${me.name} codes=${codes} onDone=${() => goBack("/settings")} /></div>
+    `;
   }
   const count = me.recovery_code_count;
   const create = async ({ password }) => setCodes(await newRecoveryCodes(password));

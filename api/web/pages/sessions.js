@@ -10,7 +10,9 @@ import { ListEnd, usePages } from "../ui/lists.js";
 import { say } from "../ui/notice.js";
 
 /** The first match counts, because user agents also name the products that they imitate. */
-const BROWSERS = { Edge: /Edg\w*\//, Opera: /OPR\//, Firefox: /Firefox|FxiOS/, Chrome: /Chrome|CriOS/, Safari: /Safari/ };
+const BROWSERS = {
+  Edge: /Edg\w*\//, Opera: /OPR\//, Firefox: /Firefox|FxiOS/, Chrome: /Chrome|CriOS/, Safari: /Safari/,
+};
 const SYSTEMS = {
   iPhone: /iPhone/, iPad: /iPad/, Android: /Android/, Windows: /Windows/, macOS: /Macintosh/, ChromeOS: /CrOS/,
   Linux: /Linux/,
