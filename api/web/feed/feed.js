@@ -1,5 +1,5 @@
-// The feed: one video fills the screen, and the next one is a swipe, a turn of the wheel or a key away. The
-// browser's own scroll snapping moves it.
+// The feed: one video fills the screen, and a swipe, the mouse wheel or a key moves to the next. It uses the
+// browser's scroll snapping.
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { useFeedKeys } from "./keys.js";
@@ -25,7 +25,8 @@ export function Feed({ list, onWatch }) {
   useRecords();
   const [place, setPlace] = useState(list.place);
   const [size, box] = useSize();
-  const isTalking = useStore(panel) === "comments";
+  const opened = useStore(panel);
+  const isTalking = opened === "comments";
   const { videos } = list;
   const video = videos[place];
 
@@ -57,7 +58,7 @@ export function Feed({ list, onWatch }) {
 
   useFeedKeys({
     move: (step) => scrollTo(Math.max(0, Math.min(videos.length, place + step))),
-    like: () => video && like(video, !video.is_favorite),
+    like: () => video && like(video, !video.liked),
     comments: () => (isTalking ? closePanel() : video && openPanel("comments")),
     pause: () => togglePlayer(place),
     sound: () => setSound(!isLoud.value),
@@ -72,17 +73,19 @@ export function Feed({ list, onWatch }) {
             <article key=${video.id} tabindex=${at === place ? 0 : -1} aria-posinset=${at + 1} aria-setsize="-1"
               aria-label=${t("videoBy", { name: video.author.name, title: video.title })}>
               ${Math.abs(at - place) <= DRAWN && html`
-                <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place}
-                  onComments=${() => openPanel("comments")} />
+                <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place} />
               `}
             </article>
           `)}
           <${End} list=${list} key=${`end ${videos.length}`} />
         </div>
-        <${SoundButton} />
-        <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
+        ${videos.length > 0 && html`
+          <${SoundButton} />
+          <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
+        `}
       </div>
       ${isTalking && video && html`<${Later} page="Comments" video=${video} key=${video.id} />`}
+      ${opened === "title" && video && html`<${Later} page="EditTitle" video=${video} key=${video.id} />`}
     </div>
   `;
 }
@@ -91,6 +94,15 @@ export function Feed({ list, onWatch }) {
 function End({ list }) {
   if (!list.isComplete && !list.failure) {
     return html`<article class="end" aria-label=${t("loading")}><div class="spinner"></div></article>`;
+  }
+  if (list.failure?.isNotFound && list.videos.length === 0) {
+    return html`
+      <article class="end" aria-label=${t("videoGone")}>
+        <h2>${t("videoGone")}</h2>
+        <p>${t("goneHint")}</p>
+        <a class="button" href="#/">${t("watchOthers")}</a>
+      </article>
+    `;
   }
   const [title, hint] = list.failure
     ? [t("noConnection"), explain(list.failure)]

@@ -1,4 +1,4 @@
-// The way to the main pages: a bar below on phones, a column at the side on wide screens.
+// The main menu: a bottom bar on phones, a sidebar on wide screens.
 import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { route } from "../lib/route.js";
@@ -14,7 +14,7 @@ export function Navigation() {
   const [page, id] = useStore(route);
   const count = useStore(unread);
   const own = useStore(account)?.id;
-  const isOwn = page === "user" && Number(id) === own;
+  const isOwn = page === "user" && id === own;
   return html`
     <nav aria-label=${t("mainMenu")}>
       <a class="brand" href="#/" aria-label=${t("appName")} tabindex="-1"><${Icon} name="logo" /><b>yin</b></a>
