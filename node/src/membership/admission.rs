@@ -21,7 +21,7 @@ use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use transport::endpoint::Endpoint;
 use transport::identity::{Authority, SealKey};
-use transport::join::{Admission, JoinGrant, JoinRequest};
+use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
