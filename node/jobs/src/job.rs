@@ -18,7 +18,7 @@ pub trait Job: Send + 'static {
     /// Returns when there is new work, which starts a run before the interval or the retry delay has passed.
     /// Must be cancel-safe. By default it never returns.
     async fn wait(&mut self) {
-        std::future::pending().await;
+        std::future::pending::<()>().await;
     }
 
     /// Cleans up on shutdown, if the job has ever run. Shutdown waits for it, so it needs a short timeout.
