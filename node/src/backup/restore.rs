@@ -1,7 +1,7 @@
-//! `yin restore`: founds a new cluster from a backup, or from the data of one stopped node.
+//! Creates a new cluster from a backup, or from the data of one stopped node.
 //!
 //! The source is only read. The identity is written last, so an interrupted restore leaves no node that could
-//! start. If less than the requested moment can be restored, the command fails before it writes anything. If the
+//! start. If less than the requested point can be restored, the command fails before it writes anything. If the
 //! result is usable but needs attention, it ends with warnings.
 use std::fs::{self, File};
 use std::path::{Component, Path, PathBuf};
@@ -16,12 +16,12 @@ use rustix::fs::{FlockOperation, flock};
 use storage::directory_owner::DirectoryOwner;
 use tokio::task::block_in_place;
 
-use crate::backup::founder::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
-use crate::backup::pace::Pace;
+use crate::backup::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
 use crate::backup::plan::{self, Plan, Selection};
 use crate::backup::store::{self, BackupAccess, BackupStore};
 use crate::backup::stored_file::{Checksum, StoredFile};
-use crate::backup::{make, videos};
+use crate::backup::throttle::Throttle;
+use crate::backup::{create, videos};
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, array, is_there};
@@ -92,7 +92,7 @@ pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restore
     let count = restored.report.difference_count;
     if count > 0 {
         restored.warnings.push(format!(
-            "{count} counters differ from their sets: run `yin verify` after the start"
+            "{count} counters are wrong: run `yin verify` after starting the node"
         ));
     }
     Ok(restored)
@@ -103,9 +103,11 @@ async fn from_backup(
     location: &BackupLocation,
     order: &RestoreOrder,
 ) -> Result<Restored> {
-    let pace = order.mib_per_s.map_or_else(Pace::unlimited, Pace::new);
+    let throttle = order
+        .mib_per_s
+        .map_or_else(Throttle::unlimited, Throttle::new);
     (order.tell)(&format!("verifying the backup in {location} …"));
-    let plan = plan::plan(&order.access.open(location)?, &order.selection, &pace).await?;
+    let plan = plan::plan(&order.access.open(location)?, &order.selection, &throttle).await?;
     let Plan {
         store,
         name,
@@ -122,7 +124,7 @@ async fn from_backup(
     }
     if order.videos == Videos::Verify {
         for file in manifest.blobs(store).await? {
-            if let Err(error) = store.check(&file, &pace).await {
+            if let Err(error) = store.check(&file, &throttle).await {
                 warnings.push(order.tolerate(format!(
                     "{error:#}. It is the copy of {}: if you delete it, the next backup copies that again",
                     file.path
@@ -141,7 +143,7 @@ async fn from_backup(
     disk_space::check_room(data, manifest.bytes(), order.spare_bytes)?;
     let directory = NewDirectory::begin(data)?;
     for file in &manifest.files {
-        copy(store, file, &directory.0.state(), &pace).await?;
+        copy(store, file, &directory.0.state(), &throttle).await?;
     }
     let owner = DirectoryOwner {
         cluster_id: manifest.cluster_id.clone(),
@@ -167,7 +169,12 @@ async fn from_backup(
 }
 
 /// Copies a file of the state, and checks what was written.
-async fn copy(store: &BackupStore, file: &StoredFile, state: &Path, pace: &Pace) -> Result<()> {
+async fn copy(
+    store: &BackupStore,
+    file: &StoredFile,
+    state: &Path,
+    throttle: &Throttle,
+) -> Result<()> {
     let path = Path::new(&file.path);
     let is_below = |part: Component<'_>| matches!(part, Component::Normal(_));
     ensure!(
@@ -176,7 +183,7 @@ async fn copy(store: &BackupStore, file: &StoredFile, state: &Path, pace: &Pace)
         file.path
     );
     let mut sum = Checksum::default();
-    let chunks = pace.slow(store.read(&file.name()).await?);
+    let chunks = throttle.slow(store.read(&file.name()).await?);
     let chunks = chunks.inspect_ok(|chunk| sum.update(chunk));
     store::write_file(&state.join(path), chunks).await?;
     ensure!(
@@ -210,7 +217,7 @@ async fn copy_videos(
     Ok(missing.first().map(|first| {
         format!(
             "{} videos and covers are neither in the bucket nor intact in a backup, so they will not play. After \
-             the start, `yin verify --blobs` names them. The first one is {first:#}",
+             the start, `yin verify --blobs` lists them. The first one is {first:#}",
             missing.len()
         )
     }))
@@ -265,7 +272,9 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     let source = DataDirectory::lock(&copy)?;
     let mut identity = match source.identity()? {
         Some(identity) if identity.is_established => identity,
-        _ => bail!("{shown} holds no node that ever ran: name the data directory of one that did"),
+        _ => bail!(
+            "{shown} contains no node that has ever run: specify the data directory of one that has"
+        ),
     };
     level::check(identity.level).map_err(|Fault(why)| anyhow!(why))?;
     let (config, files) = (Config::default(), OpenFiles::claim(0));
@@ -277,7 +286,7 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     };
     let extent = quorum_recovery::extent(&*stores.log, &*stores.state)?;
     (order.tell)(&format!(
-        "node {}: all up to log entry {}. Other nodes or a backup may have writes after entry {}",
+        "the log of node {} ends at entry {}. Other nodes or a backup may have writes after entry {}",
         identity.node, extent.last_index, extent.committed_index
     ));
     drop(block_in_place(|| {
@@ -325,7 +334,7 @@ fn copy_node(node: &Path, copy: &Path, spare_bytes: u64) -> Result<()> {
     let mut files = vec![("identity.json".to_owned(), 0)];
     for folder in ["log", "state"].map(|name| node.join(name)) {
         files.extend(
-            make::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
+            create::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
         );
     }
     disk_space::check_room(

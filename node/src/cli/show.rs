@@ -5,6 +5,7 @@ use clap::{Args, Subcommand};
 use crate::admin::show::{
     BlobInfo, ConversationInfo, FoundRecord, ShowRequest, ShowResponse, ShowSubject,
 };
+use crate::backup::manifest::calendar_time;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, table};
 
@@ -28,24 +29,24 @@ pub(crate) enum ShowCommand {
         /// The video's id.
         video: u64,
     },
-    /// Shows how many messages two users have sent to each other, and when the last ones. Not their texts.
+    /// Shows the number of messages between two users and the times of the latest ones, without their text.
     Conversation {
         #[command(flatten)]
         args: ShowArgs,
         /// The id of one user.
         user: u64,
-        /// The id of the other one.
+        /// The id of the other user.
         other: u64,
     },
-    /// Shows records as they are stored, for example `Favorite 1025`: all likes of video 1025.
+    /// Shows raw records. For example, `Favorite 1025` shows all likes of video 1025.
     Key {
         #[command(flatten)]
         args: ShowArgs,
-        /// The kind of key. Any other word prints all kinds with their parts.
+        /// The key type. An unknown type prints all types with their parts.
         kind: String,
-        /// The first parts of the key: numbers, texts, and hashes in hexadecimal digits.
+        /// The leading parts of the key: numbers, strings, and hashes in hexadecimal.
         parts: Vec<String>,
-        /// The most records to show.
+        /// Maximum number of records to show.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1_000))]
         limit: u16,
     },
@@ -55,24 +56,24 @@ pub(crate) enum ShowCommand {
 pub(crate) struct ShowArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Shows what this node has now, even if it is behind or has no majority.
+    /// Reads this node's local state, which may be stale. Works without a quorum.
     #[arg(long)]
     pub(crate) local: bool,
 }
 
 /// # Errors
-/// When there is no such record, or the node does not answer.
+/// When there is no such record, or the node does not respond.
 pub(crate) async fn run(command: ShowCommand) -> Result<()> {
     let (args, request) = request(command);
     let shown: ShowResponse = client::post(&args.admin.data, "/show", &request).await?;
     output::print(&args.admin, &shown, text)
 }
 
-/// Returns the flags of a command that all of them have, and its request.
+/// Splits a subcommand into the common flags and the request.
 fn request(command: ShowCommand) -> (ShowArgs, ShowRequest) {
     let (args, subject) = match command {
         ShowCommand::User { args, user, name } => {
-            let by_id = || ShowSubject::User(user.expect("clap wants an id or a name"));
+            let by_id = || ShowSubject::User(user.expect("clap requires an id or a name"));
             (args, name.map_or_else(by_id, ShowSubject::UserNamed))
         }
         ShowCommand::Video { args, video } => (args, ShowSubject::Video(video)),
@@ -98,7 +99,10 @@ fn text(shown: &ShowResponse) -> String {
         FoundRecord::User(user) => table([
             ["user".to_owned(), user.id.to_string()],
             ["name".to_owned(), user.name.clone()],
-            ["registered".to_owned(), time(user.registered_ms)],
+            [
+                "registered".to_owned(),
+                calendar_time(user.registered_ms).to_string(),
+            ],
             ["follows".to_owned(), user.follow_count.to_string()],
             ["followers".to_owned(), user.follower_count.to_string()],
             ["videos".to_owned(), user.work_count.to_string()],
@@ -113,7 +117,10 @@ fn text(shown: &ShowResponse) -> String {
             ["video".to_owned(), video.id.to_string()],
             ["title".to_owned(), video.title.clone()],
             ["author".to_owned(), format!("user {}", video.author)],
-            ["published".to_owned(), time(video.published_ms)],
+            [
+                "published".to_owned(),
+                calendar_time(video.published_ms).to_string(),
+            ],
             ["likes".to_owned(), video.favorite_count.to_string()],
             ["comments".to_owned(), video.comment_count.to_string()],
             ["file".to_owned(), blob(&video.video)],
@@ -128,7 +135,10 @@ fn text(shown: &ShowResponse) -> String {
                 .map(|[key, value]| format!("{key}\n  {value}"));
             let mut lines: Vec<String> = lines.collect();
             if records.has_more {
-                lines.push("there are more: name more parts of the key, or set --limit".to_owned());
+                lines.push(
+                    "more records exist: specify more parts of the key, or raise --limit"
+                        .to_owned(),
+                );
             }
             lines.join("\n")
         }
@@ -145,23 +155,17 @@ fn messages(conversation: &ConversationInfo) -> String {
             message.number.to_string(),
             message.id.to_string(),
             format!("user {}", message.from),
-            time(message.created_ms),
+            calendar_time(message.created_ms).to_string(),
         ]
     });
     let count = conversation.message_count;
     let rows = table(std::iter::once(header).chain(rows));
-    format!("users {low} and {high}: {count} messages. The last ones:\n{rows}")
+    format!(
+        "users {low} and {high}: {count} messages. Most recent:\n\
+             {rows}"
+    )
 }
 
 fn blob(blob: &BlobInfo) -> String {
     format!("{}, {} bytes, {}", blob.content_type, blob.bytes, blob.key)
-}
-
-/// Formats a time of the log, in UTC.
-fn time(ms: u64) -> String {
-    let time = i64::try_from(ms).map(jiff::Timestamp::from_millisecond);
-    match time {
-        Ok(Ok(time)) => time.to_string(),
-        Ok(Err(_)) | Err(_) => format!("{ms} ms after 1970"),
-    }
 }

@@ -1,7 +1,7 @@
-//! Certificates: which ones of other nodes are accepted, and when this node renews its own.
+//! Decides which peer certificates are accepted, and renews this node's own.
 //!
-//! No clock decides this. The log says which nodes were retired and how often each certificate was renewed.
-//! Log time ([`model::time::log_time`]) says when a renewal is due.
+//! Neither depends on a wall clock. The log records retired nodes and the renewals of each certificate, and log
+//! time ([`model::time::log_time`]) determines when a renewal is due.
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, 
 use transport::proof::{self, Proof};
 
 use crate::data::directory::{Base64, PendingRenewal, StoredIdentity};
-use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, refuse};
+use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, reject};
 
 /// Asks a voter for this node's next certificate.
 pub(crate) const RENEW: Service = Service {
@@ -61,7 +61,7 @@ pub(crate) fn date(time: Timestamp) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(time.0)
 }
 
-/// Answers [`RENEW`].
+/// Handles [`RENEW`].
 pub(crate) struct RenewalHandler(pub(crate) ClusterAdmission);
 
 /// Checks that the sender of `request` may get a certificate. `newest` is its node's last renewal in the log.
@@ -73,7 +73,7 @@ fn check(
 ) -> Result<(), HandlerError> {
     let count = newest.map_or(0, |newest| newest.count);
     let is_right = match newest {
-        // The last answer was lost. The same key gets its certificate again.
+        // The last response was lost. The same key receives its certificate again.
         Some(newest) if request.renewals == count => newest.key == *key,
         Some(newest) => request.proof.is_of(&newest.key, &request.csr),
         None => true,
@@ -84,9 +84,9 @@ fn check(
     {
         return Ok(());
     }
-    Err(refuse(format!(
-        "the certificate of node {node} was renewed {count} times, for another key than this node has. If this \
-         is not an older copy of its data directory, that key is in other hands: run `yin revoke {node}`"
+    Err(reject(format!(
+        "the certificate of node {node} was renewed {count} times, for a key that this node does not have. Unless \
+         this is an old copy of its data directory, the key is compromised: run `yin revoke {node}`"
     )))
 }
 
@@ -99,39 +99,42 @@ impl RenewalHandler {
             directory,
             ..
         } = &self.0;
-        let seal = directory.seal_key().map_err(refuse)?;
-        let seal =
-            seal.ok_or_else(|| refuse("this node does not vote and cannot sign: ask a voter"))?;
+        let seal = directory.seal_key().map_err(reject)?;
+        let seal = seal.ok_or_else(|| {
+            reject("this node is not a voter and cannot sign certificates: contact a voter")
+        })?;
         let reading = replica.read(Consistency::Linearizable, WITHIN).await;
-        let view = reading.map_err(refuse)?.view;
-        let identity = model::cluster::identity(&view).map_err(refuse)?;
-        let identity = identity.ok_or_else(|| refuse("the cluster is not founded yet"))?;
+        let view = reading.map_err(reject)?.view;
+        let identity = model::cluster::identity(&view).map_err(reject)?;
+        let identity = identity.ok_or_else(|| reject("the cluster is not initialised yet"))?;
         let authority = Authority::unseal(
             cluster_id,
             &identity.ca_certificate,
             &identity.sealed_ca_key,
             &seal,
         )
-        .map_err(refuse)?;
+        .map_err(reject)?;
         let renewal = Renewal {
             count: request.renewals,
-            key: proof::key_digest(&request.csr).map_err(refuse)?,
+            key: proof::key_digest(&request.csr).map_err(reject)?,
         };
-        let newest = model::cluster::renewals(&view).map_err(refuse)?;
+        let newest = model::cluster::renewals(&view).map_err(reject)?;
         check(node, request, &renewal.key, newest.get(&node))?;
-        let now = date(model::time::log_time(&view).map_err(refuse)?);
+        let now = date(model::time::log_time(&view).map_err(reject)?);
         let certificate = authority.renew(&request.csr, PeerId(node.0), request.renewals, now);
-        let certificate = certificate.map_err(refuse)?;
+        let certificate = certificate.map_err(reject)?;
         let operation = Operation::RenewNode(RenewNode { node, renewal });
-        let reply = replica.propose(operation, WITHIN).await.map_err(refuse)?;
+        let reply = replica.propose(operation, WITHIN).await.map_err(reject)?;
         if let Reply::Rejected(rejection) = reply {
-            return Err(refuse(rejection));
+            return Err(reject(rejection));
         }
-        // Two requests with different keys may have come at once. The log contains only one of them.
+        // Two requests with different keys may have been concurrent. The log contains only one of them.
         let reading = replica.read(Consistency::Local, WITHIN).await;
-        let newest = model::cluster::renewals(&reading.map_err(refuse)?.view).map_err(refuse)?;
+        let newest = model::cluster::renewals(&reading.map_err(reject)?.view).map_err(reject)?;
         if newest.get(&node) != Some(&renewal) {
-            return Err(refuse("another key of this node was faster"));
+            return Err(reject(
+                "a concurrent renewal with another key of this node was committed first",
+            ));
         }
         Ok(certificate)
     }
@@ -140,7 +143,7 @@ impl RenewalHandler {
 impl Handler for RenewalHandler {
     fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
-            let request: RenewalRequest = postcard::from_bytes(&body).map_err(refuse)?;
+            let request: RenewalRequest = postcard::from_bytes(&body).map_err(reject)?;
             self.renew(NodeId(from.0), &request).await.map(Bytes::from)
         })
     }
@@ -160,7 +163,7 @@ pub(crate) fn access(
     let renewals = model::cluster::renewals(view)?.into_iter();
     Ok(Access {
         barred: barred.map(|(id, _)| PeerId(id.0)).collect(),
-        // These services tell a node that it was retired, and repeat a lost answer.
+        // These services tell a node that it was retired, and repeat a lost response.
         open: [HELLO.number, ADMIT.number].into(),
         renewals: renewals.map(|(id, it)| (PeerId(id.0), it.count)).collect(),
     })
@@ -252,7 +255,7 @@ impl RenewCertificate {
         let ends = transport::tls::valid_until(&identity.certificate.0)?;
         let ends = ends.duration_since(SystemTime::UNIX_EPOCH);
         metrics::gauge!("yin_certificate_expires_seconds").set(ends.unwrap_or_default());
-        // The local log time of a node that was away may be old. So the second round reads the present time.
+        // The local log time of a node that was away may be old. So the second round reads the current time.
         for consistency in [Consistency::Local, Consistency::Linearizable] {
             let view = self.node.replica.read(consistency, WITHIN).await?.view;
             let now = date(model::time::log_time(&view)?);
@@ -304,7 +307,7 @@ impl RenewCertificate {
         if let Some(begun) = begun.filter(|it| it.key != identity.key) {
             return Ok(begun);
         }
-        let node = CertificateRequest::generate().context("making the node's new key")?;
+        let node = CertificateRequest::generate().context("generating the node's new key")?;
         let pending = PendingRenewal {
             key: Base64(node.key),
             csr: Base64(node.csr),

@@ -73,7 +73,7 @@ async fn strangers_learn_ready_or_not_and_operators_the_rest() {
     .await;
     let drain = admin.raw(Method::POST, "/drain").bearer_auth(token);
     assert_eq!(got(drain.json(&0)).await.0, 404, "it only reads");
-    cluster.nodes[0].says("crosses the network in clear").await;
+    cluster.nodes[0].says("over the network unencrypted").await;
 
     cluster.kill(1);
     answers(&strangers, 503, NOT_READY).await;
@@ -111,7 +111,7 @@ async fn the_admin_port_answers_during_a_start_and_beside_silent_connections() {
     cluster.nodes[0].extra = words(&["--admin-listen", &taken]);
     cluster.run(0);
     cluster.nodes[0].ready().await;
-    let said = format!("listening for operators on {taken}");
+    let said = format!("listening on {taken}");
     cluster.nodes[0].says(&said).await;
     cluster.stop(0).await;
 

@@ -46,7 +46,7 @@ async fn no_drain_or_transfer_stops_the_writes_unless_it_is_forced() {
     node.client().register("anna").await;
     let other = (3 - gone + 1).to_string();
     let said = told(node, &["transfer", "--to", &other]);
-    assert_eq!(said.trim(), format!("node {other} leads"));
+    assert_eq!(said.trim(), format!("node {other} is the leader"));
 
     told(node, &[&drain[..], &["--force"]].concat());
     let process = cluster.nodes[0].process.as_mut().expect("it was started");

@@ -90,7 +90,7 @@ async fn a_revoked_node_is_refused_by_every_other() {
     let (is_done, told) = command(asked, &["revoke", &number, "--keep-tokens"]);
     assert!(!is_done && told.contains(&withdraw), "{told}");
     let (is_done, told) = command(asked, &["revoke", "77"]);
-    assert!(!is_done && told.contains("never was"), "{told}");
+    assert!(!is_done && told.contains("never been a member"), "{told}");
     assert_eq!(asked.ask("tokens").expect("a list")[0]["id"], token["id"]);
     for n in &others {
         // The log entry may reach a follower a little later.
@@ -212,7 +212,7 @@ async fn join_tokens_admit_one_node_are_listed_and_withdrawn() {
         log.contains("the join token is unknown").then_some(())
     })
     .await;
-    for words in ["a join token was made", "a join token was withdrawn"] {
+    for words in ["a join token was created", "a join token was withdrawn"] {
         cluster.nodes[0].says(words).await;
     }
 }

@@ -240,7 +240,7 @@ async fn a_dead_node_is_retired_by_one_command() {
     wait::until("the refusal to name node 3", PATIENCE, || async {
         let (status, _, errors) = run(&arguments);
         assert!(!status.success(), "node 2 was retired");
-        errors.contains("first start node 3 again").then_some(())
+        errors.contains("first restart node 3").then_some(())
     })
     .await;
     wait::until("a dry run with two living nodes", PATIENCE, || async {
@@ -383,7 +383,7 @@ async fn an_address_that_leads_to_another_node_or_to_none_is_refused_in_words() 
     let nowhere = free_address().expect("a free port").to_string();
     let copy = cluster.add_with(&["--cluster-advertise", &taken]);
     let lost = cluster.add_with(&["--cluster-advertise", &nowhere]);
-    for (n, words) in [(copy, "node 1 lives at"), (lost, "do not reach it at")] {
+    for (n, words) in [(copy, "node 1 already uses"), (lost, "cannot reach it at")] {
         let is_told = |it: &Value| is_warned(it, words);
         status_when(&cluster.nodes[n], "it to be told", is_told).await;
         let members = &cluster.nodes[..3];
@@ -424,7 +424,7 @@ async fn a_cluster_goes_on_from_its_last_survivor() {
     cluster.kill(2);
     let (status, _, errors) = run(&recover);
     assert!(
-        !status.success() && errors.contains("3 of 3 voters live"),
+        !status.success() && errors.contains("3 of 3 voters are alive"),
         "{errors}"
     );
     // As if the command had been killed before its last step. That must change nothing.
@@ -492,7 +492,10 @@ async fn a_node_without_a_vote_can_retire_itself_after_its_drain() {
     let (status, _, errors) = run(&words(
         &[&drain[..], &["--data", path(&voter.data)]].concat(),
     ));
-    assert!(!status.success() && errors.contains("votes"), "{errors}");
+    assert!(
+        !status.success() && errors.contains("is a voter"),
+        "{errors}"
+    );
     told(&cluster.nodes[n], &drain);
     // A node that only stops stays a member for ten minutes.
     let is_gone = |it: &Value| it["learners"] == json!([]) && it["warnings"] == json!([]);

@@ -86,7 +86,7 @@ fn assert_shown(data: &Path, load: &Load) {
     assert_eq!(account["records"]["list"][0][1], "(not shown)");
 
     let missing = show(data, &["user", "1"]).expect_err("there is none");
-    assert!(missing.contains("there is no user 1"), "{missing}");
+    assert!(missing.contains("user 1 not found"), "{missing}");
     let kinds = show(data, &["key", "help"]).expect_err("no kind of key");
     assert!(kinds.contains("Favorite VIDEO USER"), "{kinds}");
 }

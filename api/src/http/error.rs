@@ -1,0 +1,425 @@
+//! The table of error codes, and the conversion of lower-level errors into them.
+//!
+//! An [`ApiError`] has no wire format. The middleware passes it to the API that owns the request's path, which
+//! renders it. A code never changes its meaning, because clients may depend on it.
+use std::time::Duration;
+
+use axum::response::{IntoResponse, Response};
+use http::{HeaderValue, StatusCode, header};
+use model::error::{Fault, Rejection};
+use raft::position;
+use rustix::io::Errno;
+use storage::blob;
+
+use crate::http::log_throttle::is_new_cause;
+use crate::seam::GivenUp;
+
+/// Defines [`Code`] from one row per error: number, name, HTTP status for `/douyin`, HTTP status for `/v1`, and
+/// default message.
+macro_rules! codes {
+    ($($number:literal $name:ident $douyin:literal $status:literal $message:literal;)*) => {
+        /// A stable error code.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(u16)]
+        pub enum Code {
+            $(#[doc = $message] $name = $number,)*
+        }
+
+        impl Code {
+            /// All codes, in ascending order.
+            pub const ALL: &[Self] = &[$(Self::$name),*];
+
+            const fn row(self) -> (StatusCode, StatusCode, &'static str) {
+                match self {
+                    $(Self::$name => const { (status($douyin), status($status), $message) },)*
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    1001 ParameterMissing      200 400 "a required parameter is missing or empty";
+    1002 ParameterNotUtf8      200 400 "a parameter is not UTF-8";
+    1003 NumberInvalid         200 400 "a parameter is not an integer from 0 to 9007199254740991";
+    1004 TextInvalid           200 400 "a text is too long, is empty or contains control characters";
+    1005 ActionUnknown         200 400 "unknown `action_type`";
+    1006 BodyMalformed         200 400 "the request body is incomplete or does not match its Content-Type";
+    1007 ConsistencyUnknown    200 400 "X-Yin-Consistency must be local, session, linearizable, or bounded;ms=N with N from 0 to 3600000";
+    1008 IdempotencyKeyInvalid 200 400 "Idempotency-Key must have 1 to 255 characters";
+    1009 IdempotencyKeyReused  422 422 "this Idempotency-Key was used for a different request: use a new key for each request";
+    1010 WordRefused           200 400 "a text contains a word that is not allowed";
+    2001 TokenMissing          200 401 "authentication is required: log in and send the token";
+    2002 TokenInvalid          200 401 "the token is not valid: log in again";
+    2003 CredentialsWrong      200 401 "wrong user name or password";
+    2004 NameTaken             200 409 "this user name is taken: choose another";
+    2005 PasswordChanged       200 409 "the password was changed concurrently: log in again";
+    2006 PositionForged        200 400 "X-Yin-Session was not issued by this cluster: retry without it";
+    2007 PositionOldEpoch      200 400 "X-Yin-Session predates a restore or recovery of this cluster: discard it and log in again";
+    2008 PositionFuture        200 400 "X-Yin-Session is ahead of this cluster's log: retry without it";
+    3001 UserNotFound          200 404 "no such user";
+    3002 VideoNotFound         200 404 "no such video";
+    3003 CommentNotFound       200 404 "no such comment on this video";
+    3004 NotTheAuthor          200 403 "only the author of the comment or of the video may delete it";
+    3005 CannotFollowSelf      200 400 "you cannot follow yourself";
+    3006 CannotMessageSelf     200 400 "you cannot send a message to yourself";
+    3007 FriendsOnly           200 403 "messages can only be sent to friends: follow each other first";
+    3008 NotAVideo             200 400 "the file is not a playable video: send MP4, MOV or WebM";
+    3009 BlobRetired           200 409 "the upload took too long and was deleted: upload the video again";
+    3010 RequestExpired        200 409 "the request expired before it was processed: send it again";
+    3011 Administration        200 403 "this operation is reserved for the cluster's administrators";
+    4001 PathUnknown           404 404 "no such path";
+    4002 MethodUnknown         405 405 "this path does not support this method";
+    4003 TooLarge              413 413 "the request body is too large";
+    4004 TooOften              429 429 "too many requests: retry later";
+    4005 TooSlow               408 408 "the request body arrived too slowly";
+    4006 RangeUnsatisfiable    416 416 "the requested range is outside the file";
+    4007 FileNotFound          404 404 "no such file";
+    5001 Unavailable           503 503 "the cluster is temporarily unavailable: retry shortly";
+    5002 OutcomeUnknown        503 503 "the outcome of the write is unknown: check it before you retry";
+    5003 Stopped               503 503 "this node has stopped after a failure: use another node";
+    5004 Overloaded            503 503 "this node is overloaded: retry shortly";
+    5005 BlobsUnavailable      503 503 "video storage is unavailable: retry later";
+    5006 DiskLow               503 503 "this node is low on disk space: use another node or retry later";
+    5007 Internal              500 500 "internal server error: retry, and report it to the operator";
+}
+
+const fn status(number: u16) -> StatusCode {
+    match StatusCode::from_u16(number) {
+        Ok(status) => status,
+        Err(_) => panic!("not an HTTP status"),
+    }
+}
+
+impl Code {
+    /// Returns the number that clients see; never 0.
+    #[must_use]
+    pub const fn number(self) -> u16 {
+        self as u16
+    }
+
+    /// Returns the HTTP status of the Douyin API: 200 if the request or the stored data caused the error.
+    #[must_use]
+    pub const fn douyin_status(self) -> StatusCode {
+        self.row().0
+    }
+
+    /// Returns the HTTP status that describes the error.
+    #[must_use]
+    pub const fn status(self) -> StatusCode {
+        self.row().1
+    }
+
+    /// Returns the default message. A response may contain a more specific one.
+    #[must_use]
+    pub const fn message(self) -> &'static str {
+        self.row().2
+    }
+}
+
+/// Why a request was not served.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ApiError {
+    pub(crate) code: Code,
+    pub(crate) message: String,
+    /// The input that is invalid, by the name that the client used.
+    pub(crate) field: Option<String>,
+    /// For `Retry-After`; every 429 and 503 has one.
+    pub(crate) retry_after: Option<Duration>,
+    /// The limit that refused the request, if one did. Operators see it, clients do not.
+    pub(crate) limit: Option<&'static str>,
+}
+
+/// The result of a handler.
+pub(crate) type HandlerResult = Result<Response, ApiError>;
+
+const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
+
+impl ApiError {
+    pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
+        Self {
+            code,
+            message: message.into(),
+            field: None,
+            retry_after: None,
+            limit: None,
+        }
+    }
+
+    pub(crate) fn after(code: Code, retry_after: Duration) -> Self {
+        Self {
+            retry_after: Some(retry_after),
+            ..code.into()
+        }
+    }
+
+    /// Names the limit that refused the request.
+    #[must_use]
+    pub(crate) fn by(self, limit: &'static str) -> Self {
+        Self {
+            limit: Some(limit),
+            ..self
+        }
+    }
+
+    /// Returns an error about one input.
+    pub(crate) fn invalid(code: Code, field: &str, message: impl Into<String>) -> Self {
+        Self {
+            field: Some(field.to_owned()),
+            ..Self::new(code, message)
+        }
+    }
+
+    pub(crate) fn missing(field: &str) -> Self {
+        let message = format!("the parameter {field} is missing");
+        Self::invalid(Code::ParameterMissing, field, message)
+    }
+
+    /// Whole seconds, rounded up; only where the status needs it.
+    pub(crate) fn retry_after_s(&self) -> Option<u64> {
+        let is_due = matches!(
+            self.code.status(),
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
+        );
+        is_due.then(|| {
+            let wait = self.retry_after.unwrap_or(RETRY_AFTER_DEFAULT);
+            wait.as_secs() + u64::from(wait.subsec_nanos() > 0).max(u64::from(wait.is_zero()))
+        })
+    }
+}
+
+impl From<Code> for ApiError {
+    fn from(code: Code) -> Self {
+        Self::new(code, code.message())
+    }
+}
+
+impl From<Rejection> for ApiError {
+    fn from(rejection: Rejection) -> Self {
+        let code = match rejection {
+            Rejection::InvalidToken => Code::TokenInvalid,
+            Rejection::NameTaken => Code::NameTaken,
+            Rejection::UserNotFound => Code::UserNotFound,
+            Rejection::VideoNotFound => Code::VideoNotFound,
+            Rejection::CommentNotFound => Code::CommentNotFound,
+            Rejection::NotTheAuthor => Code::NotTheAuthor,
+            Rejection::CannotFollowSelf => Code::CannotFollowSelf,
+            Rejection::CannotMessageSelf => Code::CannotMessageSelf,
+            Rejection::FriendsOnly => Code::FriendsOnly,
+            Rejection::PasswordChanged => Code::PasswordChanged,
+            Rejection::BlobRetired => Code::BlobRetired,
+            Rejection::RequestExpired => Code::RequestExpired,
+            Rejection::KeyReused => Code::IdempotencyKeyReused,
+            Rejection::InvalidJoinToken
+            | Rejection::NodeNotFound
+            | Rejection::AlreadyFounded
+            | Rejection::InvalidSetting(_)
+            | Rejection::LevelTooLow { .. }
+            | Rejection::LeapTooLong => Code::Administration,
+        };
+        code.into()
+    }
+}
+
+impl From<raft::interface::Error> for ApiError {
+    fn from(error: raft::interface::Error) -> Self {
+        use raft::interface::Error;
+        match error {
+            Error::Unavailable { why, retry_after } => {
+                tracing::debug!(why, "the replica is unavailable");
+                Self::after(Code::Unavailable, retry_after)
+            }
+            Error::Unknown { why } => {
+                if is_new_cause("an unknown outcome") {
+                    tracing::info!(why, "the outcome of a write is unknown");
+                }
+                Code::OutcomeUnknown.into()
+            }
+            Error::FuturePosition => Code::PositionFuture.into(),
+            Error::Stopped { why } => {
+                if is_new_cause("the replica") {
+                    tracing::error!(why, "the replica has stopped");
+                }
+                Code::Stopped.into()
+            }
+        }
+    }
+}
+
+impl From<position::Invalid> for ApiError {
+    fn from(invalid: position::Invalid) -> Self {
+        match invalid {
+            position::Invalid::Forged => Code::PositionForged.into(),
+            position::Invalid::OldEpoch => Code::PositionOldEpoch.into(),
+            position::Invalid::NotReady => Code::Unavailable.into(),
+        }
+    }
+}
+
+impl From<blob::Error> for ApiError {
+    fn from(error: blob::Error) -> Self {
+        if is_new_cause("the blob store") {
+            tracing::warn!(%error, "the blob store failed");
+        }
+        match error {
+            blob::Error::NotFound { .. } => Code::FileNotFound.into(),
+            blob::Error::Unavailable { .. } | blob::Error::Refused { .. } => {
+                Self::after(Code::BlobsUnavailable, Duration::from_secs(5))
+            }
+        }
+    }
+}
+
+impl From<Fault> for ApiError {
+    /// The fault is this machine's, so another node can answer.
+    fn from(fault: Fault) -> Self {
+        if is_new_cause("the state") {
+            tracing::error!(%fault, "the state cannot be read");
+        }
+        Code::Stopped.into()
+    }
+}
+
+impl From<GivenUp> for ApiError {
+    fn from(_: GivenUp) -> Self {
+        tracing::error!("a blocking task was aborted");
+        Code::Internal.into()
+    }
+}
+
+impl From<std::io::Error> for ApiError {
+    fn from(error: std::io::Error) -> Self {
+        if is_new_cause("own files") {
+            tracing::error!(%error, "local file I/O failed");
+        }
+        match Errno::from_io_error(&error) {
+            Some(Errno::NOSPC | Errno::DQUOT) => Code::DiskLow.into(),
+            Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM) => Code::Overloaded.into(),
+            _ => Code::Internal.into(),
+        }
+    }
+}
+
+impl IntoResponse for ApiError {
+    /// Returns a response without a body, with this error attached for the middleware to render.
+    fn into_response(self) -> Response {
+        let mut response = self.code.status().into_response();
+        let headers = response.headers_mut();
+        if let Some(seconds) = self.retry_after_s() {
+            headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+        }
+        response.extensions_mut().insert(self);
+        response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect_file;
+
+    use super::*;
+
+    const HEAD: &str = "\
+# Error codes
+
+<!-- Generated from api/src/http/error.rs by `make reference`. Do not edit. -->
+
+A failed request returns one of these numbers in the `status_code` field of its JSON body; 0 means success. A number never changes its meaning. Most errors use HTTP status 200, as [existing clients](douyin-api.md) require.
+
+| status_code | name | HTTP | meaning |
+|---|---|---|---|
+";
+
+    #[test]
+    fn the_reference_page_is_current() {
+        let mut table = String::from(HEAD);
+        for code in Code::ALL {
+            let http = code.douyin_status().as_u16();
+            let (number, meaning) = (code.number(), code.message());
+            table.push_str(&format!("| {number} | `{code:?}` | {http} | {meaning} |\n"));
+        }
+        expect_file!["../../../docs/reference/errors.md"].assert_eq(&table);
+    }
+
+    #[test]
+    fn every_rejection_has_its_code() {
+        let code = |rejection: Rejection| ApiError::from(rejection).code;
+        for (rejection, expected) in [
+            (Rejection::InvalidToken, Code::TokenInvalid),
+            (Rejection::NameTaken, Code::NameTaken),
+            (Rejection::UserNotFound, Code::UserNotFound),
+            (Rejection::VideoNotFound, Code::VideoNotFound),
+            (Rejection::CommentNotFound, Code::CommentNotFound),
+            (Rejection::NotTheAuthor, Code::NotTheAuthor),
+            (Rejection::CannotFollowSelf, Code::CannotFollowSelf),
+            (Rejection::CannotMessageSelf, Code::CannotMessageSelf),
+            (Rejection::FriendsOnly, Code::FriendsOnly),
+            (Rejection::PasswordChanged, Code::PasswordChanged),
+            (Rejection::BlobRetired, Code::BlobRetired),
+            (Rejection::RequestExpired, Code::RequestExpired),
+            (Rejection::InvalidJoinToken, Code::Administration),
+            (Rejection::NodeNotFound, Code::Administration),
+            (Rejection::AlreadyFounded, Code::Administration),
+            (
+                Rejection::InvalidSetting("x".to_owned()),
+                Code::Administration,
+            ),
+            (Rejection::LevelTooLow { needed: 1 }, Code::Administration),
+            (Rejection::LeapTooLong, Code::Administration),
+            (Rejection::KeyReused, Code::IdempotencyKeyReused),
+        ] {
+            assert_eq!(code(rejection), expected);
+        }
+    }
+
+    #[test]
+    fn words_from_below_do_not_reach_clients() {
+        let why = || "10.0.0.3 said: /var/lib/yin is full".to_owned();
+        let retry_after = Duration::from_secs(3);
+        use raft::interface::Error;
+        let told: Vec<ApiError> = vec![
+            Error::Unavailable {
+                why: why(),
+                retry_after,
+            }
+            .into(),
+            Error::Unknown { why: why() }.into(),
+            Error::Stopped { why: why() }.into(),
+            blob::Error::Unavailable { why: why() }.into(),
+            blob::Error::Refused { why: why() }.into(),
+            blob::Error::NotFound {
+                key: "v/secret".to_owned(),
+            }
+            .into(),
+            Fault(why()).into(),
+            std::io::Error::other(why()).into(),
+        ];
+        for error in &told {
+            assert!(!error.message.contains("yin is full"), "{error:?}");
+            assert!(!error.message.contains("secret"), "{error:?}");
+        }
+        assert_eq!(told[0].retry_after_s(), Some(3));
+        assert_eq!(told[1].code, Code::OutcomeUnknown);
+    }
+
+    #[test]
+    fn numbers_are_unique_and_rising() {
+        let numbers: Vec<u16> = Code::ALL.iter().map(|code| code.number()).collect();
+        assert!(
+            numbers.is_sorted_by(|left, right| left < right),
+            "{numbers:?}"
+        );
+    }
+
+    #[test]
+    fn waiting_times_are_whole_seconds_and_never_zero() {
+        let wait =
+            |millis| ApiError::after(Code::TooOften, Duration::from_millis(millis)).retry_after_s();
+        assert_eq!(
+            [wait(0), wait(1), wait(1_000), wait(1_001)],
+            [Some(1), Some(1), Some(1), Some(2)]
+        );
+        assert_eq!(ApiError::from(Code::Overloaded).retry_after_s(), Some(1));
+        assert_eq!(ApiError::from(Code::UserNotFound).retry_after_s(), None);
+    }
+}
