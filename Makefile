@@ -11,7 +11,6 @@ ENV := source deploy/env.sh
 RELEASE_ENV := export YIN_ROCKSDB=static; $(ENV)
 RELEASE = cargo build --release --locked --features node/jemalloc
 MEASURED = $(RELEASE),micro/jemalloc
-MEASURED_WITH_TCP = $(MEASURED),node/tcp
 # rustc's allocator is jemalloc. With this setting it asks Linux for huge pages, which saves about 6 % of
 # its time on systems that only give them on request (`madvise`).
 HUGE_PAGES := MALLOC_CONF=thp:always,metadata_thp:always
@@ -49,20 +48,14 @@ node-kill: ## kills a node of the demo with kill -9: make node-kill N=1
 node-start: ## starts a killed node again: make node-start N=1
 	@$(ENV); exec $(DEMO) start $(DEMO_FLAGS) $(N)
 
-# The bench measures the release build, since operators run that. The variant with TCP is built first and
-# moved away; only the node itself is built twice. `rm` comes first, because cargo makes hard links: the old
-# file may be the same as the new one.
+# The bench measures the release build, since operators run that.
 BENCH_PARTS = -p node -p bench -p micro --bin yin --bin bench --bin fill
-WITH_TCP = $(if $(ONLY),$(findstring tcp,$(ONLY)),tcp)
-YIN_TCP = "$$CARGO_TARGET_DIR/release/yin-tcp"
 bench: release-rocksdb ## measures yin, and what this machine allows (ROUNDS=, SECONDS=, SCALE=, ONLY=, NODES=, CONNECTIONS=, DEPTH=, LASTING=; HIQLITE=1: also hiqlite)
-	@$(if $(WITH_TCP),$(RELEASE_ENV); $(MEASURED_WITH_TCP) $(BENCH_PARTS); \
-		rm -f $(YIN_TCP); mv "$$CARGO_TARGET_DIR/release/yin" $(YIN_TCP))
 	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
 	@$(if $(filter 1,$(HIQLITE)),$(RELEASE_ENV); cargo build --release --locked --manifest-path $(HIQLITE_PEER)/Cargo.toml \
 		--target-dir $(HIQLITE_TARGET))
 	@$(ENV); exec "$$CARGO_TARGET_DIR/release/bench" run --yin "$$CARGO_TARGET_DIR/release/yin" \
-		$(if $(WITH_TCP),--tcp $(YIN_TCP)) --dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) \
+		--dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(ONLY),--only $(ONLY)) \
 		$(if $(NODES),--nodes $(NODES)) $(if $(CONNECTIONS),--connections $(CONNECTIONS)) \
 		$(if $(DEPTH),--depth $(DEPTH)) $(if $(LASTING),--lasting $(LASTING)) \
@@ -150,7 +143,7 @@ mutants: deps rocksdb ## proves that the tests find bugs: make mutants MUTANT=ca
 
 lint: deps ## checks formatting, and runs clippy with warnings as errors
 	@$(ENV); cargo fmt --all --check
-	@$(ENV); cargo clippy --workspace --features node/tcp --all-targets --locked -- -D warnings
+	@$(ENV); cargo clippy --workspace --all-targets --locked -- -D warnings
 
 fmt: ## formats the Rust code
 	@cargo fmt --all

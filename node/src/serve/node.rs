@@ -186,14 +186,6 @@ impl RunningNode {
         let reserve = Arc::new(Reserve::new(directory.path(), reserved_bytes));
         let endpoint = open_endpoint(config, &identity).await?;
         let network: Arc<dyn Network> = endpoint.clone();
-        #[cfg(feature = "tcp")]
-        let network: Arc<dyn Network> = tcp::Tcp::over(
-            network,
-            &identity.for_transport(),
-            config.cluster.listen.address,
-        )
-        .await
-        .context("opening TCP beside QUIC")?;
         let address = network.local_addr();
         peers::set_known_addresses(&*network, &identity);
         let (replica, mut handlers) = Replica::start(

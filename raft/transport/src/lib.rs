@@ -4,12 +4,8 @@
 //! Read [`network`] first: the other packages use this trait, in simulations too. Then [`identity`]
 //! (certificates), [`access`] (which are still accepted), [`endpoint`] (the network over quinn), [`join`]
 //! (the only protocol for peers without a certificate), [`memory`] (a network without sockets).
-//!
-//! What does not use quinn in [`frame`], [`serve`], [`shared_stream`], [`tls`] and [`writer`] is public,
-//! so that the benchmark can carry the same frames over TCP.
 pub mod access;
 pub mod endpoint;
-pub mod frame;
 pub mod identity;
 pub mod join;
 pub mod memory;
@@ -17,17 +13,18 @@ pub mod metric_table;
 pub mod network;
 pub mod order;
 pub mod proof;
-pub mod serve;
-pub mod shared_stream;
-pub mod tls;
 pub mod token;
-pub mod writer;
 
 mod close_codes;
 mod congestion;
 mod connection;
 mod connection_pool;
 mod counters;
+mod frame;
 mod incoming;
 mod join_server;
+mod serve;
+mod shared_stream;
+mod tls;
 mod transfer;
+mod writer;

@@ -26,14 +26,14 @@ const UNPROVEN_HANDSHAKES: usize = 64;
 const MESSAGE_TIME: Duration = Duration::from_secs(5);
 /// Parallel forwarded requests per connection. At this limit the node reads no further, so the
 /// sender's stream fills up and its callers wait.
-pub const FORWARD_AT_ONCE: usize = 1024;
+pub(crate) const FORWARD_AT_ONCE: usize = 1024;
 /// Parallel log requests per stream.
-pub const LOG_AT_ONCE: usize = 64;
+pub(crate) const LOG_AT_ONCE: usize = 64;
 /// Answers that may wait to be written to one stream.
-pub const ANSWERS_WAITING: usize = 1024;
+pub(crate) const ANSWERS_WAITING: usize = 1024;
 
 /// The handlers of this node, by service number.
-pub struct HandlerTable {
+pub(crate) struct HandlerTable {
     requests: HashMap<u8, (Service, Arc<dyn Handler>)>,
     pub(crate) transfers: HashMap<u8, (Service, Arc<dyn Receiver>)>,
 }
@@ -52,7 +52,7 @@ impl From<Handlers> for HandlerTable {
 
 /// Whether this node has handlers.
 #[derive(Clone)]
-pub enum Serving {
+pub(crate) enum Serving {
     /// Not yet, so requests wait.
     Later,
     Now(Arc<HandlerTable>),
@@ -62,7 +62,7 @@ pub enum Serving {
 
 impl Serving {
     /// Waits for the handlers; `None` once the endpoint is closed.
-    pub async fn table(mut serving: watch::Receiver<Serving>) -> Option<Arc<HandlerTable>> {
+    pub(crate) async fn table(mut serving: watch::Receiver<Serving>) -> Option<Arc<HandlerTable>> {
         let serving = serving
             .wait_for(|serving| !matches!(serving, Serving::Later))
             .await;
@@ -213,7 +213,7 @@ async fn receive_message(
 }
 
 /// A request and the time at which its sender stops waiting.
-pub struct IncomingRequest {
+pub(crate) struct IncomingRequest {
     pub(crate) frame: RpcFrame,
     deadline: Instant,
 }
@@ -231,7 +231,7 @@ impl From<RpcFrame> for IncomingRequest {
 
 impl HandlerTable {
     /// Lets the handler answer while the sender waits.
-    pub async fn answer(&self, from: PeerId, request: IncomingRequest) -> OutgoingFrame {
+    pub(crate) async fn answer(&self, from: PeerId, request: IncomingRequest) -> OutgoingFrame {
         let IncomingRequest { frame, deadline } = request;
         let Some((service, handler)) = self.requests.get(&frame.code) else {
             return answer_frame(frame.number, Err(unknown_service(frame.code)));

@@ -27,7 +27,7 @@ const IN_FLIGHT_MAX: usize = 4096;
 
 /// Why a request has no answer, as its stream knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StreamError {
+pub(crate) enum StreamError {
     /// Certainly not written to the stream.
     Unsent(String),
     /// Written to the stream, which then broke.
@@ -40,7 +40,7 @@ pub enum StreamError {
 
 impl StreamError {
     /// Returns the error for the caller that asked `peer`.
-    pub fn at(self, peer: PeerId) -> Error {
+    pub(crate) fn at(self, peer: PeerId) -> Error {
         match self {
             StreamError::Unsent(why) => Error::Unreachable { peer, why },
             StreamError::Lost(why) => Error::NoAnswer { peer, why },
@@ -57,7 +57,7 @@ impl StreamError {
 ///
 /// # Errors
 /// [`StreamError::Refused`] when it is too long.
-pub fn check_body_length(body: &Bytes) -> Result<(), StreamError> {
+pub(crate) fn check_body_length(body: &Bytes) -> Result<(), StreamError> {
     if body.len() <= BODY_BYTES_MAX {
         return Ok(());
     }
@@ -68,7 +68,7 @@ pub fn check_body_length(body: &Bytes) -> Result<(), StreamError> {
 }
 
 /// One shared stream.
-pub struct SharedStream {
+pub(crate) struct SharedStream {
     queue: mpsc::Sender<OutgoingFrame>,
     pending: Arc<PendingRequests>,
     in_flight: Semaphore,
@@ -104,7 +104,7 @@ impl SharedStream {
 
     /// Returns a stream and the frames that its task must write. [`SharedStream::pending`]
     /// has their callers.
-    pub fn new() -> (SharedStream, mpsc::Receiver<OutgoingFrame>) {
+    pub(crate) fn new() -> (SharedStream, mpsc::Receiver<OutgoingFrame>) {
         let (queue, frames) = mpsc::channel(QUEUE_FRAMES);
         let stream = SharedStream {
             queue,
@@ -116,12 +116,12 @@ impl SharedStream {
     }
 
     /// Returns the callers that wait for answers.
-    pub fn pending(&self) -> Arc<PendingRequests> {
+    pub(crate) fn pending(&self) -> Arc<PendingRequests> {
         self.pending.clone()
     }
 
     /// Returns `false` once the task has ended.
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         !self.queue.is_closed()
     }
 
@@ -129,7 +129,7 @@ impl SharedStream {
     ///
     /// # Errors
     /// See [`StreamError`].
-    pub async fn request(
+    pub(crate) async fn request(
         &self,
         service: u8,
         body: Bytes,
@@ -218,7 +218,7 @@ impl SharedStreamTask {
 }
 
 /// The requests that have no answer yet, by number; `None` once the stream is broken.
-pub struct PendingRequests(Mutex<Option<HashMap<u64, PendingRequest>>>);
+pub(crate) struct PendingRequests(Mutex<Option<HashMap<u64, PendingRequest>>>);
 
 struct PendingRequest {
     answer: oneshot::Sender<Result<Bytes, StreamError>>,
@@ -258,7 +258,7 @@ impl PendingRequests {
     }
 
     /// Notes that a request may reach the peer from now on. Returns `false` if its caller has gone.
-    pub fn is_about_to_be_written(&self, number: u64) -> bool {
+    pub(crate) fn is_about_to_be_written(&self, number: u64) -> bool {
         self.with(
             |requests| match requests.as_mut().and_then(|all| all.get_mut(&number)) {
                 Some(request) => {
@@ -274,7 +274,7 @@ impl PendingRequests {
     ///
     /// # Errors
     /// [`FrameError::Malformed`] when the frame is no valid answer.
-    pub fn answer(&self, frame: RpcFrame) -> Result<(), FrameError> {
+    pub(crate) fn answer(&self, frame: RpcFrame) -> Result<(), FrameError> {
         let answer = read_answer_frame(&frame)?;
         // If the request is no longer there, the answer came too late, which is no error.
         if let Some(request) = self.remove(frame.number) {
@@ -284,7 +284,7 @@ impl PendingRequests {
     }
 
     /// Gives an error to every caller, now and later: the stream is broken.
-    pub fn fail_all(&self, why: &str) {
+    pub(crate) fn fail_all(&self, why: &str) {
         let requests = self.with(Option::take).unwrap_or_default();
         for request in requests.into_values() {
             let error = if request.is_written {

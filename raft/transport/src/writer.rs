@@ -10,14 +10,14 @@ use crate::close_codes;
 use crate::frame::{HEADER_BYTES, StreamKind, put_header};
 
 /// Maximum number of frames in one write.
-pub const BATCH_FRAMES: usize = 256;
+pub(crate) const BATCH_FRAMES: usize = 256;
 /// Bodies up to this size are copied next to their headers. Larger ones are written without a copy.
 const COPY_BYTES_MAX: usize = 4 << 10;
 
 /// A frame that waits to be written.
-pub struct OutgoingFrame {
+pub(crate) struct OutgoingFrame {
     pub(crate) code: u8,
-    pub number: u64,
+    pub(crate) number: u64,
     /// How long an answer is of use; `None` in answers.
     pub(crate) deadline: Option<Instant>,
     pub(crate) body: Bytes,
@@ -25,7 +25,7 @@ pub struct OutgoingFrame {
 
 /// The bytes of one write. Small frames share one piece.
 #[derive(Default)]
-pub struct FrameBatch {
+pub(crate) struct FrameBatch {
     small: BytesMut,
     pieces: Vec<Bytes>,
     bytes: usize,
@@ -33,7 +33,7 @@ pub struct FrameBatch {
 
 impl FrameBatch {
     /// Adds a frame.
-    pub fn push(&mut self, frame: OutgoingFrame) {
+    pub(crate) fn push(&mut self, frame: OutgoingFrame) {
         let left_ms = frame.deadline.map_or(0, left_ms);
         put_header(
             &mut self.small,
@@ -53,7 +53,7 @@ impl FrameBatch {
 
     /// Returns all pieces in the order of writing. No piece is empty. The caller clears them after
     /// the write.
-    pub fn pieces(&mut self) -> &mut Vec<Bytes> {
+    pub(crate) fn pieces(&mut self) -> &mut Vec<Bytes> {
         if !self.small.is_empty() {
             self.pieces.push(self.small.split().freeze());
         }

@@ -214,10 +214,7 @@ pub(crate) fn unknown(only: &[String]) -> Vec<&str> {
             || Deed::ALL.iter().any(|deed| deed.name() == name)
             || stack::Deed::ALL.iter().any(|deed| deed.name() == name)
             || OPEN.iter().any(|open| open.name == name)
-            || [
-                FAILOVER, HIQLITE, INSTALL, LASTING, SCALING, DEPTH, TCP, UPLOAD,
-            ]
-            .contains(&name)
+            || [FAILOVER, HIQLITE, INSTALL, LASTING, SCALING, DEPTH, UPLOAD].contains(&name)
     };
     only.iter()
         .map(String::as_str)
@@ -230,7 +227,6 @@ const FAILOVER: &str = "failover";
 const INSTALL: &str = "install";
 const SCALING: &str = "scaling";
 const DEPTH: &str = "depth";
-const TCP: &str = "tcp";
 const UPLOAD: &str = "upload";
 /// Likes for several minutes, once.
 pub(crate) const LASTING: &str = "like-lasting";
@@ -258,8 +254,4 @@ pub(crate) fn has_scaling(run: &Run) -> bool {
 
 pub(crate) fn has_depth(run: &Run) -> bool {
     is_wanted(run, DEPTH)
-}
-
-pub(crate) fn has_tcp(run: &Run) -> bool {
-    is_wanted(run, TCP)
 }

@@ -1,5 +1,5 @@
 //! Starts an S3 server and nodes as separate processes, with production settings.
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -303,12 +303,6 @@ impl Cluster {
             .iter()
             .filter_map(|member| member.process.as_ref());
         running.map(Process::pid).collect()
-    }
-
-    /// Returns whether each node has a TCP listener with the number of its UDP port.
-    pub(crate) fn takes_tcp(&self) -> bool {
-        let mut members = self.members.iter();
-        members.all(|member| TcpStream::connect(member.cluster).is_ok())
     }
 
     pub(crate) fn forget_logs(&self) -> Result<()> {

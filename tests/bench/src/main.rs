@@ -28,7 +28,6 @@ mod small;
 mod spread;
 mod stage;
 mod upload;
-mod wires;
 mod yardstick;
 
 use std::net::SocketAddr;
@@ -63,9 +62,6 @@ struct Run {
     /// The built `yin` binary; use a release build, since figures of a debug build mean little.
     #[arg(long)]
     yin: PathBuf,
-    /// A `yin` built with the feature `tcp`, to compare QUIC between nodes with TCP.
-    #[arg(long)]
-    tcp: Option<PathBuf>,
     /// Directory for data and results; the contents of its `run` folder are deleted.
     #[arg(long, default_value = "data/bench")]
     dir: PathBuf,

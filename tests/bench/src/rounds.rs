@@ -17,7 +17,6 @@ use crate::sample::{self, Rates, Sample};
 use crate::scaling::Scaling;
 use crate::stage::Stage;
 use crate::upload;
-use crate::wires;
 use crate::yardstick::disk::{self, Sync};
 
 /// Starts the servers, loads data, measures and reports.
@@ -124,16 +123,6 @@ fn lasting(run: &Run, stage: &Stage, rates: &Rates) -> Result<Line> {
 /// Measures other clusters. An error is printed and stored, since the rest of the run is worth
 /// keeping.
 fn measure_others(run: &Run, results: &mut Results, dir: &Path, logs: &Path) -> Result<()> {
-    if case::has_tcp(run) {
-        match wires::measure(run, dir, logs) {
-            Ok(lines) => results.cases.extend(lines),
-            Err(error) => {
-                eprintln!("QUIC and TCP: {error:#}");
-                let why = format!("{error:#}");
-                results.settings.tcp_lacks = Some(why.lines().take(1).collect());
-            }
-        }
-    }
     let yin = run.yin.canonicalize()?;
     if case::has_scaling(run) {
         results.scaling = Some(Scaling::measure(run, &yin, dir, logs));

@@ -2,7 +2,7 @@
 //! the root.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
-pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
+pub(crate) const ARROWS: [(&str, &str, &[&str]); 21] = [
     ("model", "storage/model", &[]),
     ("media", "api/media", &[]),
     ("s3", "node/dev-s3", &[]),
@@ -25,8 +25,6 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
             "raft",
             "s3",
             "storage",
-            // For the bench's build with TCP.
-            "tcp",
             "transport",
         ],
     ),
@@ -71,8 +69,6 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
         "tests/bench/micro",
         &["harness", "model", "storage"],
     ),
-    // The `transport` network over TCP, to compare QUIC with.
-    ("tcp", "tests/bench/tcp", &["transport"]),
     // These use only the built binary: its HTTP API and its command line.
     ("demo", "deploy/demo", &["harness"]),
     ("jepsen", "jepsen", &["checkers", "harness", "router"]),
@@ -122,7 +118,7 @@ pub(crate) const HOMES: [(&str, &[&str]); 17] = [
     ("rocksdb", &["storage"]),
     ("s3s", &["s3"]),
     ("s3s-fs", &["s3"]),
-    ("tokio-rustls", &["api", "tcp"]),
+    ("tokio-rustls", &["api"]),
 ];
 
 /// Forbidden words in a folder's shipped code, where manifests cannot show the dependency.

@@ -1,7 +1,6 @@
 //! All goals with their bounds.
 use super::{Bound, Figure, Goal, Measure, Side};
 use crate::case::{HIQLITE, LASTING, USUAL};
-use crate::wires;
 
 const fn rate(name: &'static str) -> Side {
     Side::Case(name, USUAL, Figure::PerSecond)
@@ -213,12 +212,6 @@ fn scaling_goals() -> Vec<Goal> {
             "feed CPU, 10 M ÷ 10 k objects",
             AtMost(1.2),
             Depth("feed-viewer"),
-        ),
-        goal(
-            "20",
-            "likes/s over QUIC ÷ over TCP",
-            AtLeast(0.95),
-            Ratio(rate(wires::QUIC), rate(wires::TCP)),
         ),
         goal(
             "21a",

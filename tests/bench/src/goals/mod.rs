@@ -17,7 +17,6 @@ use crate::install::{Install, Tails};
 use crate::report::{Line, Results};
 use crate::sample::Sample;
 use crate::spread::Spread;
-use crate::wires;
 use crate::yardstick::append::RECORD_BYTES;
 use crate::yardstick::stack::PACKAGES;
 use crate::yardstick::stack::client::Deed;
@@ -279,9 +278,6 @@ fn lacking(results: &Results, case: &str) -> Option<String> {
     if Deed::ALL.iter().any(|deed| deed.name() == case) {
         let program = settings.stack_lacks?;
         return Some(format!("{program} is not installed ({PACKAGES})"));
-    }
-    if [wires::QUIC, wires::TCP].contains(&case) {
-        return settings.tcp_lacks.clone();
     }
     if case == HIQLITE && !settings.has_hiqlite {
         return Some("HIQLITE=1 builds and measures it".to_owned());

@@ -51,8 +51,6 @@ pub(crate) struct Settings {
     pub(crate) has_hiqlite: bool,
     /// The one of MariaDB and Redis that is not installed, if any.
     pub(crate) stack_lacks: Option<&'static str>,
-    /// Why QUIC was not compared with TCP, although wanted.
-    pub(crate) tcp_lacks: Option<String>,
     /// Settings of the nodes that differ from the defaults.
     pub(crate) raised: &'static str,
 }
@@ -85,7 +83,6 @@ impl Settings {
             has_etcd: stage.has_etcd(),
             has_hiqlite: run.hiqlite.is_some(),
             stack_lacks: stage.stack_lacks,
-            tcp_lacks: None,
             raised: RAISED,
         }
     }
@@ -179,7 +176,6 @@ pub(crate) fn sample_results(cases: &[(&str, usize, [f64; 3])]) -> Results {
             has_etcd: cases.iter().any(|(name, ..)| name.starts_with("etcd")),
             has_hiqlite: cases.iter().any(|(name, ..)| *name == case::HIQLITE),
             stack_lacks: None,
-            tcp_lacks: None,
             raised: RAISED,
         },
         machine: Machine::now(String::new()),
