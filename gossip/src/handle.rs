@@ -1,9 +1,10 @@
 //! [`Gossip`], through which other parts report, watch members and stop gossip.
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use transport::network::Network;
 
@@ -130,8 +131,7 @@ impl Gossip {
 
 /// Adds addresses up to [`SEEDS_MAX`].
 pub(crate) fn add(known: &Mutex<BTreeSet<SocketAddr>>, seeds: Vec<SocketAddr>) {
-    // Every change is one complete step, so the data of a poisoned lock is intact.
-    let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = known.lock();
     for seed in seeds {
         if known.len() < SEEDS_MAX {
             known.insert(seed);

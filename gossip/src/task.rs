@@ -6,13 +6,14 @@
 //! as with 50.
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chitchat::{
     Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, Heartbeat,
     NodeState, spawn_chitchat,
 };
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use transport::network::{Network, PeerId};
@@ -198,7 +199,7 @@ impl GossipTask {
             *seed == own || living.any(|member| member.address == *seed)
         };
         let unknown: Vec<SocketAddr> = {
-            let seeds = self.seeds.lock().unwrap_or_else(PoisonError::into_inner);
+            let seeds = self.seeds.lock();
             seeds.iter().copied().filter(|seed| !is_met(seed)).collect()
         };
         if unknown.is_empty() {

@@ -1,11 +1,12 @@
 //! Records the requests of clients and their outcomes.
 use std::io::Write as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, Result};
 use checkers::history::{Action, Event, Kind};
+use parking_lot::Mutex;
 
 use crate::evidence::Begun;
 
@@ -77,7 +78,7 @@ impl Recorder {
         error: Option<String>,
     ) {
         let is_write = !action.is_read();
-        let mut events = self.events.lock().expect("no recorder panics");
+        let mut events = self.events.lock();
         // Taken under the lock, so that times are in the order of the indexes.
         let time_ns = self.begun.elapsed_ns();
         let index = events.len();
@@ -97,7 +98,7 @@ impl Recorder {
 
     /// Later events begin a new history.
     pub(crate) fn take(&self) -> Vec<Event> {
-        std::mem::take(&mut self.events.lock().expect("no recorder panics"))
+        std::mem::take(&mut self.events.lock())
     }
 }
 

@@ -1,12 +1,13 @@
 //! The state that all parts of one replica share.
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use model::cluster;
 use model::error::Fault;
 use model::level;
 use model::time::{self, Timestamp};
+use parking_lot::{Mutex, RwLock};
 use storage::log::LogStore;
 use storage::state::SharedView;
 use tokio::sync::{Semaphore, broadcast, mpsc, watch};
@@ -195,7 +196,7 @@ impl Core {
     }
 
     pub(crate) fn raft(&self) -> Result<Raft, Error> {
-        let running = self.running.read().unwrap_or_else(PoisonError::into_inner);
+        let running = self.running.read();
         match &*running {
             Running::Raft(raft) => Ok(raft.clone()),
             Running::Restarting => Err(self.unavailable("this replica is restarting")),
@@ -204,11 +205,11 @@ impl Core {
     }
 
     pub(crate) fn set_running(&self, running: Running) {
-        *self.running.write().unwrap_or_else(PoisonError::into_inner) = running;
+        *self.running.write() = running;
     }
 
     pub(crate) fn stopped(&self) -> Option<String> {
-        match &*self.running.read().unwrap_or_else(PoisonError::into_inner) {
+        match &*self.running.read() {
             Running::Stopped(why) => Some(why.clone()),
             Running::Raft(_) | Running::Restarting => None,
         }
@@ -304,7 +305,7 @@ impl Core {
     }
 
     fn known_seal(&self) -> Option<Seal> {
-        *self.seal.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.seal.lock()
     }
 
     fn seal_of(&self, view: &SharedView) -> Result<Option<Seal>, Error> {
@@ -320,7 +321,7 @@ impl Core {
         });
         // The seal stays valid: restoring a cluster with another epoch starts its nodes anew.
         if seal.is_some() {
-            *self.seal.lock().unwrap_or_else(PoisonError::into_inner) = seal;
+            *self.seal.lock() = seal;
         }
         Ok(seal)
     }

@@ -1,11 +1,11 @@
 //! The gauges of a replica. They are only updated when an operator asks for the metrics, so they cost nothing
 //! in between.
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use metrics::gauge;
 use model::id::NodeId;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::core::Core;
@@ -44,7 +44,7 @@ fn has_leader(core: &Core, status: &Status) -> bool {
 /// A gauge cannot be removed. So a lag that this node does not know any more becomes "not a number". The last
 /// number would look like a second leader's.
 fn update_lags(status: &Status) {
-    let mut shown = SHOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shown = SHOWN.lock();
     shown.extend(status.replicated.keys().copied());
     for node in &*shown {
         let lag = status.replicated.get(node).map_or(f64::NAN, |replicated| {

@@ -1,12 +1,13 @@
 //! The handle on this node's replica: write, read, membership, status.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use model::id::NodeId;
 use model::token::TokenHash;
+use parking_lot::Mutex;
 use storage::breaker::CircuitBreaker;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -326,8 +327,7 @@ impl Replica {
 
     /// Returns the members' latest answers, which are a few seconds old at most.
     pub fn survey(&self) -> Arc<Survey> {
-        let survey = self.shared.core.survey.lock();
-        Arc::clone(&survey.unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.shared.core.survey.lock())
     }
 
     /// Returns when this node logged and applied the entry at `index`, if that was in the last seconds.
@@ -353,14 +353,7 @@ impl Replica {
     /// [`Replica::transfer_leader`] first to spare clients an election.
     pub async fn stop(&self) {
         self.shared.core.stopping.send_replace(true);
-        let tasks = {
-            let mut tasks = self
-                .shared
-                .tasks
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
-            std::mem::take(&mut *tasks)
-        };
+        let tasks = std::mem::take(&mut *self.shared.tasks.lock());
         for task in tasks {
             if let Err(error) = task.await {
                 tracing::error!(%error, "a task of the replica broke off");

@@ -88,7 +88,7 @@ async fn a_snapshot_that_was_long_under_way_does_not_take_the_place_of_a_newer_o
     assert_eq!(state.snapshots().unwrap().len(), 1, "it goes at once");
     apply(&*state, log_id(5, 102));
     snapshot::finish_interrupted(&disk).await.unwrap();
-    assert_eq!(state.read().unwrap().marker, marker(log_id(5, 102)));
+    assert_eq!(state.read().marker, marker(log_id(5, 102)));
 }
 
 #[tokio::test]
@@ -103,7 +103,7 @@ async fn a_snapshot_that_is_coming_in_outlives_one_that_is_built_behind_it() {
     disk.ensure(90).await.unwrap();
     assert_eq!(state.snapshots().unwrap(), [coming]);
     snapshot::finish_interrupted(&disk).await.unwrap();
-    assert_eq!(state.read().unwrap().marker, marker(log_id(2, 90)));
+    assert_eq!(state.read().marker, marker(log_id(2, 90)));
 }
 
 /// For example, the first sender's vote was refused. The second snapshot does not reach as far, and
@@ -365,7 +365,7 @@ async fn a_replica_on_damaged_data_stops_at_once() {
     let cluster = Cluster::of(3).await;
     let hit = cluster.leader().await;
     let node = cluster.node(hit);
-    *node.builds.damage.lock().unwrap() = Some("a wrong checksum".to_owned());
+    *node.builds.damage.lock() = Some("a wrong checksum".to_owned());
     until("stopped", &node.replica, |it| {
         it.stopped
             .as_ref()

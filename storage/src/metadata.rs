@@ -1,8 +1,9 @@
 //! Stores a few KiB of metadata beside the log and the state, always replaced as a whole. A node stores
 //! it as a file in its data directory. Tests and simulations use the in-memory implementation.
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use model::error::Fault;
+use parking_lot::Mutex;
 
 /// Metadata that survives a restart of the process.
 pub trait MetadataStore: Send + Sync + 'static {
@@ -29,7 +30,7 @@ impl MemoryMetadata {
     /// Returns independent metadata with the same content, like a copied disk.
     #[must_use]
     pub fn copy(&self) -> Self {
-        let saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let saved = self.saved.lock();
         Self {
             saved: Arc::new(Mutex::new(saved.clone())),
         }
@@ -38,13 +39,11 @@ impl MemoryMetadata {
 
 impl MetadataStore for MemoryMetadata {
     fn load(&self) -> Result<Option<Vec<u8>>, Fault> {
-        let saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(saved.clone())
+        Ok(self.saved.lock().clone())
     }
 
     fn save(&self, metadata: &[u8]) -> Result<(), Fault> {
-        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
-        *saved = Some(metadata.to_vec());
+        *self.saved.lock() = Some(metadata.to_vec());
         Ok(())
     }
 }

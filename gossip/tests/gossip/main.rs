@@ -341,11 +341,11 @@ async fn nobody_passes_for_another() {
         liars.push(gossip);
     }
     // In this time the true reports spread ten times.
-    let members = Arc::new(std::sync::Mutex::new(Vec::new()));
+    let members = Arc::new(parking_lot::Mutex::new(Vec::new()));
     let (seen, mut watch) = (members.clone(), one.gossip.members());
     let watching = tokio::spawn(async move {
         while watch.changed().await.is_ok() {
-            seen.lock().unwrap().push(watch.borrow_and_update().clone());
+            seen.lock().push(watch.borrow_and_update().clone());
         }
     });
     for applied in 2..12 {
@@ -356,7 +356,7 @@ async fn nobody_passes_for_another() {
         .await;
     }
     watching.abort();
-    let members = members.lock().unwrap();
+    let members = members.lock();
     assert!(members.len() >= 10);
     for members in members.iter() {
         assert_eq!(members.len(), 2, "{members:#?}");

@@ -1,9 +1,10 @@
 //! The thread that moves packets between the devices, as the switch decides.
 use std::os::fd::{AsFd, OwnedFd};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
@@ -54,7 +55,7 @@ impl Shared {
     }
 
     pub(crate) fn switch(&self) -> MutexGuard<'_, Switch> {
-        self.switch.lock().expect("who holds it does not panic")
+        self.switch.lock()
     }
 
     /// Makes the thread look for new ports and due packets.

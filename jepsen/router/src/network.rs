@@ -3,10 +3,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
 use std::process::{Child, Command};
+use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::Instant;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::forward::{Forwarder, NewPort, Port, Shared};
 use crate::interface;
@@ -183,7 +185,7 @@ impl Network {
     }
 
     fn namespaces(&self) -> MutexGuard<'_, Namespaces> {
-        self.namespaces.lock().expect("who holds it does not panic")
+        self.namespaces.lock()
     }
 }
 

@@ -82,8 +82,8 @@ async fn blobs(world: &World) -> Verdict {
 
 /// Waits until every node is ready and at the same index.
 async fn converged(world: &World) -> Result<(), String> {
-    let missing = std::sync::Mutex::new(String::new());
-    let tell = |why: String| *missing.lock().expect("no holder panics") = why;
+    let missing = parking_lot::Mutex::new(String::new());
+    let tell = |why: String| *missing.lock() = why;
     let all = wait::within(WITHIN, || async {
         for node in world.nodes() {
             if let Err(error) = node.is_ready().await {

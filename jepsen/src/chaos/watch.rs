@@ -1,8 +1,9 @@
 //! Asks every node for its status twice a second, for the report, and notices processes that ended
 //! by themselves.
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::evidence::{NodeStatus, Sample};
@@ -33,7 +34,7 @@ impl Watch {
 
     pub(super) fn end(self) -> Vec<Sample> {
         self.task.abort();
-        std::mem::take(&mut *self.samples.lock().expect("no holder panics"))
+        std::mem::take(&mut *self.samples.lock())
     }
 }
 
@@ -66,7 +67,7 @@ async fn look(world: &World, samples: &Mutex<Vec<Sample>>) {
         node: node.name.clone(),
         status: status.as_ref().map(NodeStatus::from),
     });
-    let mut samples = samples.lock().expect("no holder panics");
+    let mut samples = samples.lock();
     if samples.len() < KEPT_MAX {
         samples.extend(now);
     }

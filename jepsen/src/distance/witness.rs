@@ -10,11 +10,12 @@
 //! ```
 //!
 //! For some of the time, one zone is cut off. There, the age has to grow.
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::distance::finding::{Finding, millis, quantile};
@@ -114,7 +115,7 @@ async fn write(
                 .header("idempotency-key", format!("witness-{number}"));
             match phone.post(&url, &comment).await {
                 Ok(reply) if reply.is_done() => {
-                    let mut acknowledged = acknowledged.lock().expect("no holder panics");
+                    let mut acknowledged = acknowledged.lock();
                     acknowledged.push(Instant::now());
                     number += 1;
                 }
@@ -143,7 +144,7 @@ impl Reader {
             if let Ok(reply) = self.phone.get(&self.node, &self.request).await
                 && reply.is_done()
             {
-                let acknowledged = self.acknowledged.lock().expect("no holder panics");
+                let acknowledged = self.acknowledged.lock();
                 sightings.note(&reply, self.bound_ms, &acknowledged);
             }
             sleep(PAUSE).await;

@@ -5,7 +5,9 @@
 //! one node at a time has lost acknowledged data, and data that a quorum has synced always
 //! survives.
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::Refusal;
 
@@ -34,7 +36,7 @@ impl Atlas {
     /// # Errors
     /// [`Refusal::Skip`] if a part of it is already claimed.
     pub(crate) fn claim<T: AsRef<str>>(&self, what: &[T]) -> Result<Claim, Refusal> {
-        let mut claimed = self.0.lock().expect("no holder panics");
+        let mut claimed = self.0.lock();
         let taken = what.iter().find(|one| claimed.contains(one.as_ref()));
         if let Some(taken) = taken {
             let taken = taken.as_ref();
@@ -49,7 +51,7 @@ impl Atlas {
     }
 
     pub(crate) fn is_quiet(&self) -> bool {
-        self.0.lock().expect("no holder panics").is_empty()
+        self.0.lock().is_empty()
     }
 }
 
@@ -62,7 +64,7 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        let mut claimed = self.atlas.0.lock().expect("no holder panics");
+        let mut claimed = self.atlas.0.lock();
         for what in &self.what {
             claimed.remove(what);
         }

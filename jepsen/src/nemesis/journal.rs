@@ -2,9 +2,10 @@
 use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 
 use crate::evidence::{Begun, FaultEvent, FaultStep};
 
@@ -76,7 +77,7 @@ impl Journal {
                 event.detail
             );
         }
-        let mut shared = self.shared.lock().expect("no holder panics");
+        let mut shared = self.shared.lock();
         let line = serde_json::to_string(&event).expect("an event is JSON");
         if let Err(error) = writeln!(shared.file, "{line}") {
             shared
@@ -93,20 +94,20 @@ impl Journal {
             return self.failure(format!("{check}: {why}; but {fault} was not healed"));
         }
         println!("trouble    {}: {}", trouble.check, trouble.why);
-        let mut shared = self.shared.lock().expect("no holder panics");
+        let mut shared = self.shared.lock();
         shared.troubles.push(trouble);
     }
 
     /// The harness failed, so the run proves nothing.
     pub(crate) fn failure(&self, what: String) {
         println!("failed     {what}");
-        let mut shared = self.shared.lock().expect("no holder panics");
+        let mut shared = self.shared.lock();
         shared.failures.push(what);
     }
 
     /// From now on, a failing disk may cause any trouble of these nodes.
     pub(crate) fn bad_disks(&self, fault: &str, nodes: &[String]) {
-        let mut shared = self.shared.lock().expect("no holder panics");
+        let mut shared = self.shared.lock();
         shared.bad_disks.push(BadDisks {
             fault: fault.to_owned(),
             nodes: nodes.to_vec(),
@@ -115,7 +116,7 @@ impl Journal {
 
     /// Returns the fault that was not healed at this node; `None`: at any.
     fn bad_disk_at(&self, node: Option<&str>) -> Option<String> {
-        let shared = self.shared.lock().expect("no holder panics");
+        let shared = self.shared.lock();
         let mut bad = shared.bad_disks.iter();
         let is_there =
             |one: &&BadDisks| node.is_none_or(|node| one.nodes.iter().any(|bad| bad == node));
@@ -124,18 +125,18 @@ impl Journal {
 
     /// In order of time.
     pub(crate) fn events(&self) -> Vec<FaultEvent> {
-        let mut events = self.shared.lock().expect("no holder panics").events.clone();
+        let mut events = self.shared.lock().events.clone();
         events.sort_by_key(|event| event.time_ns);
         events
     }
 
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
-        let shared = self.shared.lock().expect("no holder panics");
+        let shared = self.shared.lock();
         shared.troubles.clone()
     }
 
     pub(crate) fn failures(&self) -> Vec<String> {
-        let shared = self.shared.lock().expect("no holder panics");
+        let shared = self.shared.lock();
         shared.failures.clone()
     }
 }

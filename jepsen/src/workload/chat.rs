@@ -2,7 +2,7 @@
 //! duplicated or reordered. Clients read everything, or poll like the app for messages after the
 //! last one they have. Of a long conversation they read the latest and the first messages.
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use checkers::history::{Action, Call, Kind};
 use checkers::ordered_log;
 use checkers::verdict::Verdict;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -289,7 +290,7 @@ impl Chat {
     }
 
     fn cursor(&self, client: &Client, conversation: &Conversation, side: usize) -> Option<Cursor> {
-        let cursors = self.cursors.lock().expect("nothing panics here");
+        let cursors = self.cursors.lock();
         let key = (client.number, conversation.key.clone(), side);
         cursors.get(&key).cloned()
     }
@@ -302,7 +303,7 @@ impl Chat {
             text: last["content"].as_str().unwrap_or_default().to_owned(),
             time: last["create_time"].as_i64().unwrap_or_default(),
         };
-        let mut cursors = self.cursors.lock().expect("nothing panics here");
+        let mut cursors = self.cursors.lock();
         cursors.insert((client.number, conversation.key.clone(), side), cursor);
     }
 }

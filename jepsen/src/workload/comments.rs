@@ -1,12 +1,13 @@
 //! Comments under a video. None that was acknowledged is lost or duplicated, and none that was
 //! deleted comes back. The count matches the list, and so do the pages together.
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::Result;
 use async_trait::async_trait;
 use checkers::history::{Action, Call, Kind};
 use checkers::verdict::Verdict;
 use checkers::{counter, newest_first, pages, set_full};
+use parking_lot::Mutex;
 
 use crate::target::{Answer, Request};
 use crate::workload::Workload;
@@ -120,13 +121,13 @@ impl Comments {
                 text,
                 author,
             };
-            self.own.lock().expect("nothing panics here").push(own);
+            self.own.lock().push(own);
         }
     }
 
     async fn delete(&self, client: &mut Client) {
         let own = {
-            let mut own = self.own.lock().expect("nothing panics here");
+            let mut own = self.own.lock();
             if own.is_empty() {
                 return;
             }
@@ -210,7 +211,7 @@ impl Comments {
 
     /// Takes a comment that may be deleted, by its text.
     fn own_of(&self, text: &str) -> Option<Own> {
-        let mut own = self.own.lock().expect("nothing panics here");
+        let mut own = self.own.lock();
         let which = own.iter().position(|own| own.text == text)?;
         Some(own.swap_remove(which))
     }

@@ -5,13 +5,14 @@
 //! The logs are the comments under three videos. They are never deleted, and the newest comes
 //! first.
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::Result;
 use async_trait::async_trait;
 use checkers::history::{Action, Call, Level};
 use checkers::session;
 use checkers::verdict::Verdict;
+use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::target::{CONSISTENCY, POSITION, Request};
@@ -106,7 +107,7 @@ impl Workload for Session {
             };
             self.hear(client, &mut carried, log, level).await;
         }
-        let mut all = self.carried.lock().expect("nothing panics here");
+        let mut all = self.carried.lock();
         all.insert(client.number, carried);
     }
 
@@ -129,7 +130,7 @@ impl Workload for Session {
 impl Session {
     fn take(&self, client: &mut Client) -> Carried {
         let carried = {
-            let mut all = self.carried.lock().expect("nothing panics here");
+            let mut all = self.carried.lock();
             all.remove(&client.number)
         };
         match carried {

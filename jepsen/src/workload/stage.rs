@@ -2,10 +2,10 @@
 //!
 //! Passwords are slow to hash on purpose, and videos are large. So most workloads share a pool of
 //! users. A key (a video or user) is replaced after a number of operations.
-use std::sync::Mutex;
 
 use anyhow::{Result, bail};
 use harness::rng::Rng;
+use parking_lot::Mutex;
 
 use crate::target::{Answer, Body, Request, Target};
 use crate::workload::client::{id, items};
@@ -162,7 +162,7 @@ impl<T: Clone> Rotation<T> {
         F: Future<Output = Result<T>>,
     {
         let (now, count, is_used_up) = {
-            let mut state = self.state.lock().expect("nothing panics here");
+            let mut state = self.state.lock();
             state.used += 1;
             let now = state.all.last().expect("never empty").clone();
             (now, state.all.len() as u64, state.used > self.share)
@@ -175,14 +175,14 @@ impl<T: Clone> Rotation<T> {
         };
         match make(count).await {
             Ok(next) => {
-                let mut state = self.state.lock().expect("nothing panics here");
+                let mut state = self.state.lock();
                 state.all.push(next.clone());
                 state.used = 0;
                 next
             }
             Err(_) => {
                 // The cluster has faults. The next try follows after some more operations.
-                let mut state = self.state.lock().expect("nothing panics here");
+                let mut state = self.state.lock();
                 state.used = self.share.saturating_sub(self.share / 10);
                 now
             }
@@ -190,13 +190,13 @@ impl<T: Clone> Rotation<T> {
     }
 
     pub(crate) fn now(&self) -> T {
-        let state = self.state.lock().expect("nothing panics here");
+        let state = self.state.lock();
         state.all.last().expect("never empty").clone()
     }
 
     /// Returns the current key, or rarely an old one.
     pub(crate) fn any(&self, rng: &mut Rng) -> T {
-        let state = self.state.lock().expect("nothing panics here");
+        let state = self.state.lock();
         if rng.below(BACK_ONE_IN) == 0 {
             return state.all[rng.index(state.all.len())].clone();
         }
@@ -204,6 +204,6 @@ impl<T: Clone> Rotation<T> {
     }
 
     pub(crate) fn all(&self) -> Vec<T> {
-        self.state.lock().expect("nothing panics here").all.clone()
+        self.state.lock().all.clone()
     }
 }

@@ -1,14 +1,15 @@
 //! Several clients claim a name at the same moment at several nodes. One wins, also after timeouts
 //! and retries. Then only the winner's password works.
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Result;
 use async_trait::async_trait;
 use checkers::history::{Action, Call, Grant, Kind};
 use checkers::unique;
 use checkers::verdict::Verdict;
+use parking_lot::Mutex;
 
 use crate::target::{Answer, Request};
 use crate::workload::Workload;
@@ -82,7 +83,7 @@ impl Workload for Unique {
         for (turn, n) in (count.saturating_sub(LAST_NAMES)..count).enumerate() {
             // Wrong passwords cause delays in the whole cluster. So each node is asked once, with
             // the password of one racer.
-            let asked = || self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+            let asked = || self.asked.lock();
             if asked().contains(&(n, client.node)) {
                 continue;
             }

@@ -19,12 +19,13 @@ pub(crate) mod scratch;
 pub(crate) mod stall;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use harness::clock::{self, Clock};
 use harness::wait::{self, PATIENCE};
+use parking_lot::RwLock;
 use router::{Member, Network};
 
 use crate::evidence::{Begun, NodeStatus};
@@ -135,11 +136,11 @@ impl World {
 
     /// Includes those that do not run.
     pub(crate) fn nodes(&self) -> Vec<Arc<Node>> {
-        self.nodes.read().expect("no holder panics").clone()
+        self.nodes.read().clone()
     }
 
     pub(crate) fn node(&self, n: usize) -> Arc<Node> {
-        self.nodes.read().expect("no holder panics")[n].clone()
+        self.nodes.read()[n].clone()
     }
 
     /// Returns a path that is removed at the end of the run.
@@ -152,7 +153,7 @@ impl World {
     /// # Errors
     /// If the namespace or the disk cannot be made.
     pub(crate) async fn add_node(&self) -> Result<Arc<Node>> {
-        let n = self.nodes.read().expect("no holder panics").len();
+        let n = self.nodes.read().len();
         let member = match self.net.router() {
             Some(network) => network.add_node().context("adding a namespace")?,
             None => Member::Node(n),
@@ -181,7 +182,7 @@ impl World {
         let log = self.options.out.join(format!("logs/{name}.log"));
         let node = Node::new(name, member, addresses, at, disk, clock, log);
         let node = Arc::new(node);
-        let mut nodes = self.nodes.write().expect("no holder panics");
+        let mut nodes = self.nodes.write();
         nodes.push(node.clone());
         Ok(node)
     }

@@ -3,7 +3,6 @@ use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -11,6 +10,7 @@ use harness::clock::Clock;
 use harness::cluster::{KEYS, serve};
 use harness::process::{Process, print_to};
 use harness::wait;
+use parking_lot::Mutex;
 use router::Member;
 use rustix::process::{Pid, Signal};
 
@@ -89,7 +89,7 @@ impl Node {
 
     /// Returns `None` after its end, because the id may then belong to another process.
     pub(crate) fn pid(&self) -> Option<Pid> {
-        let mut life = self.life.lock().expect("no holder panics");
+        let mut life = self.life.lock();
         let process = life.process.as_mut()?;
         if !matches!(process.exit_status(), Ok(None)) {
             return None;
@@ -98,18 +98,18 @@ impl Node {
     }
 
     pub(crate) fn cluster(&self) -> SocketAddr {
-        let life = self.life.lock().expect("no holder panics");
+        let life = self.life.lock();
         life.cluster.expect("set from the start on")
     }
 
     /// The node uses the new address from its next start on.
     pub(crate) fn set_cluster(&self, address: SocketAddr) {
-        self.life.lock().expect("no holder panics").cluster = Some(address);
+        self.life.lock().cluster = Some(address);
     }
 
     /// The node joins with it, instead of the cluster's first token.
     pub(crate) fn give_token(&self, token: String) {
-        self.life.lock().expect("no holder panics").token = Some(token);
+        self.life.lock().token = Some(token);
     }
 
     /// Starts the process, without waiting until it is ready.
@@ -128,13 +128,13 @@ impl Node {
         let (reader, writer) = std::io::pipe().context("making a pipe")?;
         rustix::pipe::fcntl_setpipe_size(&writer, PIPE_BYTES).context("making a pipe small")?;
         self.start_with(world, Some(Stdio::from(writer)), TALKATIVE)?;
-        self.life.lock().expect("no holder panics").unread = Some(reader);
+        self.life.lock().unread = Some(reader);
         Ok(())
     }
 
     /// Returns how many bytes wait in that pipe.
     pub(crate) fn unread_bytes(&self) -> Option<u64> {
-        let life = self.life.lock().expect("no holder panics");
+        let life = self.life.lock();
         rustix::io::ioctl_fionread(life.unread.as_ref()?).ok()
     }
 
@@ -163,7 +163,7 @@ impl Node {
             bail!("{} runs already", self.name);
         }
         let cluster = self.cluster().to_string();
-        let mut life = self.life.lock().expect("no holder panics");
+        let mut life = self.life.lock();
         life.unread = None;
         let mut command = ending_with_us();
         if let Some(clock) = &self.clock {
@@ -192,7 +192,7 @@ impl Node {
     /// # Errors
     /// If the process does not run.
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
-        let mut life = self.life.lock().expect("no holder panics");
+        let mut life = self.life.lock();
         let process = life.process.as_mut();
         let process = process.with_context(|| format!("{} does not run", self.name))?;
         process.signal(signal)
@@ -246,7 +246,7 @@ impl Node {
 
     /// Returns how its last process ended, if it did.
     pub(crate) fn ended(&self) -> Option<ExitStatus> {
-        let mut life = self.life.lock().expect("no holder panics");
+        let mut life = self.life.lock();
         life.process.as_mut()?.exit_status().ok().flatten()
     }
 

@@ -1,8 +1,10 @@
 //! Measures how long this machine makes a thread wait for a processor. An election for lack of
 //! processor time is no broken promise.
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::evidence::Begun;
 
@@ -40,7 +42,7 @@ impl Probe {
 
     /// Returns the longest stall between two moments, in milliseconds.
     pub(crate) fn worst_ms(&self, from_ns: u64, until_ns: u64) -> u64 {
-        let stalls = self.shared.stalls.lock().expect("no holder panics");
+        let stalls = self.shared.stalls.lock();
         let within = stalls
             .iter()
             .filter(|(time, _)| (from_ns..=until_ns).contains(time));
@@ -54,7 +56,7 @@ impl Shared {
             return;
         }
         let stall_ms = u64::try_from(stall.as_millis()).unwrap_or(u64::MAX);
-        let mut stalls = self.stalls.lock().expect("no holder panics");
+        let mut stalls = self.stalls.lock();
         if stalls.len() < KEPT_MAX {
             stalls.push((begun.elapsed_ns(), stall_ms));
         }

@@ -18,8 +18,9 @@
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use s3s::dto::*;
 use s3s::{S3, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use s3s_fs::FileSystem;
@@ -177,8 +178,7 @@ struct CompletedUploads(Mutex<VecDeque<(String, Arc<OnceCell<CompletedUpload>>)>
 impl CompletedUploads {
     /// Returns the cell of an upload, and whether it existed before.
     fn cell(&self, upload: &str) -> (Arc<OnceCell<CompletedUpload>>, bool) {
-        // The queue has no half-changed states, so a panic does no harm.
-        let mut cells = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cells = self.0.lock();
         if let Some((_, cell)) = cells.iter().find(|(known, _)| known == upload) {
             return (cell.clone(), true);
         }

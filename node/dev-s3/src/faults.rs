@@ -1,13 +1,14 @@
 //! Simulates faults of a bucket, for tests of its clients. It is off unless [`crate::Options`] contains
 //! it, and only tests set it there.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use http::{Method, StatusCode, Uri};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
+use parking_lot::{Mutex, MutexGuard};
 use s3s::{Body, HttpError, HttpResponse, s3_error};
 use tokio::sync::Notify;
 
@@ -117,11 +118,7 @@ impl FaultInjector {
     }
 
     fn plans(&self) -> MutexGuard<'_, Vec<PlannedFault>> {
-        // The list has no half-changed states, so a panic does no harm.
-        self.shared
-            .plans
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.shared.plans.lock()
     }
 
     /// Runs a request with a fault.

@@ -4,8 +4,8 @@
 //! Raft itself does not need this, but a leader that cannot write stops all writes. A wrong wall clock is no
 //! reason: a leader does not rely on it (see [`crate::time::stamp`]).
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use crate::core::{Core, Raft};
@@ -99,7 +99,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
 async fn survey_members(core: &Core, members: &Members) -> Result<SurveyResult, Error> {
     let (level, log_time) = (core.level()?, core.log_time()?);
     let surveyed = member_survey::take(core, members, level, log_time).await;
-    let mut known = core.survey.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = core.survey.lock();
     *known = Arc::new(surveyed.survey.clone());
     Ok(surveyed)
 }

@@ -6,11 +6,12 @@
 //! voter: a change that made it one would be in the log of one of them. If too few answer, it accepts the
 //! other node, because a new leader may need this node's vote.
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -102,8 +103,7 @@ pub(crate) async fn check(core: &Arc<Core>, raft: &Raft, from: PeerId) -> Result
 /// Finds out whether `node` may lead, or returns a recent verdict. It goes on when the waiting request is
 /// dropped, because the next one needs the verdict too.
 fn judge(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<bool>> {
-    let judged = core.candidates.0.lock();
-    let mut judged = judged.unwrap_or_else(PoisonError::into_inner);
+    let mut judged = core.candidates.0.lock();
     let last = judged.as_ref();
     if let Some(last) = last.filter(|it| it.node == node && Instant::now() < it.until) {
         return last.may_lead.clone();

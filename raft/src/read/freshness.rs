@@ -13,8 +13,9 @@
 //! 17.000 s        cut off since then: "this is at most 5000 ms old"
 //! ```
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// A node that lags keeps this many answers that it has not reached yet. With more, the bound gets coarser.
 const PROOFS_MAX: usize = 16;
@@ -65,8 +66,7 @@ impl Proofs {
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<IndexProof>> {
-        // No panic leaves a half-done change here.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

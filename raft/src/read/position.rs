@@ -2,10 +2,10 @@
 //!
 //! A position travels through clients, so it is authenticated. With a forged one, a node would wait
 //! for an index that never comes. One from before a restore would promise data that is gone.
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
 use ring::hmac;
 
 /// How far a client has seen: everything up to `index` of the log of `epoch`.
@@ -37,7 +37,7 @@ pub(crate) struct PositionCache(Mutex<Option<(Position, String)>>);
 impl PositionCache {
     /// As [`Position::encode`].
     pub(crate) fn encode(&self, position: Position, key: &[u8; 32]) -> String {
-        let mut cache = self.lock();
+        let mut cache = self.0.lock();
         match &*cache {
             Some((last, text)) if *last == position => text.clone(),
             _ => {
@@ -55,7 +55,7 @@ impl PositionCache {
         key: &[u8; 32],
         epoch: u32,
     ) -> Result<Position, Invalid> {
-        let cache = self.lock();
+        let cache = self.0.lock();
         match &*cache {
             Some((last, known))
                 if last.epoch == epoch && is_same(known.as_bytes(), text.as_bytes()) =>
@@ -67,11 +67,6 @@ impl PositionCache {
                 Position::decode(text, key, epoch)
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<(Position, String)>> {
-        // Nothing under this lock can panic half way through a change.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,8 +3,8 @@
 //! A new index wakes only the callers that need no later one. A plain watch would wake all of them.
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -67,8 +67,7 @@ impl Progress {
     }
 
     fn lock(&self) -> MutexGuard<'_, IndexWaiters> {
-        // Nothing under this lock can panic half way through a change.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 

@@ -19,11 +19,12 @@
 //!
 //! - [`table`], [`holder`] and [`opening`] decide; they are pure, so a test explores how they play together.
 //! - [`leader`] and [`member`] ask, answer and wait.
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use model::token::TokenHash;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -171,8 +172,7 @@ impl SessionLeases {
     }
 
     fn lock(&self) -> MutexGuard<'_, LeaseState> {
-        // No panic leaves a half-done change here.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -19,12 +19,13 @@
 //! A copy that is recognised counts as damaged, and comes back as a new learner. If no living voter can
 //! recognise it, it is accepted; `docs/concepts/corruption.md` lists these cases.
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::error::Fault;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use storage::metadata::MetadataStore;
 use tokio::sync::watch;
@@ -98,7 +99,7 @@ impl Starts {
     }
 
     fn lock(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock()
     }
 
     fn takes_part(&self) -> bool {

@@ -12,11 +12,12 @@
 //! ```
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use model::id::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use storage::state::{SnapshotInfo, SnapshotSink};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
@@ -109,10 +110,7 @@ impl IncomingSnapshots {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Beginning>> {
-        // Every change is one step, so the data of a poisoned lock is intact.
-        self.beginning
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.beginning.lock()
     }
 }
 
@@ -174,8 +172,7 @@ impl OutgoingSnapshots {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerId, SnapshotTarget>> {
-        // Every change is one step, so the data of a poisoned lock is intact.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

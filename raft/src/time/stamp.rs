@@ -17,10 +17,10 @@
 //! While a node leads, its stamps gain at most 30 minutes on its boot clock. When it begins to lead, the
 //! clocks may be further ahead, for example after a weekend without power. Then log time jumps, by a command
 //! that goes before all writes: see [`crate::members::maintenance`].
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use model::time::Timestamp;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::interface::Error;
@@ -99,7 +99,7 @@ impl Stamps {
         log_time: impl FnOnce() -> Result<Timestamp, Error>,
     ) -> Result<Option<Timestamp>, Error> {
         let now = ClockReading::now(clock);
-        let mut term_clock = self.lock();
+        let mut term_clock = self.term_clock.lock();
         let term_clock = TermClock::of(&mut term_clock, term, now, log_time)?;
         let is_open =
             term_clock.is_open || now.boot.saturating_sub(term_clock.base.boot) >= PATIENCE;
@@ -117,14 +117,14 @@ impl Stamps {
         log_time: impl FnOnce() -> Result<Timestamp, Error>,
     ) -> Result<Timestamp, Error> {
         let now = ClockReading::now(clock);
-        let mut term_clock = self.lock();
+        let mut term_clock = self.term_clock.lock();
         Ok(TermClock::of(&mut term_clock, term, now, log_time)?.stamp(now.boot))
     }
 
     /// Follows the majority's clocks. If this leader has just begun and they are too far ahead, returns the
     /// time to which log time has to jump first.
     pub(crate) fn follow(&self, term: u64, clocks: MajorityClocks) -> Option<Timestamp> {
-        let mut term_clock = self.lock();
+        let mut term_clock = self.term_clock.lock();
         let term_clock = term_clock.as_mut().filter(|it| it.term == term)?;
         let furthest = term_clock.furthest(clocks.boot);
         let is_jump = !term_clock.is_settled && clocks.reached > furthest;
@@ -139,7 +139,7 @@ impl Stamps {
 
     /// Continues from `to`, the time to which log time has jumped.
     pub(crate) fn jumped(&self, term: u64, to: ClockReading) {
-        let mut term_clock = self.lock();
+        let mut term_clock = self.term_clock.lock();
         if let Some(term_clock) = term_clock.as_mut().filter(|it| it.term == term) {
             (term_clock.base, term_clock.shown) = (to, to);
         }
@@ -147,7 +147,7 @@ impl Stamps {
 
     /// Lets writes go on, because the clocks were compared and log time is right.
     pub(crate) fn settle(&self, term: u64) {
-        let mut term_clock = self.lock();
+        let mut term_clock = self.term_clock.lock();
         if let Some(term_clock) = term_clock.as_mut().filter(|it| it.term == term) {
             (term_clock.is_open, term_clock.is_settled) = (true, true);
         }
@@ -158,13 +158,6 @@ impl Stamps {
     pub(crate) async fn opened(&self, pause: Duration) {
         // Opened or not, the caller checks again.
         let _ = tokio::time::timeout(pause, self.opened.notified()).await;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<TermClock>> {
-        // Nothing under this lock can panic half way through a change.
-        self.term_clock
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

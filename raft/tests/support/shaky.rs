@@ -1,12 +1,13 @@
 //! A state that fails to commit a few times, like a disk with a short problem: the last failure is
 //! an error, the one before it a panic. Its snapshots can be as slow as those of much data.
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use model::error::Fault;
 use model::overlay::Changes;
+use parking_lot::Mutex;
 use storage::state::memory::MemoryState;
 use storage::state::{MarkedView, SnapshotInfo, SnapshotSink, StateStore};
 
@@ -52,10 +53,10 @@ impl Builds {
 
 impl StateStore for Shaky {
     fn damage(&self) -> Option<String> {
-        self.builds.damage.lock().unwrap().clone()
+        self.builds.damage.lock().clone()
     }
     fn note_damage(&self, what: &str) {
-        let mut damage = self.builds.damage.lock().unwrap();
+        let mut damage = self.builds.damage.lock();
         damage.get_or_insert_with(|| what.to_owned());
     }
     fn read(&self) -> Result<MarkedView, Fault> {

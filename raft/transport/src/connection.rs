@@ -1,9 +1,10 @@
 //! One connection that this node dialled, and the requests that it sends over it.
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quinn::{Connection, ConnectionError};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
@@ -141,7 +142,7 @@ impl PeerConnection {
     /// Closes a silent connection: several requests timed out in a row, and nothing at all arrived.
     /// A slow handler does not cause this, because acknowledgements still arrive.
     pub(crate) fn close_if_silent<T>(&self, started: Instant, answer: &Result<T, StreamError>) {
-        let mut silence = self.silence.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut silence = self.silence.lock();
         match answer {
             Ok(_) | Err(StreamError::Refused(_)) => {
                 silence.timeouts = 0;

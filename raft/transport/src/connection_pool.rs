@@ -1,9 +1,10 @@
 //! The addresses of peers and one connection to each. It is dialled on demand, one dial at a time.
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use quinn::{ClientConfig, Connection, ConnectionError};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -127,8 +128,7 @@ impl Dialler {
             Some(peer) => node_name(&self.cluster_id, peer),
             None => cluster_name(&self.cluster_id),
         };
-        let config = self.config.read();
-        let config = config.unwrap_or_else(PoisonError::into_inner).clone();
+        let config = self.config.read().clone();
         let connecting = self
             .endpoint
             .connect_with(config, address, &name)
@@ -265,8 +265,7 @@ impl ConnectionPool {
     }
 
     fn entries(&self) -> MutexGuard<'_, PoolEntries> {
-        // Every change is one complete step, so the data of a poisoned lock is intact.
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 
@@ -445,7 +444,6 @@ impl PoolEntry {
     }
 
     fn state(&self) -> MutexGuard<'_, EntryState> {
-        // Every change is one complete step, so the data of a poisoned lock is intact.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

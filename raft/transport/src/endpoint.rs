@@ -6,11 +6,12 @@
 //! nodes that ask each other have two connections, and need no rule about which of them dials.
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
@@ -181,8 +182,7 @@ impl Endpoint {
         }
         let configs = tls::quic_configs(identity)?;
         dialler.endpoint.set_server_config(Some(configs.server));
-        let config = dialler.config.write();
-        *config.unwrap_or_else(PoisonError::into_inner) = configs.client;
+        *dialler.config.write() = configs.client;
         // The peers refuse the old certificate after the next renewal.
         self.shared.pool.redial();
         Ok(())
@@ -190,7 +190,7 @@ impl Endpoint {
 
     /// Sets what decides on joins.
     pub fn set_admission(&self, admission: Arc<dyn Admission>) {
-        *self.shared.admission_mut() = Some(admission);
+        *self.shared.admission.write() = Some(admission);
     }
 }
 
@@ -262,8 +262,7 @@ impl Network for Endpoint {
     }
 
     fn messages(&self) -> Option<mpsc::Receiver<PeerMessage>> {
-        let reader = self.shared.inbox_reader.lock();
-        reader.unwrap_or_else(PoisonError::into_inner).take()
+        self.shared.inbox_reader.lock().take()
     }
 
     fn round_trip(&self, peer: PeerId) -> Option<Duration> {
@@ -309,14 +308,7 @@ impl EndpointState {
     }
 
     pub(crate) fn admission(&self) -> Option<Arc<dyn Admission>> {
-        let admission = self.admission.read();
-        admission.unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn admission_mut(&self) -> RwLockWriteGuard<'_, Option<Arc<dyn Admission>>> {
-        self.admission
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.admission.read().clone()
     }
 
     /// Waits for the handlers; `None` once the endpoint is closed.
@@ -409,7 +401,7 @@ impl EndpointState {
     fn stop(&self) {
         // Handlers may hold this network. Dropping them here ends that reference cycle.
         self.serving.send_replace(Serving::Never);
-        *self.admission_mut() = None;
+        *self.admission.write() = None;
         self.dialler
             .endpoint
             .close(close_codes::BYE, b"the node stops");

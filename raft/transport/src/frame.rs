@@ -32,7 +32,7 @@ const READ_BYTES: usize = 256 << 10;
 /// What a bidirectional stream is for. The numbers never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum StreamKind {
+pub enum StreamKind {
     /// One urgent request.
     Urgent = 1,
     /// Log requests, started and answered in order.
@@ -46,7 +46,7 @@ pub(crate) enum StreamKind {
 
 impl StreamKind {
     /// Returns the kind with this number, or `None` for an unknown number.
-    pub(crate) fn from_byte(byte: u8) -> Option<StreamKind> {
+    pub fn from_byte(byte: u8) -> Option<StreamKind> {
         match byte {
             1 => Some(StreamKind::Urgent),
             2 => Some(StreamKind::Log),
@@ -80,7 +80,7 @@ pub(crate) enum TransferPart {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RpcFrame {
+pub struct RpcFrame {
     pub(crate) code: u8,
     pub(crate) number: u64,
     pub(crate) left_ms: u32,
@@ -89,7 +89,7 @@ pub(crate) struct RpcFrame {
 
 /// Why there is no next frame.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum FrameError {
+pub enum FrameError {
     /// The sender sent an invalid frame. The connection must be closed.
     #[error("{0}")]
     Malformed(String),
@@ -118,7 +118,7 @@ pub(crate) fn put_header(
 ///
 /// # Errors
 /// [`FrameError::Malformed`] as soon as the header is invalid.
-pub(crate) fn take(buffer: &mut BytesMut) -> Result<Option<RpcFrame>, FrameError> {
+pub fn take(buffer: &mut BytesMut) -> Result<Option<RpcFrame>, FrameError> {
     let Some(length) = buffer.first_chunk::<4>() else {
         return Ok(None);
     };

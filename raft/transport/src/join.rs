@@ -4,9 +4,10 @@
 //! the answer is the version byte, a code and a body. The new node trusts only the CA with the
 //! digest in its token. The cluster recognises the new node by the token's secret.
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quinn::Connection;
 use rustls::client::Resumption;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -318,8 +319,7 @@ impl PinnedCa {
 
     /// Returns why the server's certificate was refused, if it was.
     fn objection(&self) -> Option<String> {
-        let objection = self.objection.lock();
-        objection.unwrap_or_else(PoisonError::into_inner).clone()
+        self.objection.lock().clone()
     }
 
     fn check(
@@ -328,8 +328,7 @@ impl PinnedCa {
         chain: &[CertificateDer<'_>],
     ) -> Result<(), rustls::Error> {
         self.find_objection(leaf, chain).map_err(|why| {
-            let objection = self.objection.lock();
-            *objection.unwrap_or_else(PoisonError::into_inner) = Some(why);
+            *self.objection.lock() = Some(why);
             CertificateError::ApplicationVerificationFailure.into()
         })
     }

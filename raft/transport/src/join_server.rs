@@ -2,9 +2,9 @@
 //! the number of joins, the size of a request and its time.
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use quinn::Connection;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -65,8 +65,7 @@ impl JoinLimiter {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
-        let connections = self.connections.lock();
-        connections.unwrap_or_else(PoisonError::into_inner)
+        self.connections.lock()
     }
 }
 

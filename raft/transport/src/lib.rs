@@ -6,6 +6,7 @@
 //! (the only protocol for peers without a certificate), [`memory`] (a network without sockets).
 pub mod access;
 pub mod endpoint;
+pub mod frame;
 pub mod identity;
 pub mod join;
 pub mod memory;
@@ -13,6 +14,7 @@ pub mod metric_table;
 pub mod network;
 pub mod order;
 pub mod proof;
+pub mod tls;
 pub mod token;
 
 mod close_codes;
@@ -20,11 +22,9 @@ mod congestion;
 mod connection;
 mod connection_pool;
 mod counters;
-mod frame;
 mod incoming;
 mod join_server;
 mod serve;
 mod shared_stream;
-mod tls;
 mod transfer;
 mod writer;

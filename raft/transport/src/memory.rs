@@ -5,11 +5,12 @@
 //! slow down or cut at any time.
 use std::collections::HashMap;
 use std::net::{Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -77,7 +78,7 @@ impl Hub {
             inbox,
             log: tokio::sync::Mutex::new(()),
         });
-        lock(&self.0).nodes.insert(peer, node.clone());
+        self.0.lock().nodes.insert(peer, node.clone());
         Arc::new(MemoryNetwork {
             hub: self.clone(),
             node,
@@ -89,12 +90,12 @@ impl Hub {
 
     /// Removes a node, as a crash does. It can neither receive nor send any more.
     pub fn leave(&self, peer: PeerId) {
-        lock(&self.0).nodes.remove(&peer);
+        self.0.lock().nodes.remove(&peer);
     }
 
     /// Changes the link from `from` to `to`.
     pub fn set_link(&self, from: PeerId, to: PeerId, link: Link) {
-        lock(&self.0).links.insert((from, to), link);
+        self.0.lock().links.insert((from, to), link);
     }
 
     /// Cuts both directions between two nodes, so that everything gets lost.
@@ -110,13 +111,14 @@ impl Hub {
 
     /// Removes all faults and delays.
     pub fn heal(&self) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.links.clear();
         state.free_at.clear();
     }
 
     fn link(&self, from: PeerId, to: PeerId) -> Link {
-        lock(&self.0)
+        self.0
+            .lock()
             .links
             .get(&(from, to))
             .copied()
@@ -124,7 +126,7 @@ impl Hub {
     }
 
     fn node(&self, peer: PeerId) -> Option<Arc<HubNode>> {
-        lock(&self.0).nodes.get(&peer).cloned()
+        self.0.lock().nodes.get(&peer).cloned()
     }
 
     fn is_plugged_in(&self, node: &Arc<HubNode>) -> bool {
@@ -134,7 +136,7 @@ impl Hub {
 
     /// Returns how long an item is under way whose length counts as `bytes`.
     fn journey(&self, from: PeerId, to: PeerId, bytes: usize) -> Duration {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let link = state.links.get(&(from, to)).copied().unwrap_or_default();
         let Some(rate) = link.bytes_per_second.filter(|_| bytes > 0) else {
             return link.delay;
@@ -197,11 +199,11 @@ impl Network for MemoryNetwork {
     }
 
     fn set_address(&self, peer: PeerId, address: SocketAddr) {
-        lock(&self.addresses).insert(peer, address);
+        self.addresses.lock().insert(peer, address);
     }
 
     fn address(&self, peer: PeerId) -> Option<SocketAddr> {
-        lock(&self.addresses).get(&peer).copied()
+        self.addresses.lock().get(&peer).copied()
     }
 
     async fn request(
@@ -279,7 +281,7 @@ impl Network for MemoryNetwork {
     fn message(&self, address: SocketAddr, body: Bytes) {
         self.counters.count_message();
         let (hub, from) = (self.hub.clone(), self.node.clone());
-        let nodes = lock(&hub.0).nodes.values().cloned().collect::<Vec<_>>();
+        let nodes = hub.0.lock().nodes.values().cloned().collect::<Vec<_>>();
         let Some(to) = nodes
             .into_iter()
             .find(|node| address_of(node.peer) == address)
@@ -305,7 +307,7 @@ impl Network for MemoryNetwork {
     }
 
     fn messages(&self) -> Option<mpsc::Receiver<PeerMessage>> {
-        lock(&self.messages).take()
+        self.messages.lock().take()
     }
 
     fn round_trip(&self, peer: PeerId) -> Option<Duration> {
@@ -410,9 +412,4 @@ fn lost(peer: PeerId) -> Error {
 pub fn address_of(peer: PeerId) -> SocketAddr {
     let ip = (0xfd_u128 << 120) | u128::from(peer.0);
     SocketAddr::from((Ipv6Addr::from_bits(ip), 1))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every change is one complete step, so the data of a poisoned lock is intact.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,10 +4,11 @@
 //! request number. When the stream breaks, each caller learns whether its request was written. Only
 //! a written request may have reached the peer.
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quinn::{Connection, RecvStream, SendStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -231,8 +232,7 @@ impl PendingRequests {
     }
 
     fn with<T>(&self, act: impl FnOnce(&mut Option<HashMap<u64, PendingRequest>>) -> T) -> T {
-        // No panic can happen during a change, so the map of a poisoned lock is intact.
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.0.lock())
     }
 
     fn add(

@@ -50,10 +50,10 @@ const SEND_WINDOW_BYTES: u64 = 32 << 20;
 const INITIAL_RTT: Duration = Duration::from_millis(100);
 
 /// The rustls settings of a node, for any transport.
-pub(crate) struct RustlsConfigs {
+pub struct RustlsConfigs {
     /// Accepts peers without a certificate. Nothing may be read from them on [`PROTOCOL`].
-    pub(crate) server: rustls::ServerConfig,
-    pub(crate) client: rustls::ClientConfig,
+    pub server: rustls::ServerConfig,
+    pub client: rustls::ClientConfig,
 }
 
 /// The quinn settings of a node.
@@ -80,7 +80,7 @@ pub(crate) fn quic_configs(identity: &NodeIdentity) -> Result<QuicConfigs, Strin
 ///
 /// # Errors
 /// The reason why they do not.
-pub(crate) fn rustls_configs(identity: &NodeIdentity) -> Result<RustlsConfigs, String> {
+pub fn rustls_configs(identity: &NodeIdentity) -> Result<RustlsConfigs, String> {
     let provider = provider();
     let authority = CertificateDer::from(identity.ca_certificate.clone());
     let certificate = CertificateDer::from(identity.certificate.clone());
@@ -250,7 +250,7 @@ impl ClientCertVerifier for ClientVerifier {
 ///
 /// # Errors
 /// When it cannot be read.
-pub(crate) fn valid_from(certificate: &[u8]) -> Result<SystemTime, identity::Error> {
+pub fn valid_from(certificate: &[u8]) -> Result<SystemTime, identity::Error> {
     let certificate = identity::parse(certificate)?;
     Ok(date(certificate.validity().not_before.timestamp()))
 }
@@ -259,7 +259,7 @@ pub(crate) fn valid_from(certificate: &[u8]) -> Result<SystemTime, identity::Err
 ///
 /// # Errors
 /// When it cannot be read.
-pub(crate) fn valid_until(certificate: &[u8]) -> Result<SystemTime, identity::Error> {
+pub fn valid_until(certificate: &[u8]) -> Result<SystemTime, identity::Error> {
     let certificate = identity::parse(certificate)?;
     Ok(date(certificate.validity().not_after.timestamp()))
 }

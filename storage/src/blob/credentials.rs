@@ -4,13 +4,14 @@
 //! rewrites, or AWS's own services (a web identity, the role of a container or of a machine).
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use object_store::aws::{AmazonS3Builder, AwsCredential, AwsCredentialProvider};
 use object_store::client::{HttpClient, HttpConnector, ReqwestConnector};
 use object_store::{BackoffConfig, ClientOptions, CredentialProvider, RetryConfig};
+use parking_lot::Mutex;
 
 use super::config::{BucketConfig, check_word};
 use super::failure::why;
@@ -143,8 +144,7 @@ impl KeysInFiles {
 
     /// Returns the newest keys. Reading some small files blocks for microseconds.
     fn newest(&self, now: Instant) -> Arc<AwsCredential> {
-        // The keys have no half-changed states, so a panic does no harm.
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if let Some(read) = &self.read
             && now.duration_since(known.read_at) >= READ_EVERY
         {

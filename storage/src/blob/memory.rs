@@ -1,13 +1,14 @@
 //! A bucket in memory, for tests and simulations, with faults on demand.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::bucket::path;
@@ -107,8 +108,7 @@ impl MemoryBlobs {
     }
 
     fn lock(&self) -> MutexGuard<'_, MemoryBlobsInner> {
-        // No half-changed states, so a panic does no harm.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Applies the simulated faults. Every request calls this first.

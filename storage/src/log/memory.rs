@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::{LogStatus, LogStore, SyncCallback};
@@ -70,7 +71,7 @@ impl MemoryLog {
 
     /// Syncs all written data and calls the waiting callbacks, in order.
     pub fn sync(&self) {
-        let waiting = self.lock().sync();
+        let waiting = self.inner.lock().sync();
         for done in waiting {
             done(Ok(()));
         }
@@ -78,7 +79,7 @@ impl MemoryLog {
 
     /// Makes the disk stand still: nothing is synced from now on, until this is called with `false`.
     pub fn stall(&self, is_stalled: bool) {
-        self.lock().is_stalled = is_stalled;
+        self.inner.lock().is_stalled = is_stalled;
         if !is_stalled {
             self.sync();
         }
@@ -87,7 +88,7 @@ impl MemoryLog {
     /// Makes all later calls and all waiting callbacks fail, like a broken disk.
     pub fn fail(&self, why: &str) {
         let waiting = {
-            let mut inner = self.lock();
+            let mut inner = self.inner.lock();
             inner.end = Some(why.to_owned());
             std::mem::take(&mut inner.waiting)
         };
@@ -101,21 +102,21 @@ impl MemoryLog {
     /// # Errors
     /// The reason, if it failed or was killed.
     pub fn check(&self) -> io::Result<()> {
-        self.lock().check_end()
+        self.inner.lock().check_end()
     }
 
     /// Returns the log that a killed process finds when it starts again. The old handle fails from now
     /// on.
     #[must_use]
     pub fn kill(&self) -> MemoryLog {
-        let contents = self.lock().now.clone();
+        let contents = self.inner.lock().now.clone();
         self.reborn(contents)
     }
 
     /// Returns the log after a power cut, without unsynced data. The old handle fails from now on.
     #[must_use]
     pub fn power_cut(&self) -> MemoryLog {
-        let contents = self.lock().synced.clone();
+        let contents = self.inner.lock().synced.clone();
         self.reborn(contents)
     }
 
@@ -124,7 +125,7 @@ impl MemoryLog {
     #[must_use]
     pub fn power_cut_leaving(&self, writes: usize) -> MemoryLog {
         let contents = {
-            let inner = self.lock();
+            let inner = self.inner.lock();
             let mut contents = inner.synced.clone();
             for change in inner.unsynced.iter().take(writes) {
                 contents.apply(change);
@@ -147,10 +148,6 @@ impl MemoryLog {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, MemoryLogInner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Writes the changes that `check` returns. `done` is called when they are synced.
     fn write(
         &self,
@@ -158,8 +155,8 @@ impl MemoryLog {
         done: Option<SyncCallback>,
     ) -> io::Result<()> {
         let result = {
-            let mut inner = self.lock();
-            inner
+            self.inner
+                .lock()
                 .check_end()
                 .and_then(|()| check(&inner.now))
                 .map(|changes| {
@@ -170,13 +167,13 @@ impl MemoryLog {
                 })
         };
         match (&result, done) {
-            (Ok(()), Some(done)) => self.lock().waiting.push(done),
+            (Ok(()), Some(done)) => self.inner.lock().waiting.push(done),
             (Err(error), Some(done)) => {
                 done(Err(io::Error::new(error.kind(), error.to_string())));
             }
             (_, None) => {}
         }
-        if result.is_ok() && self.syncing == Syncing::AtOnce && !self.lock().is_stalled {
+        if result.is_ok() && self.syncing == Syncing::AtOnce && !self.inner.lock().is_stalled {
             self.sync();
         }
         result
@@ -186,7 +183,7 @@ impl MemoryLog {
 #[async_trait]
 impl LogStore for MemoryLog {
     fn status(&self) -> LogStatus {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let now = &inner.now;
         LogStatus {
             first: now.entries.first_key_value().map(|(index, _)| *index),
@@ -198,7 +195,7 @@ impl LogStore for MemoryLog {
     }
 
     fn bytes(&self, range: Range<u64>) -> u64 {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let entries = inner.now.entries.iter();
         entries
             .filter(|(index, _)| range.contains(index))
@@ -258,7 +255,7 @@ impl LogStore for MemoryLog {
     }
 
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<(u64, Bytes)>> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         inner.check_end()?;
         let mut entries = Vec::new();
         let mut bytes = 0;

@@ -6,12 +6,13 @@ use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::frame::PAYLOAD_BYTES_MAX;
@@ -465,17 +466,13 @@ impl SegmentLogInner {
     fn spawn(&self, name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
         let thread = std::thread::Builder::new().name(name.to_owned());
         let thread = thread.spawn(work)?;
-        self.threads().push(thread);
+        self.threads.lock().push(thread);
         Ok(())
-    }
-
-    fn threads(&self) -> std::sync::MutexGuard<'_, Vec<JoinHandle<()>>> {
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn close(&self) -> io::Result<()> {
         let failed = self.shared.begin_close();
-        let threads = std::mem::take(&mut *self.threads());
+        let threads = std::mem::take(&mut *self.threads.lock());
         let this = std::thread::current().id();
         // The writer is joined first, since it may wait for the other thread.
         for thread in threads {

@@ -6,7 +6,8 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::segment_file::{self, ROLLING, SPARE};
 
@@ -108,7 +109,7 @@ impl SegmentPool {
             };
             wanted.due = wanted.bytes;
             self.changed.notify_all();
-            state = self.wait(state);
+            self.changed.wait(&mut state);
         }
         drop(state);
         let path = self.dir.join(ROLLING);
@@ -187,7 +188,7 @@ impl SegmentPool {
             if let Some(wanted) = state.wanted {
                 return Some(wanted);
             }
-            state = self.wait(state);
+            self.changed.wait(&mut state);
         }
     }
 
@@ -215,7 +216,7 @@ impl SegmentPool {
             if let Some(is_due) = state.is_due(there) {
                 return is_due;
             }
-            state = self.wait(state);
+            self.changed.wait(&mut state);
         }
     }
 
@@ -223,14 +224,8 @@ impl SegmentPool {
         capacity.saturating_mul(GROWTH_MAX).min(self.bytes_max)
     }
 
-    fn wait<'a>(&self, state: MutexGuard<'a, PoolState>) -> MutexGuard<'a, PoolState> {
-        self.changed
-            .wait(state)
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn lock(&self) -> MutexGuard<'_, PoolState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -5,9 +5,10 @@ use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::SyncCallback;
@@ -126,7 +127,7 @@ impl SharedLog {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, IndexAndQueue> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Changes the index and queues the matching record, under one lock.
@@ -182,8 +183,7 @@ impl SharedLog {
 
     fn wait_for_work(&self) {
         let has_none = |state: &mut IndexAndQueue| !state.is_urgent && !state.is_closing;
-        let state = self.work.wait_while(self.lock(), has_none);
-        drop(state.unwrap_or_else(PoisonError::into_inner));
+        self.work.wait_while(&mut self.lock(), has_none);
     }
 
     /// Updates the index, releases purged segments, and calls the callbacks in order.

@@ -1,17 +1,11 @@
 //! Helpers that most files of the state need. This file imports none of them, so that no circle of
 //! imports begins here.
 use std::fmt::Display;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use model::error::Fault;
 
 /// Counts commits from 1 on. It never goes back, not even when a snapshot is installed.
 pub(super) type Version = u64;
-
-/// Locks a mutex, even after a panic: no code leaves half-changed data under these locks.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Returns a fault that says what failed, and why.
 pub(super) fn fault(what: &str, error: &dyn Display) -> Fault {

@@ -11,14 +11,15 @@ use std::io;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use model::error::Fault;
+use parking_lot::Mutex;
 use rocksdb::{ColumnFamilyDescriptor, DB, ErrorKind, WaitForCompactOptions, properties};
 
 use super::StateOpenError;
-use super::common::{fault, lock};
+use super::common::fault;
 use super::files::{is_there, unreadable, write_durably};
 use super::options::{self, Options};
 use crate::directory_owner::DirectoryOwner;
@@ -145,13 +146,13 @@ impl Database {
     /// Does the same as [`Database::fault`] for a read. For a minute,
     /// [`Database::recent_read_error`] then reports the error.
     pub(super) fn read_fault(&self, what: &str, error: &rocksdb::Error) -> Fault {
-        *lock(&self.read_error) = Some((Instant::now(), error.to_string()));
+        *self.read_error.lock() = Some((Instant::now(), error.to_string()));
         self.fault(what, error)
     }
 
     /// Returns why a read failed in the last minute, if one did.
     pub(super) fn recent_read_error(&self) -> Option<String> {
-        let failed = lock(&self.read_error).clone();
+        let failed = self.read_error.lock().clone();
         let recent = failed.filter(|(since, _)| since.elapsed() < READ_ERROR_FOR);
         recent.map(|(_, what)| what)
     }

@@ -1,16 +1,17 @@
 //! Runs the state on disk: commits, shared read views, flushes and compactions. `rocks` is its public
 //! handle.
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
 use model::error::Fault;
 use model::overlay::Changes;
+use parking_lot::Mutex;
 
 use super::MarkedView;
 use super::cached_view::CachedView;
-use super::common::{fault, lock};
+use super::common::fault;
 use super::database::Database;
 use super::durable_file::{CommitRecord, DurableFile};
 use super::flush::Flusher;
@@ -78,7 +79,7 @@ impl StateEngine {
 
     /// Returns the view of the last commit. The first reader creates it.
     pub(super) fn shared_view(&self) -> MarkedView {
-        let mut latest = lock(&self.latest_view);
+        let mut latest = self.latest_view.lock();
         if let Some(shared) = &*latest {
             return shared.clone();
         }
@@ -102,7 +103,7 @@ impl StateEngine {
         let tree = &self.flusher.tree;
         // While the lock is held, no view of the old version can begin, so its values need not be kept.
         // A large commit would block readers for too long: `pinned` keeps the old version instead.
-        let mut latest = lock(&self.latest_view);
+        let mut latest = self.latest_view.lock();
         *latest = None;
         let is_long = changes.len() > CHANGES_HELD_UP_FOR;
         let pinned = is_long.then(|| tree.view());
@@ -150,7 +151,7 @@ impl StateEngine {
 
     pub(super) fn make_durable(&self) -> Result<Bytes, Fault> {
         self.db.check()?;
-        let mut durable = lock(&self.durable);
+        let mut durable = self.durable.lock();
         let record = self.flush_all()?;
         durable
             .set(record.commit_count())
@@ -162,7 +163,7 @@ impl StateEngine {
     fn flush_all(&self) -> Result<CommitRecord, Fault> {
         loop {
             self.flusher.flush()?;
-            let committed = lock(&self.committed);
+            let committed = self.committed.lock();
             if self.flusher.tree.switch_memtable(&committed) {
                 let record = committed.clone();
                 drop(committed);
@@ -190,7 +191,7 @@ impl StateEngine {
     /// Counts the compactions after installations that are still in the list.
     #[cfg(test)]
     pub(super) fn compactions(&self) -> usize {
-        let background = lock(&self.background);
+        let background = self.background.lock();
         let names = background.iter().map(|thread| thread.thread().name());
         names.filter(|name| *name == Some(COMPACTION)).count()
     }
@@ -200,7 +201,7 @@ impl StateEngine {
         let started = std::thread::Builder::new()
             .name(name.to_owned())
             .spawn(work);
-        let mut background = lock(&self.background);
+        let mut background = self.background.lock();
         background.retain(|thread| !thread.is_finished());
         match started {
             Ok(thread) => background.push(thread),
@@ -217,7 +218,7 @@ impl Drop for StateEngine {
         {
             tracing::error!(%error, "what was committed last is applied again at the next start");
         }
-        let background = std::mem::take(&mut *lock(&self.background));
+        let background = std::mem::take(&mut *self.background.lock());
         if !background.is_empty() {
             self.db.cancel_all_background_work(false);
         }
@@ -232,6 +233,6 @@ impl Drop for StateEngine {
 /// Drops the shared view, so that the next reader takes a new one. Needed after each change, and after
 /// each flush, since the old view keeps the memtable in memory.
 fn forget(latest_view: &LatestView) {
-    let old = lock(latest_view).take();
+    let old = latest_view.lock().take();
     drop(old);
 }

@@ -9,13 +9,14 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::error::Fault;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rocksdb::{IngestExternalFileOptions, SstFileWriter, WaitForCompactOptions, properties};
 
-use super::common::{Version, fault, lock};
+use super::common::{Version, fault};
 use super::database::Database;
 use super::durable_file::CommitRecord;
 use super::lsm_tree::{ImmutableMemtable, LsmTree};
@@ -72,7 +73,7 @@ impl Flusher {
     /// Writes the immutable memtable to the database, if there is one. After a failure it stays in
     /// memory.
     pub(super) fn flush(&self) -> Result<(), Fault> {
-        let _ingestion = lock(&self.ingestion);
+        let _ingestion = self.ingestion.lock();
         let Some(immutable) = self.tree.immutable() else {
             return Ok(());
         };
@@ -92,7 +93,7 @@ impl Flusher {
 
     /// Like [`Flusher::flush`], but fails at once while another thread retries a failed flush.
     pub(super) fn flush_or_fail_fast(&self) -> Result<(), Fault> {
-        let failure = lock(&self.retry).failure.clone();
+        let failure = self.retry.lock().failure.clone();
         failure.map_or_else(|| self.flush(), Err)
     }
 
@@ -101,7 +102,7 @@ impl Flusher {
         let mut pause = PAUSE_MIN;
         loop {
             let flushed = self.flush();
-            let mut retry = lock(&self.retry);
+            let mut retry = self.retry.lock();
             retry.failure = flushed.as_ref().err().cloned();
             let Err(error) = &flushed else {
                 return flushed;
@@ -110,15 +111,14 @@ impl Flusher {
                 return flushed;
             }
             tracing::warn!(%error, "a write buffer stays in memory, and is written again soon");
-            let waited = self.closed.wait_timeout(retry, pause);
-            drop(waited.unwrap_or_else(PoisonError::into_inner));
+            self.closed.wait_for(&mut retry, pause);
             pause = (2 * pause).min(PAUSE_MAX);
         }
     }
 
     /// Ends the retries of [`Flusher::flush_with_retries`].
     pub(super) fn close(&self) {
-        lock(&self.retry).is_closing = true;
+        self.retry.lock().is_closing = true;
         self.closed.notify_all();
     }
 
@@ -128,7 +128,7 @@ impl Flusher {
         record: CommitRecord,
         ingest: impl FnOnce() -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        let _ingestion = lock(&self.ingestion);
+        let _ingestion = self.ingestion.lock();
         let next = FreezableView::new(&self.db)?;
         self.tree.replace(record, next, || {
             ingest()?;
@@ -144,7 +144,7 @@ impl Flusher {
 
     /// Returns the last commit in the database, which does not change while the guard is held.
     pub(super) fn pause(&self) -> (CommitRecord, MutexGuard<'_, ()>) {
-        let ingestion = lock(&self.ingestion);
+        let ingestion = self.ingestion.lock();
         (self.tree.flushed(), ingestion)
     }
 

@@ -20,14 +20,15 @@
 //!
 //! Without R1 no snapshot is needed: R2 reads the same from A and from the new database.
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::error::Fault;
 use model::overlay::{Changes, merge};
 use model::view::{Pair, View};
+use parking_lot::{Mutex, MutexGuard};
 
-use super::common::{Version, lock};
+use super::common::Version;
 use super::durable_file::CommitRecord;
 use super::key;
 use super::max_keys::MaxKeys;
@@ -83,12 +84,12 @@ impl LsmTree {
     }
 
     pub(super) fn version(&self) -> Version {
-        lock(&self.current).version
+        self.current.lock().version
     }
 
     /// Returns a view of the last commit, and its marker.
     pub(super) fn view(&self) -> (MergedView, Bytes) {
-        let current = lock(&self.current);
+        let current = self.current.lock();
         let view = MergedView {
             sources: current.sources.clone(),
             pin: ReadPin::new(&self.pins, current.version),
@@ -100,36 +101,36 @@ impl LsmTree {
     /// the current version exists until the end of the call.
     pub(super) fn commit(&self, changes: &Changes, marker: Bytes) {
         let (active, before) = {
-            let current = lock(&self.current);
+            let current = self.current.lock();
             (Arc::clone(&current.sources.active), current.version)
         };
         active.put(changes, before + 1, &self.pins.versions());
-        let mut current = lock(&self.current);
+        let mut current = self.current.lock();
         current.version = before + 1;
         current.marker = marker;
     }
 
     /// Returns the approximate memory use of both memtables.
     pub(super) fn bytes(&self) -> usize {
-        let sources = lock(&self.current).sources.clone();
+        let sources = self.current.lock().sources.clone();
         let immutable = sources.immutable.map_or(0, |full| full.memtable.bytes());
         sources.active.bytes() + immutable
     }
 
     pub(super) fn active_bytes(&self) -> usize {
-        lock(&self.current).sources.active.bytes()
+        self.current.lock().sources.active.bytes()
     }
 
     /// Returns the memtable that is to be written to the database.
     pub(super) fn immutable(&self) -> Option<Arc<ImmutableMemtable>> {
-        lock(&self.current).sources.immutable.clone()
+        self.current.lock().sources.immutable.clone()
     }
 
     /// Makes the active memtable the immutable one, unless the database already has `record`, the last
     /// commit. Returns false if the previous immutable one is not written yet. No commit may run
     /// meanwhile.
     pub(super) fn switch_memtable(&self, record: &CommitRecord) -> bool {
-        let mut current = lock(&self.current);
+        let mut current = self.current.lock();
         if current.sources.immutable.is_some() {
             return false;
         }
@@ -146,7 +147,7 @@ impl LsmTree {
     }
 
     pub(super) fn flushed(&self) -> CommitRecord {
-        lock(&self.current).flushed.clone()
+        self.current.lock().flushed.clone()
     }
 
     /// Calls `ingest`, which writes the immutable memtable to the database and returns its greatest
@@ -196,12 +197,12 @@ impl LsmTree {
         next: FreezableView,
         ingest: impl FnOnce() -> Result<MaxKeys, Fault>,
     ) -> Result<(MutexGuard<'_, Current>, MaxKeys), Fault> {
-        let database = Arc::clone(&lock(&self.current).sources.database);
+        let database = Arc::clone(&self.current.lock().sources.database);
         if must_freeze {
             database.freeze()?;
         }
         let ingested = ingest();
-        let mut current = lock(&self.current);
+        let mut current = self.current.lock();
         // Also after a failure, which leaves the database unchanged.
         if must_freeze {
             current.sources.database = Arc::new(next);
@@ -302,13 +303,13 @@ struct ReadPins {
 
 impl ReadPins {
     fn any_before(&self, version: Version) -> bool {
-        let counts = lock(&self.counts);
+        let counts = self.counts.lock();
         counts.keys().next().is_some_and(|first| *first < version)
     }
 
     /// Returns the versions that views read, in rising order.
     fn versions(&self) -> Vec<Version> {
-        lock(&self.counts).keys().copied().collect()
+        self.counts.lock().keys().copied().collect()
     }
 }
 
@@ -320,7 +321,7 @@ struct ReadPin {
 
 impl ReadPin {
     fn new(pins: &Arc<ReadPins>, version: Version) -> Self {
-        *lock(&pins.counts).entry(version).or_default() += 1;
+        *pins.counts.lock().entry(version).or_default() += 1;
         Self {
             pins: Arc::clone(pins),
             version,
@@ -330,7 +331,7 @@ impl ReadPin {
 
 impl Drop for ReadPin {
     fn drop(&mut self) {
-        let mut counts = lock(&self.pins.counts);
+        let mut counts = self.pins.counts.lock();
         if let Some(count) = counts.get_mut(&self.version) {
             *count -= 1;
             if *count == 0 {

@@ -5,15 +5,16 @@
 //! power cut. Its snapshots have a format of their own: the real state cannot read them, and it cannot
 //! read those of the real state.
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::error::Fault;
 use model::overlay::Changes;
 use model::view::Pair;
+use parking_lot::{Mutex, MutexGuard};
 use sha2::{Digest as _, Sha256};
 
-use super::common::{lock, snapshot_cancelled};
+use super::common::snapshot_cancelled;
 use super::versioned_map::{VersionedMap, VersionedMapView};
 use super::{MarkedView, SnapshotInfo, SnapshotSink, StateStore, key};
 
@@ -80,7 +81,7 @@ impl MemoryState {
         let mut inner = self.lock();
         inner.end = Some("this state was left".to_owned());
         let (marker, pairs) = {
-            let versions = lock(&inner.versions);
+            let versions = inner.versions.lock();
             let left = versions.durable.saturating_add(commits).min(versions.now);
             let marker = inner.markers.get(&left).unwrap_or(&inner.durable_marker);
             (marker.clone(), versions.pairs(left))
@@ -102,7 +103,7 @@ impl MemoryState {
     }
 
     fn lock(&self) -> MutexGuard<'_, MemoryStateInner> {
-        lock(&self.inner)
+        self.inner.lock()
     }
 
     fn alive(&self) -> Result<MutexGuard<'_, MemoryStateInner>, Fault> {
@@ -127,7 +128,7 @@ impl StateStore for MemoryState {
         key::check(&changes)?;
         let mut inner = self.alive()?;
         let version = {
-            let mut versions = lock(&inner.versions);
+            let mut versions = inner.versions.lock();
             versions.commit(changes);
             versions.now
         };
@@ -149,7 +150,7 @@ impl StateStore for MemoryState {
         }
         inner.make_durable();
         let pairs = {
-            let versions = lock(&inner.versions);
+            let versions = inner.versions.lock();
             versions.pairs(versions.now)
         };
         let stream = encode(&inner.marker, &pairs)?;
@@ -193,7 +194,7 @@ impl StateStore for MemoryState {
         let mut inner = self.alive()?;
         let snapshot = inner.find(id)?;
         let (_, pairs) = decode(&snapshot.stream)?;
-        lock(&inner.versions).replace(pairs);
+        inner.versions.lock().replace(pairs);
         inner.marker = snapshot.info.marker;
         inner.make_durable();
         Ok(())
@@ -202,7 +203,7 @@ impl StateStore for MemoryState {
 
 impl MemoryStateInner {
     fn make_durable(&mut self) {
-        let mut versions = lock(&self.versions);
+        let mut versions = self.versions.lock();
         versions.durable = versions.now;
         drop(versions);
         self.markers.clear();

@@ -22,14 +22,14 @@
 //! Old values are removed only when their key changes again.
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use model::overlay::{Change, Changes};
+use parking_lot::Mutex;
 
-use super::common::{Version, index_of_hash, lock};
+use super::common::{Version, index_of_hash};
 use super::options::PREFIX_BYTES;
 use super::value_versions::{ShortBytes, ValueVersions};
 
@@ -93,7 +93,7 @@ impl Memtable {
         for (key, value) in changes {
             let (prefix, rest) = KeyPrefix::split(key);
             let hash = self.hash(prefix);
-            let mut shard = lock(self.shard(hash));
+            let mut shard = self.shard(hash).lock();
             let group = shard.entry(
                 hash,
                 |group| group.prefix == prefix,
@@ -108,7 +108,7 @@ impl Memtable {
                         size_of::<PrefixGroup>() + size_of::<KeyPrefix>() + versions.heap_bytes();
                     let keys = SortedKeys::One(versions);
                     place.insert(PrefixGroup { prefix, keys });
-                    lock(&self.prefixes).insert(prefix);
+                    self.prefixes.lock().insert(prefix);
                     more
                 }
             };
@@ -121,7 +121,7 @@ impl Memtable {
     pub(super) fn get(&self, key: &[u8], version: Version) -> Option<Option<Vec<u8>>> {
         let (prefix, rest) = KeyPrefix::split(key);
         let hash = self.hash(prefix);
-        let shard = lock(self.shard(hash));
+        let shard = self.shard(hash).lock();
         let group = shard.find(hash, |group| group.prefix == prefix)?;
         let value = group.keys.get(rest)?.at(version)?;
         Some(value.map(<[u8]>::to_vec))
@@ -131,7 +131,7 @@ impl Memtable {
     pub(super) fn has_group_of(&self, key: &[u8]) -> bool {
         let (prefix, _) = KeyPrefix::split(key);
         let hash = self.hash(prefix);
-        let shard = lock(self.shard(hash));
+        let shard = self.shard(hash).lock();
         shard.find(hash, |group| group.prefix == prefix).is_some()
     }
 
@@ -166,7 +166,7 @@ impl Memtable {
     fn page(&self, begin: &[u8], end: &[u8], version: Version) -> (Vec<Change>, Option<Vec<u8>>) {
         let (prefix, rest) = KeyPrefix::split(begin);
         let hash = self.hash(prefix);
-        let shard = lock(self.shard(hash));
+        let shard = self.shard(hash).lock();
         let Some(group) = shard.find(hash, |group| group.prefix == prefix) else {
             return (Vec::new(), None);
         };
@@ -189,7 +189,7 @@ impl Memtable {
     /// Returns a key that is at most the first key of the next group.
     fn key_after(&self, prefix: KeyPrefix) -> Option<Vec<u8>> {
         use std::ops::Bound::{Excluded, Unbounded};
-        let prefixes = lock(&self.prefixes);
+        let prefixes = self.prefixes.lock();
         let next = prefixes.range((Excluded(prefix), Unbounded)).next()?;
         Some(next.key(&[]))
     }

@@ -17,7 +17,7 @@ use model::overlay::Changes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, properties};
 
-use super::common::{fault, lock};
+use super::common::fault;
 use super::database::{DATABASE, Database};
 use super::durable_file::{CommitRecord, DurableFile};
 use super::engine::StateEngine;
@@ -219,7 +219,7 @@ impl StateStore for RocksState {
         key::check(&changes)?;
         let engine = &*self.engine;
         engine.db.check()?;
-        let mut committed = lock(&engine.committed);
+        let mut committed = engine.committed.lock();
         let record = CommitRecord {
             lineage: committed.lineage,
             commits: committed.commits + 1,
@@ -236,7 +236,7 @@ impl StateStore for RocksState {
 
     fn build_snapshot_while(&self, is_wanted: &dyn Fn() -> bool) -> Result<SnapshotInfo, Fault> {
         let engine = &*self.engine;
-        let _one = lock(&engine.building);
+        let _one = engine.building.lock();
         engine.make_durable()?;
         let view = RocksView::take(&engine.db)?;
         snapshot_build::build(engine, &view, is_wanted)

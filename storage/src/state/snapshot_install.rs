@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use bytes::Bytes;
 use model::error::Fault;
 
-use super::common::{fault, lock};
+use super::common::fault;
 use super::durable_file::CommitRecord;
 use super::engine::StateEngine;
 use super::flush;
@@ -22,8 +22,8 @@ pub(super) fn install(engine: &StateEngine, id: &str) -> Result<(), Fault> {
     if !snapshot.take_checked() {
         verify(engine, &snapshot)?;
     }
-    let mut durable = lock(&engine.durable);
-    let mut committed = lock(&engine.committed);
+    let mut durable = engine.durable.lock();
+    let mut committed = engine.committed.lock();
     let was_empty = committed.marker.is_empty();
     let record = CommitRecord {
         lineage: snapshot.manifest.lineage,

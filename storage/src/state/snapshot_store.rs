@@ -3,13 +3,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use model::error::Fault;
+use parking_lot::Mutex;
 
 use super::SnapshotInfo;
-use super::common::{fault, lock};
+use super::common::fault;
 use super::files::{sync_dir, write_durably};
 use super::snapshot_format::{MANIFEST, Manifest, ManifestError, file_name};
 
@@ -117,25 +118,25 @@ impl SnapshotStore {
     }
 
     pub(super) fn list(&self) -> Vec<SnapshotInfo> {
-        let index = lock(&self.index);
+        let index = self.index.lock();
         let snapshots = index.snapshots.values();
         snapshots.map(|snapshot| snapshot.info.clone()).collect()
     }
 
     fn add(&self, number: u64, snapshot: StoredSnapshot) {
-        let replaced = lock(&self.index).add(number, snapshot);
+        let replaced = self.index.lock().add(number, snapshot);
         drop(replaced);
     }
 
     /// Drops a snapshot outside the lock, since this may remove the directory.
     pub(super) fn remove(&self, id: &str) {
-        let dropped = lock(&self.index).take(id);
+        let dropped = self.index.lock().take(id);
         drop(dropped);
     }
 
     /// Returns a snapshot. Its directory exists while the result is held.
     pub(super) fn find(&self, id: &str) -> Result<Arc<StoredSnapshot>, Fault> {
-        let index = lock(&self.index);
+        let index = self.index.lock();
         let mut snapshots = index.snapshots.values();
         snapshots
             .find(|snapshot| snapshot.info.id == id)
@@ -144,7 +145,7 @@ impl SnapshotStore {
     }
 
     pub(super) fn begin(&self) -> Result<UnfinishedSnapshot, Fault> {
-        let number = lock(&self.index).take_number();
+        let number = self.index.lock().take_number();
         let path = self.create_temporary(&number.to_string())?;
         Ok(UnfinishedSnapshot {
             store: self.clone(),

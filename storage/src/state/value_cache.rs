@@ -24,15 +24,15 @@
 //! only remembers that it is too long. This is a hint: it stays until the entry is dropped, even if the
 //! list becomes shorter.
 use std::hash::BuildHasher as _;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hashbrown::DefaultHashBuilder;
 use model::adjacency::{self, EdgeChange, PREFIX_BYTES};
 use model::overlay::Changes;
+use parking_lot::Mutex;
 
 use super::cache_shard::{CacheLookup, CacheShard};
-use super::common::{Version, index_of_hash, lock};
+use super::common::{Version, index_of_hash};
 
 /// With this many shards, readers on different processors seldom wait for the same lock.
 const SHARDS: usize = 64;
@@ -122,7 +122,7 @@ impl ValueCache {
     /// Drops all entries. From now on only views at `version` or later can use the cache.
     pub(super) fn clear(&self, version: Version) {
         for shard in &self.shards {
-            let mut shard = lock(shard);
+            let mut shard = shard.lock();
             let before = shard.bytes;
             shard.clear(version);
             self.bytes.fetch_sub(before, Ordering::Relaxed);
@@ -135,7 +135,7 @@ impl ValueCache {
             ..CacheStats::default()
         };
         for shard in &self.shards {
-            let shard = lock(shard);
+            let shard = shard.lock();
             stats.hits += shard.hits;
             stats.misses += shard.misses;
         }
@@ -145,7 +145,7 @@ impl ValueCache {
     /// Runs `work` on the shard of `hash` and updates the total size.
     fn with<T>(&self, hash: u64, work: impl FnOnce(&mut CacheShard) -> T) -> T {
         // The hash table of the shard uses the low bits for the position and the highest bits as a tag.
-        let mut shard = lock(&self.shards[index_of_hash(hash >> 24, SHARDS)]);
+        let mut shard = self.shards[index_of_hash(hash >> 24, SHARDS)].lock();
         let before = shard.bytes;
         let result = work(&mut shard);
         let after = shard.bytes;
@@ -250,7 +250,7 @@ mod tests {
             );
         }
         let stats = cache.stats();
-        let counted: usize = cache.shards.iter().map(|shard| lock(shard).bytes).sum();
+        let counted: usize = cache.shards.iter().map(|shard| shard.lock().bytes).sum();
         assert_eq!(stats.bytes, counted);
         assert!((bytes_max / 2..=bytes_max).contains(&counted), "{counted}");
         assert_eq!((stats.hits, stats.misses), (50_000, 0));

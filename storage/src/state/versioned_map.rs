@@ -2,13 +2,14 @@
 //! it where the real one uses RocksDB snapshots.
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use model::error::Fault;
 use model::overlay::Changes;
 use model::view::{Pair, View};
+use parking_lot::Mutex;
 
-use super::common::{Version, lock};
+use super::common::Version;
 use super::key;
 
 /// A scan copies at most this many pairs while it holds the lock.
@@ -82,7 +83,7 @@ pub(super) struct VersionedMapView {
 impl VersionedMapView {
     /// Returns a view of the current version.
     pub(super) fn now(versions: &Arc<Mutex<VersionedMap>>) -> VersionedMapView {
-        let mut locked = lock(versions);
+        let mut locked = versions.lock();
         let version = locked.now;
         *locked.views.entry(version).or_default() += 1;
         drop(locked);
@@ -93,7 +94,7 @@ impl VersionedMapView {
     }
 
     fn page(&self, from: Bound<&[u8]>, end: &[u8]) -> Vec<Pair> {
-        let versions = lock(&self.versions);
+        let versions = self.versions.lock();
         let range = versions.map.range::<[u8], _>((from, Bound::Excluded(end)));
         range
             .filter_map(|(key, history)| Some((key.clone(), at(history, self.version)?.to_vec())))
@@ -104,7 +105,7 @@ impl VersionedMapView {
 
 impl Drop for VersionedMapView {
     fn drop(&mut self) {
-        let mut versions = lock(&self.versions);
+        let mut versions = self.versions.lock();
         if let Some(viewers) = versions.views.get_mut(&self.version) {
             *viewers -= 1;
             if *viewers == 0 {
@@ -116,7 +117,7 @@ impl Drop for VersionedMapView {
 
 impl View for VersionedMapView {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        let versions = lock(&self.versions);
+        let versions = self.versions.lock();
         let history = versions.map.get(key);
         Ok(history
             .and_then(|history| at(history, self.version))

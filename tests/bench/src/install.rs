@@ -5,14 +5,15 @@
 //! alone moves as many bytes as the snapshot had. So both sides of the ratio share the processors
 //! with the same load.
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use load::{Api, Figures, Pace, Plan, Scenario, Trouble, Until, Work, drive};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -284,7 +285,7 @@ impl Work for Watched {
             latency: end.saturating_duration_since(due),
             is_success: became.is_ok(),
         };
-        let mut all = self.seen.lock().expect("nobody panics under this lock");
+        let mut all = self.seen.lock();
         all.push(seen);
     }
 

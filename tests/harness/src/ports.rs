@@ -3,7 +3,9 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::RangeInclusive;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
+
+use parking_lot::Mutex;
 
 /// The file in which Linux shows the port range for outgoing connections.
 const OUTGOING: &str = "/proc/sys/net/ipv4/ip_local_port_range";
@@ -33,7 +35,7 @@ pub fn free_address() -> io::Result<SocketAddr> {
         blocks.rotate_left(std::process::id() as usize % count);
         Mutex::new(Supply::new(blocks))
     });
-    let mut supply = SUPPLY.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut supply = SUPPLY.lock();
     supply.next_free()
 }
 

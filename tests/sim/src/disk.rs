@@ -3,10 +3,11 @@
 mod log;
 mod state;
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use model::error::Fault;
 use model::view::View;
+use parking_lot::{Mutex, MutexGuard};
 use storage::log::memory::{MemoryLog, Syncing};
 use storage::metadata::MemoryMetadata;
 use storage::state::StateStore;
@@ -59,7 +60,7 @@ pub(crate) struct Disk {
 
 impl Platter {
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Counts one more write. Fails if the power is gone.

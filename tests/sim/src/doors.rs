@@ -1,13 +1,14 @@
 //! Connects clients to running nodes, over a separate network.
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use harness::rng::Rng;
 use http::Request;
 use http_body_util::Full;
+use parking_lot::{Mutex, MutexGuard};
 use raft::replica::Replica;
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
@@ -46,11 +47,11 @@ impl Doors {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Door>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 
     fn roll(&self, low: u64, high: u64) -> u64 {
-        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rng = self.rng.lock();
         rng.between(low, high)
     }
 

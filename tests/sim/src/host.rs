@@ -4,7 +4,7 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::logins::Tally;
@@ -13,6 +13,7 @@ use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use media::worker::CoverWorker;
 use model::id::NodeId;
+use parking_lot::Mutex;
 use raft::options::Parts;
 use raft::replica::Replica;
 use storage::blob::memory::MemoryBlobs;
@@ -126,7 +127,7 @@ impl Host {
 
     fn booted(&self) -> Option<Result<Running, String>> {
         let life = self.life.as_ref()?;
-        let booted = life.booted.lock().unwrap_or_else(PoisonError::into_inner);
+        let booted = life.booted.lock();
         booted.clone()
     }
 
@@ -170,7 +171,7 @@ impl Host {
         let slot = Arc::clone(&booted);
         runtime.spawn(async move {
             let done = boot.run().await;
-            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(done);
+            *slot.lock() = Some(done);
         });
         let base = {
             let _inside = runtime.enter();
@@ -238,10 +239,7 @@ impl Host {
             self.copy = Some((dead.copy()?, clock::now_ms()));
         }
         if let Some(life) = self.life.take() {
-            life.booted
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take();
+            life.booted.lock().take();
             drop(life.runtime);
         }
         Ok(())

@@ -9,10 +9,11 @@ mod plug;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use transport::network::{Error, HandlerError, Network as _, PeerId, Service, TrafficClass};
@@ -127,8 +128,7 @@ impl Net {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A panic ends the run, so a poisoned lock does no harm.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Connects a node at `address`. Its tasks run on `handle`.

@@ -1,8 +1,9 @@
 //! Records the history of a run for the checkers. Every operation gets its own process number,
 //! because no process may go on after an operation with an *unknown* result.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use checkers::history::{Action, Event, Kind};
+use parking_lot::Mutex;
 
 use super::clock;
 use super::invariants::Watch;
@@ -38,13 +39,9 @@ impl Record {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn push(&self, process: u64, kind: Kind, action: Action, node: u64) {
         note!(self.trace, "p{process} {kind:?} {action:?} at n{node}");
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let index = inner.events.len();
         inner.events.push(Event {
             index,
@@ -59,7 +56,7 @@ impl Record {
 
     pub(crate) fn begin(&self, node: u64, action: Action) -> Begun {
         let process = {
-            let mut inner = self.lock();
+            let mut inner = self.inner.lock();
             inner.processes += 1;
             inner.processes
         };
@@ -92,6 +89,6 @@ impl Record {
     }
 
     pub(crate) fn events(&self) -> Vec<Event> {
-        self.lock().events.clone()
+        self.inner.lock().events.clone()
     }
 }

@@ -1,7 +1,7 @@
 //! Implements `api::seam`: random bytes come from the seed, and blocking work runs at once.
-use std::sync::{Mutex, PoisonError};
 
 use api::seam::{BlockingExecutor, Random};
+use parking_lot::Mutex;
 
 use harness::rng::Rng;
 
@@ -16,7 +16,7 @@ impl Seeded {
 
 impl Random for Seeded {
     fn fill(&self, bytes: &mut [u8]) {
-        let mut rng = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rng = self.0.lock();
         for part in bytes.chunks_mut(8) {
             part.copy_from_slice(&rng.next_u64().to_le_bytes()[..part.len()]);
         }

@@ -6,7 +6,9 @@ use std::fs::File;
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::clock;
 
@@ -42,7 +44,7 @@ impl Trace {
     /// Adds a line. It begins with the simulated time.
     pub(crate) fn note(&self, what: fmt::Arguments<'_>) {
         let line = format!("{:>7} {what}", clock::now_ms());
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         inner.hasher.write(line.as_bytes());
         inner.hasher.write_u8(b'\n');
         inner.lines += 1;
@@ -59,13 +61,13 @@ impl Trace {
 
     /// Returns the number of lines and their hash.
     pub fn digest(&self) -> (u64, u64) {
-        let inner = self.lock();
+        let inner = self.0.lock();
         (inner.lines, inner.hasher.finish())
     }
 
     /// Returns the last lines.
     pub(crate) fn last(&self) -> Vec<String> {
-        self.lock().last.iter().cloned().collect()
+        self.0.lock().last.iter().cloned().collect()
     }
 
     /// Writes buffered lines to the file.
@@ -73,16 +75,11 @@ impl Trace {
     /// # Errors
     /// When a line could not be written.
     pub fn finish(&self) -> io::Result<()> {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         if let Some(error) = inner.broken.take() {
             return Err(error);
         }
         inner.file.as_mut().map_or(Ok(()), Write::flush)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        // After a panic at most the last line is incomplete.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,11 +6,12 @@ mod strike;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use harness::rng::Rng;
+use parking_lot::Mutex;
 use storage::blob::memory::MemoryBlobs;
 use storage::state::StateStore;
 use tokio::runtime::{Builder, Runtime};
@@ -285,7 +286,7 @@ impl World {
         let Some(stage) = &self.stage else {
             return;
         };
-        let mut removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut removed = self.removed.lock();
         for id in removed.drain(..) {
             let visit = self.lingering.len();
             let mut rng = Rng::for_purpose(self.options.seed, &format!("visit {visit}"));

@@ -2,7 +2,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 /// Inputs to keep of each kind. They cover the second between a panic and its discovery.
 const KEPT: usize = 200;
@@ -27,13 +28,9 @@ struct Kind {
 }
 
 impl Record {
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records an input before it is sent. After the first fault, inputs are only counted.
     pub fn sent(&self, kind: &'static str, input: &[u8]) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         let is_well = inner.faults.is_empty();
         let kind = inner.kinds.entry(kind).or_default();
         kind.sent += 1;
@@ -45,24 +42,24 @@ impl Record {
 
     /// Counts an answer to an input of this kind.
     pub fn answered(&self, kind: &'static str) {
-        self.lock().kinds.entry(kind).or_default().answered += 1;
+        self.0.lock().kinds.entry(kind).or_default().answered += 1;
     }
 
     /// Records something that must not happen.
     pub fn fault(&self, what: String) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         if inner.faults.len() < FAULTS_MAX {
             inner.faults.push(what);
         }
     }
 
     pub fn faults(&self) -> Vec<String> {
-        self.lock().faults.clone()
+        self.0.lock().faults.clone()
     }
 
     /// Returns how many inputs of each kind were sent, and how many were answered.
     pub fn counts(&self) -> BTreeMap<&'static str, (u64, u64)> {
-        let inner = self.lock();
+        let inner = self.0.lock();
         let counts = inner.kinds.iter();
         counts
             .map(|(name, kind)| (*name, (kind.sent, kind.answered)))
@@ -76,7 +73,7 @@ impl Record {
     /// When the disk refuses.
     pub fn save(&self, dir: &Path) -> io::Result<()> {
         std::fs::create_dir_all(dir)?;
-        for (name, kind) in &self.lock().kinds {
+        for (name, kind) in &self.0.lock().kinds {
             for (number, input) in (1..).zip(&kind.last) {
                 std::fs::write(dir.join(format!("{name}-{number:03}")), input)?;
             }

@@ -122,7 +122,7 @@ async fn power_cut_on_all_three_at_once() {
     for round in 0..2 {
         let mut load = Load::begin(&cluster, &format!("cut{round}")).await;
         wait::until("a hundred acknowledged writes", PATIENCE, || async {
-            let ledger = load.ledger.lock().expect("unpoisoned");
+            let ledger = load.ledger.lock();
             (ledger.acknowledged_at.len() >= 100).then_some(())
         })
         .await;
@@ -182,7 +182,7 @@ async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "flip").await;
     wait::until("fifty acknowledged writes", PATIENCE, || async {
-        let ledger = load.ledger.lock().expect("unpoisoned");
+        let ledger = load.ledger.lock();
         (ledger.acknowledged_at.len() >= 50).then_some(())
     })
     .await;

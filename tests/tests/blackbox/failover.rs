@@ -60,7 +60,7 @@ pub(crate) async fn acknowledged(load: &Load, count: usize) {
         &format!("{count} acknowledged writes"),
         PATIENCE,
         || async {
-            let ledger = load.ledger.lock().expect("unpoisoned");
+            let ledger = load.ledger.lock();
             (ledger.acknowledged_at.len() >= count).then_some(())
         },
     )
@@ -70,12 +70,7 @@ pub(crate) async fn acknowledged(load: &Load, count: usize) {
 /// Returns the longest time without an acknowledged write since `killed`. It first waits for five
 /// more writes, because writes in flight may be acknowledged right after the kill.
 async fn first_after(load: &Load, killed: Instant) -> Duration {
-    let count_now = load
-        .ledger
-        .lock()
-        .expect("unpoisoned")
-        .acknowledged_at
-        .len();
+    let count_now = load.ledger.lock().acknowledged_at.len();
     acknowledged(load, count_now + 5).await;
     load.longest_pause(killed, Instant::now())
 }

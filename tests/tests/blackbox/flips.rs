@@ -1,13 +1,14 @@
 //! Flips one bit in a file of a running node's state. The node must not answer from that data. It
 //! comes back as a learner with data from the others, and no client gets a wrong answer.
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use harness::client::{Client, Login};
 use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
+use parking_lot::Mutex;
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
@@ -105,7 +106,7 @@ impl Readers {
                             right.fetch_add(1, Ordering::Relaxed);
                         }
                         Ok(false) => {}
-                        Err(what) => wrong.lock().expect("unpoisoned").push(what),
+                        Err(what) => wrong.lock().push(what),
                     }
                 }
             }));
@@ -118,7 +119,7 @@ impl Readers {
         for task in self.tasks {
             task.await.expect("no reader panics");
         }
-        let wrong = self.wrong.lock().expect("unpoisoned");
+        let wrong = self.wrong.lock();
         assert!(
             wrong.is_empty(),
             "{} answers: {:#?}",

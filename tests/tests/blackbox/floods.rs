@@ -1,13 +1,14 @@
 //! A flood of one kind of work leaves the other routes answering: each kind has places of its own.
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, Outcome, answered, clip};
 use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
+use parking_lot::Mutex;
 use tests::cluster::Cluster;
 use tests::processors::PinnedNode;
 use tests::turns;
@@ -65,7 +66,7 @@ impl CheapClient {
 
     async fn exchange(&self, request: &str) -> io::Result<bool> {
         const LAST_CHUNK: &[u8] = b"\r\n0\r\n\r\n";
-        let idle = self.idle.lock().expect("no holder panics").pop();
+        let idle = self.idle.lock().pop();
         let (mut stream, mut buffer) = match idle {
             Some(idle) => idle,
             None => {
@@ -97,7 +98,7 @@ impl CheapClient {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        let mut idle = self.idle.lock().expect("no holder panics");
+        let mut idle = self.idle.lock();
         idle.push((stream, buffer));
         Ok(body.contains(r#"{"status_code":0,"#))
     }

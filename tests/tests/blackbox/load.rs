@@ -1,10 +1,11 @@
 //! Writers that remember what was acknowledged. Tests compare that with the nodes' data.
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, Outcome, answered, clip};
+use parking_lot::Mutex;
 use tests::cluster::Cluster;
 
 /// Number of writers.
@@ -95,7 +96,7 @@ impl Load {
 
     /// Returns the longest time without an acknowledged write, from `begin` to the first write after `end`.
     pub(crate) fn longest_pause(&self, begin: Instant, end: Instant) -> Duration {
-        let ledger = self.ledger.lock().expect("unpoisoned");
+        let ledger = self.ledger.lock();
         let times = &ledger.acknowledged_at;
         let before_end = times.partition_point(|at| *at <= end);
         let times = times.iter().take(before_end + 1);
@@ -118,7 +119,7 @@ impl Load {
 
     /// Compares what was sent with what a node serves.
     pub(crate) async fn check(&self, client: &Client) {
-        let ledger = self.ledger.lock().expect("unpoisoned").clone();
+        let ledger = self.ledger.lock().clone();
         let video = self.video.to_string();
         let parameters = [("token", self.author.token.as_str()), ("video_id", &video)];
         let comments = client
@@ -192,7 +193,7 @@ fn fate(outcome: &Outcome) -> Fate {
 }
 
 fn note(ledger: &Mutex<Ledger>, text: String, fate: Fate, is_comment: bool) {
-    let mut ledger = ledger.lock().expect("unpoisoned");
+    let mut ledger = ledger.lock();
     if fate == Fate::Acknowledged {
         ledger.acknowledged_at.push(Instant::now());
     }

@@ -60,12 +60,7 @@ async fn three_machines_are_replaced_one_after_the_other() {
             "{status:#}"
         );
     }
-    let count = load
-        .ledger
-        .lock()
-        .expect("unpoisoned")
-        .acknowledged_at
-        .len();
+    let count = load.ledger.lock().acknowledged_at.len();
     acknowledged(&load, count + 20).await;
     load.end().await;
     let ends = begun.iter().copied().skip(1).chain([Instant::now()]);

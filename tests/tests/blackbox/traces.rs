@@ -1,6 +1,6 @@
 //! Traces over three nodes, as a collector gets them and as `yin trace` shows them. And a collector that hangs.
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, clip, upload};
@@ -8,6 +8,7 @@ use harness::wait::{self, PATIENCE};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Attribute;
+use parking_lot::Mutex;
 use prost::Message as _;
 use reqwest::Method;
 use reqwest::multipart::Part;
@@ -68,7 +69,7 @@ impl Collector {
     }
 
     fn spans_of(&self, trace: u128) -> Vec<SentSpan> {
-        let spans = self.spans.lock().expect("no test has panicked");
+        let spans = self.spans.lock();
         let of_trace = spans.iter().filter(|(number, _)| *number == trace);
         of_trace.map(|(_, span)| span.clone()).collect()
     }
@@ -91,7 +92,7 @@ async fn answer(
             assert_eq!(text(&attributes, "service.name"), "yin");
             let node = text(&attributes, "service.instance.id");
             let sent = resource.scope_spans.into_iter().flat_map(|it| it.spans);
-            let mut spans = spans.lock().expect("no test has panicked");
+            let mut spans = spans.lock();
             spans.extend(sent.map(|span| {
                 let trace: [u8; 16] = span.trace_id.try_into().expect("sixteen bytes");
                 let parent = span.parent_span_id.iter();

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use http::Method;
 use object_store::ObjectStoreExt;
+use parking_lot::Mutex;
 use s3::{Disk, InjectedFault, Server, SystemDisk};
 use storage::blob::Blobs;
 
@@ -21,7 +22,7 @@ struct Notes(Mutex<Vec<PathBuf>>);
 impl Disk for Notes {
     fn sync(&self, path: &Path) -> io::Result<()> {
         SystemDisk.sync(path)?;
-        self.0.lock().unwrap().push(path.into());
+        self.0.lock().push(path.into());
         Ok(())
     }
 }
@@ -30,7 +31,7 @@ impl Notes {
     /// Returns the files synced since the last call, relative to `root`.
     fn take(&self, root: &Path) -> BTreeSet<String> {
         let root = root.canonicalize().unwrap();
-        let taken = std::mem::take(&mut *self.0.lock().unwrap());
+        let taken = std::mem::take(&mut *self.0.lock());
         taken
             .iter()
             .map(|path| path.strip_prefix(&root).unwrap().display().to_string())
@@ -101,8 +102,8 @@ struct Held {
 impl Disk for Held {
     fn sync(&self, path: &Path) -> io::Result<()> {
         if path.ends_with(self.name) {
-            self.entered.lock().unwrap().send(()).unwrap();
-            self.released.lock().unwrap().recv().unwrap();
+            self.entered.lock().send(()).unwrap();
+            self.released.lock().recv().unwrap();
         }
         Ok(())
     }

@@ -1,8 +1,9 @@
 //! The network in memory behaves like the real one.
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::{Barrier, mpsc};
 use tokio::time::{Instant, sleep};
 use transport::memory::{Hub, Link, LinkFault, MemoryNetwork};
@@ -121,7 +122,7 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
     let (_hub, one, _two) = pair(handlers(move |_, body, _| {
         let (seen, barrier) = (seen.clone(), barrier.clone());
         async move {
-            seen.lock().unwrap().push(body[0]);
+            seen.lock().push(body[0]);
             barrier.wait().await;
             Ok(body)
         }
@@ -135,7 +136,7 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
         });
     }
     asked.join_all().await;
-    assert_eq!(*order.lock().unwrap(), (0..10).collect::<Vec<u8>>());
+    assert_eq!(*order.lock(), (0..10).collect::<Vec<u8>>());
 }
 
 #[tokio::test]

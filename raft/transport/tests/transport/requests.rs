@@ -1,9 +1,10 @@
 //! Requests and answers of every traffic class.
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::{Barrier, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -90,7 +91,7 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
         let (seen, barrier) = (seen.clone(), barrier.clone());
         async move {
             let number = body[0];
-            seen.lock().unwrap().push(number);
+            seen.lock().push(number);
             if number > 0 {
                 barrier.wait().await;
                 sleep(Duration::from_millis(u64::from(number % 3))).await;
@@ -109,10 +110,7 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
         });
     }
     bounded(asked.join_all()).await;
-    assert_eq!(
-        *order.lock().unwrap(),
-        (0..=4 * AT_ONCE).collect::<Vec<u8>>()
-    );
+    assert_eq!(*order.lock(), (0..=4 * AT_ONCE).collect::<Vec<u8>>());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -191,8 +189,8 @@ async fn unanswered(service: Service, within: Duration) -> Option<(Duration, Dur
     let (dropped, begun) = (Mutex::new(Some(dropped)), Arc::new(Mutex::new(None)));
     let seen = begun.clone();
     let (one, _two) = Cluster::new().pair(handlers(move |_, _, left| {
-        *seen.lock().unwrap() = Some(left);
-        let alive = dropped.lock().unwrap().take();
+        *seen.lock() = Some(left);
+        let alive = dropped.lock().take();
         async move {
             sleep(3 * PLENTY).await;
             drop(alive);
@@ -206,7 +204,7 @@ async fn unanswered(service: Service, within: Duration) -> Option<(Duration, Dur
         "{service:?}: {answer:?}"
     );
     assert!(started.elapsed() >= within);
-    let left = (*begun.lock().unwrap())?;
+    let left = (*begun.lock())?;
     assert!(left <= within, "{left:?}");
     // The channel closes when the handler's future is dropped.
     bounded(was_dropped).await.unwrap_err();

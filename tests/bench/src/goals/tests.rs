@@ -79,16 +79,16 @@ fn without_mariadb_or_redis_the_goals_say_how_to_get_them() {
 }
 
 #[test]
-fn quic_is_compared_with_tcp_by_rates_and_by_processor_time() {
+fn a_ratio_is_computed_from_rates_and_from_cpu_time() {
     let mut results = sample_results(&[
-        (wires::QUIC, 64, [95.0, 99.0, 80.0]),
-        (wires::TCP, 64, [100.0, 100.0, 100.0]),
+        ("like-hot", 64, [95.0, 99.0, 80.0]),
+        ("like", 64, [100.0, 100.0, 100.0]),
     ]);
     for sample in &mut results.cases[1].samples {
         sample.server_cpu_us = 90.0;
     }
     let judged = judge(&results);
-    let judged = found(&judged, "20");
+    let judged = found(&judged, "6");
     assert_eq!(judged.measured.unwrap().median, 0.95);
     assert_eq!(judged.by_cpu.unwrap().median, 0.9);
     assert_eq!(judged.verdict, Verdict::Met);

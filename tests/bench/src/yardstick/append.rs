@@ -11,13 +11,14 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use axum::Json;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::post;
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
 use super::web::{Hello, listen_without_delay};
@@ -99,14 +100,10 @@ struct Leader {
 }
 
 impl Leader {
-    fn lock(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock().expect("nobody panics under this lock")
-    }
-
     /// Queues a record; the receiver resolves when a quorum has synced it.
     fn put(&self, record: &[u8]) -> oneshot::Receiver<()> {
         let (done, is_done) = oneshot::channel();
-        let mut pending = self.lock();
+        let mut pending = self.pending.lock();
         pending.last += 1;
         let number = pending.last;
         for queued in &mut pending.queued {
@@ -114,7 +111,9 @@ impl Leader {
         }
         pending.waiting.push_back((number, done));
         drop(pending);
-        self.is_work.iter().for_each(Condvar::notify_one);
+        for is_work in &self.is_work {
+            is_work.notify_one();
+        }
         is_done
     }
 
@@ -127,10 +126,9 @@ impl Leader {
         let mut bytes = Vec::new();
         loop {
             bytes.clear();
-            let mut pending = self.lock();
+            let mut pending = self.pending.lock();
             while pending.queued[replica].is_empty() {
-                let wait = self.is_work[replica].wait(pending);
-                pending = wait.expect("nobody panics under this lock");
+                self.is_work[replica].wait(&mut pending);
             }
             std::mem::swap(&mut bytes, &mut pending.queued[replica]);
             let last = pending.last;
@@ -141,7 +139,7 @@ impl Leader {
     }
 
     fn synced(&self, replica: usize, last: u64) {
-        let mut pending = self.lock();
+        let mut pending = self.pending.lock();
         pending.synced[replica] = last;
         let quorum = quorum(pending.synced);
         let count = pending

@@ -1,10 +1,11 @@
 //! The state on a simulated disk.
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::error::Fault;
 use model::overlay::Changes;
 use model::view::View;
+use parking_lot::Mutex;
 use storage::state::memory::MemoryState;
 use storage::state::{MarkedView, SnapshotInfo, SnapshotSink, StateStore};
 
@@ -45,7 +46,7 @@ impl SimState {
 
     /// Returns the hash of the state after these changes.
     fn hash_with(&self, view: &impl View, changes: &Changes) -> Result<u64, Fault> {
-        let mut hash = *self.hash.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hash = *self.hash.lock();
         for (key, value) in changes {
             if let Some(old) = view.get(key)? {
                 hash ^= hash_pair(key, &old);
@@ -58,7 +59,7 @@ impl SimState {
     }
 
     fn set_hash(&self, hash: u64) {
-        *self.hash.lock().unwrap_or_else(PoisonError::into_inner) = hash;
+        *self.hash.lock() = hash;
     }
 
     fn note_durable(&self, marker: &Bytes) -> Result<(), Fault> {

@@ -13,9 +13,10 @@ mod same_state;
 mod votes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use model::overlay::Changes;
+use parking_lot::{Mutex, MutexGuard};
 use storage::state::SharedView;
 
 use super::clock;
@@ -114,8 +115,7 @@ impl Watch {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A panic ends the run, so half-made changes do no harm.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     pub(crate) fn violation(&self) -> Option<Violation> {

@@ -1,11 +1,12 @@
 //! Implements [`Network`] for one simulated node.
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use transport::network::{
@@ -56,7 +57,7 @@ impl Plug {
     /// Takes over an address as gossip would tell it, once for each process of a node. Later calls
     /// of `set_address` win.
     pub(super) fn hear_of(&self, node: u64, life: u64, address: SocketAddr) {
-        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut heard = self.heard.lock();
         if heard.insert(node, life) != Some(life) {
             self.set_address(PeerId(node), address);
         }
@@ -68,7 +69,7 @@ impl Plug {
     }
 
     fn turn(&self, from: u64) -> Arc<tokio::sync::Mutex<()>> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turns = self.turns.lock();
         Arc::clone(turns.entry(from).or_default())
     }
 
@@ -207,18 +208,12 @@ impl Network for Plug {
     }
 
     fn set_address(&self, peer: PeerId, address: SocketAddr) {
-        let mut addresses = self
-            .addresses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut addresses = self.addresses.lock();
         addresses.insert(peer, address);
     }
 
     fn address(&self, peer: PeerId) -> Option<SocketAddr> {
-        let addresses = self
-            .addresses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let addresses = self.addresses.lock();
         addresses.get(&peer).copied()
     }
 

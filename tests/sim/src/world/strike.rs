@@ -1,6 +1,6 @@
 //! Causes the faults, and ends them.
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::id::NodeId;
@@ -255,7 +255,7 @@ impl World {
             let done = done.await;
             note!(trace, "n{node} was told {order:?}: {done:?}");
             if let (Some(Ok(Ok(()))), Some(id)) = (done, leaving) {
-                let mut removed = removed.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut removed = removed.lock();
                 removed.push(id);
             }
         });
