@@ -111,7 +111,7 @@ fn check(message: &PeerMessage) -> anyhow::Result<()> {
         is_own |= peer == message.from;
     }
     if !is_own {
-        bail!("node {} does not speak under its own id", message.from);
+        bail!("node {} sent gossip under another node's id", message.from);
     }
     Ok(())
 }

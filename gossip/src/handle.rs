@@ -47,7 +47,7 @@ impl Default for Options {
 /// Why gossip cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("the network's messages were taken by someone else; gossip needs them all")]
+    #[error("the network's message queue already has a consumer; gossip must be the only one")]
     MessagesTaken,
     #[error("gossip cannot start: {0}")]
     Chitchat(anyhow::Error),
@@ -136,7 +136,7 @@ pub(crate) fn add(known: &Mutex<BTreeSet<SocketAddr>>, seeds: Vec<SocketAddr>) {
         if known.len() < SEEDS_MAX {
             known.insert(seed);
         } else if !known.contains(&seed) {
-            tracing::warn!(%seed, limit = SEEDS_MAX, "too many seeds, this one is not used");
+            tracing::warn!(%seed, limit = SEEDS_MAX, "too many seeds; ignoring this one");
         }
     }
 }

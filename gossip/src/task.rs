@@ -133,7 +133,7 @@ impl GossipTask {
             match end {
                 EndReason::Stopped => return,
                 EndReason::Broken(_) if self.transport.is_closed() => return,
-                EndReason::Broken(why) => tracing::error!(why, "gossip broke, starting it again"),
+                EndReason::Broken(why) => tracing::error!(why, "gossip failed; restarting it"),
             }
             // The other nodes already know the versions of this generation.
             self.options.generation += 1;
@@ -144,7 +144,7 @@ impl GossipTask {
             chitchat = match self.start_chitchat().await {
                 Ok(chitchat) => chitchat,
                 Err(error) => {
-                    tracing::error!(%error, "gossip cannot start again");
+                    tracing::error!(%error, "could not restart gossip");
                     return;
                 }
             };
@@ -172,7 +172,7 @@ impl GossipTask {
                 () = stopped(stop) => return EndReason::Stopped,
                 ended = &mut ended => {
                     return match ended {
-                        Ok(()) => EndReason::Broken("its task ended".into()),
+                        Ok(()) => EndReason::Broken("the gossip task exited".into()),
                         Err(error) => EndReason::Broken(error.to_string()),
                     };
                 }
@@ -207,7 +207,7 @@ impl GossipTask {
         }
         observations.next_seed = (observations.next_seed + 1) % unknown.len();
         if let Err(error) = chitchat.gossip(unknown[observations.next_seed]) {
-            tracing::debug!(%error, "no gossip with a seed");
+            tracing::debug!(%error, "could not gossip with a seed");
         }
     }
 
@@ -220,7 +220,7 @@ impl GossipTask {
             && !std::mem::replace(&mut observations.has_warned_of_duplicate, true)
         {
             let node = self.network.me();
-            tracing::error!(peer = %node, %address, "another process gossips as this node; was its data directory copied?");
+            tracing::error!(peer = %node, %address, "another process is gossiping with this node's id; was the data directory copied?");
         }
         let me = self.network.me();
         let now = Instant::now();
@@ -274,7 +274,7 @@ impl GossipTask {
         observations.passed_on.insert(peer, generation);
         let address = state.id.gossip_advertise_addr;
         if self.network.address(peer) != Some(address) {
-            tracing::info!(%peer, %address, "gossip says where a node is");
+            tracing::info!(%peer, %address, "learned a node's address from gossip");
             self.network.set_address(peer, address);
         }
         // After a long separation both sides have forgotten each other. Then only seeds reunite

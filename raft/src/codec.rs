@@ -26,7 +26,10 @@ pub(crate) const VERSION: u8 = 1;
 /// Why bytes cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Malformed {
-    #[error("{what} has format {found}, this build reads up to {VERSION}: upgrade this node")]
+    #[error(
+        "{what} has format version {found}, but this build supports only up to {VERSION}: \
+         upgrade this node"
+    )]
     Version { what: &'static str, found: u8 },
     #[error("{what} is malformed: {why}")]
     Bytes { what: &'static str, why: String },
@@ -67,7 +70,7 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => Err(Malformed::Bytes {
             what,
-            why: format!("{} bytes too many", rest.len()),
+            why: format!("{} trailing bytes", rest.len()),
         }),
         Err(error) => Err(Malformed::Bytes {
             what,

@@ -18,7 +18,7 @@ use crate::codec;
 use crate::interface::{Error, Reading, Status};
 use crate::leader_breaker::LeaderBreaker;
 use crate::members::member_survey::Survey;
-use crate::members::voter_check::Candidates;
+use crate::members::voter_check::VoterCheck;
 use crate::message::WriteOutcome;
 use crate::options::{Options, Parts};
 use crate::queued::{OutgoingWrite, QueuedRead, QueuedWrite};
@@ -75,7 +75,7 @@ pub(crate) struct Core {
     pub(crate) stamps: Stamps,
     pub(crate) starts: Starts,
     pub(crate) verified_term: VerifiedTerm,
-    pub(crate) candidates: Candidates,
+    pub(crate) candidates: VoterCheck,
     pub(crate) incoming_snapshots: IncomingSnapshots,
     pub(crate) outgoing_snapshots: Arc<OutgoingSnapshots>,
     pub(crate) applied: Arc<AppliedState>,
@@ -156,7 +156,7 @@ impl Core {
             stamps: Stamps::default(),
             starts,
             verified_term: VerifiedTerm::default(),
-            candidates: Candidates::default(),
+            candidates: VoterCheck::default(),
             incoming_snapshots: IncomingSnapshots::default(),
             outgoing_snapshots: Arc::default(),
             applied: Arc::new(applied),
@@ -218,7 +218,7 @@ impl Core {
     /// Describes the damage on this node's disk, if there is any.
     pub(crate) fn damage(&self) -> Option<String> {
         let damage = self.applied.state.damage().or_else(|| self.log.damage());
-        damage.map(|what| format!("its data is damaged: {what}"))
+        damage.map(|what| format!("its data is corrupt: {what}"))
     }
 
     pub(crate) fn leader(&self) -> Leadership {

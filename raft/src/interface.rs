@@ -66,13 +66,13 @@ pub struct Reading {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Certainly not applied: no leader, no quorum, no room or overload. Try again after `retry_after`.
-    #[error("not done: {why}")]
+    #[error("not applied: {why}")]
     Unavailable { why: String, retry_after: Duration },
     /// The answer was lost, so it may have been applied. The same request id may be retried.
-    #[error("the outcome is not known: {why}")]
+    #[error("the outcome is unknown: {why}")]
     Unknown { why: String },
     /// The position is ahead of everything this cluster has.
-    #[error("the session position lies in the future of this cluster: drop it and ask without")]
+    #[error("the session position is ahead of this cluster's log: retry without it")]
     FuturePosition,
     /// The replica stopped because of a fault of this machine.
     #[error("this replica has stopped: {why}")]

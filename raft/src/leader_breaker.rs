@@ -14,7 +14,7 @@ use crate::options::BREAKER_RULES;
 
 /// The origin of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asker {
+pub(crate) enum RequestOrigin {
     /// They pass the breaker.
     Client,
     /// The node itself or an operator: they always wait for the leader.
@@ -50,16 +50,17 @@ impl LeaderBreaker {
 /// [`Error::Unavailable`] at once while the breaker is open, and those of `answer`.
 pub(crate) async fn ask<T>(
     core: &Core,
-    asker: Asker,
+    asker: RequestOrigin,
     answer: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
     let leadership = core.leader();
-    if asker == Asker::Node || leadership.leader == Some(core.me()) {
+    if asker == RequestOrigin::Node || leadership.leader == Some(core.me()) {
         return answer.await;
     }
     let breaker = core.leader_breaker.of(leadership);
     let mut call = breaker.admit().map_err(|wait| Error::Unavailable {
-        why: "the leader was too slow or missing just now".to_owned(),
+        why: "the circuit breaker is open because the leader was recently slow or unavailable"
+            .to_owned(),
         retry_after: wait.max(core.heartbeat() * 2),
     })?;
     let answer = call.watch(late(core, breaker), answer).await;

@@ -51,13 +51,13 @@ pub(crate) mod service {
 
 /// Asks for a vote or, in a pre-vote, whether there would be one.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AskVote {
+pub(crate) struct VoteRequest {
     pub(crate) vote: WireVote,
     last: Option<WireLogId>,
     is_transfer: bool,
 }
 
-impl From<VoteRequest<Types>> for AskVote {
+impl From<VoteRequest<Types>> for VoteRequest {
     fn from(request: VoteRequest<Types>) -> Self {
         Self {
             vote: request.vote.into(),
@@ -67,8 +67,8 @@ impl From<VoteRequest<Types>> for AskVote {
     }
 }
 
-impl From<AskVote> for VoteRequest<Types> {
-    fn from(ask: AskVote) -> Self {
+impl From<VoteRequest> for VoteRequest<Types> {
+    fn from(ask: VoteRequest) -> Self {
         let mut request = Self::new(ask.vote.into(), ask.last.map(LogId::from));
         request.leadership_transfer = ask.is_transfer;
         request
@@ -76,13 +76,13 @@ impl From<AskVote> for VoteRequest<Types> {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct GiveVote {
+pub(crate) struct VoteResponse {
     vote: WireVote,
     last: Option<WireLogId>,
     is_granted: bool,
 }
 
-impl From<VoteResponse<Types>> for GiveVote {
+impl From<VoteResponse<Types>> for VoteResponse {
     fn from(response: VoteResponse<Types>) -> Self {
         Self {
             vote: response.vote.into(),
@@ -92,8 +92,8 @@ impl From<VoteResponse<Types>> for GiveVote {
     }
 }
 
-impl From<GiveVote> for VoteResponse<Types> {
-    fn from(give: GiveVote) -> Self {
+impl From<VoteResponse> for VoteResponse<Types> {
+    fn from(give: VoteResponse) -> Self {
         Self::new(
             Vote::from(give.vote),
             give.last.map(LogId::from),
@@ -257,7 +257,7 @@ pub(crate) enum ReadIndex {
 
 /// The leader's answer about sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum SessionAnswer {
+pub(crate) enum SessionResponse {
     Given {
         term: u64,
         /// Everything that clients with these sessions wrote or saw is at or below this index.
@@ -351,7 +351,7 @@ pub(crate) enum AdminOutcome {
 
 /// The state of a node, as it reports it to others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct About {
+pub(crate) struct NodeInfo {
     pub(crate) now: Timestamp,
     pub(crate) is_disk_low: bool,
     /// The highest feature level that its build knows.
@@ -360,16 +360,16 @@ pub(crate) struct About {
 
 /// The same answer for builds before levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Peek {
+pub(crate) struct LegacyNodeInfo {
     pub(crate) now: Timestamp,
     pub(crate) is_disk_low: bool,
 }
 
-/// Sent as a question, this asks for an [`About`]. Builds before levels send an empty question, and ignore
+/// Sent as a question, this asks for an [`NodeInfo`]. Builds before levels send an empty question, and ignore
 /// what one contains. A longer answer gets the next number.
 const WANTS_ABOUT: u8 = 1;
 
-impl About {
+impl NodeInfo {
     pub(crate) fn question() -> Bytes {
         codec::encode(&WANTS_ABOUT)
     }
@@ -383,16 +383,16 @@ impl About {
         let Self {
             now, is_disk_low, ..
         } = self;
-        codec::encode(&Peek { now, is_disk_low })
+        codec::encode(&LegacyNodeInfo { now, is_disk_low })
     }
 
     /// Reads the answer of any build.
     pub(crate) fn read(answer: &[u8]) -> Result<Self, Malformed> {
-        // An `About` is longer, so the two forms cannot be confused.
-        if let Ok(about) = codec::decode("how a node is", answer) {
+        // An `NodeInfo` is longer, so the two forms cannot be confused.
+        if let Ok(about) = codec::decode("a node status report", answer) {
             return Ok(about);
         }
-        let Peek { now, is_disk_low } = codec::decode("a peek", answer)?;
+        let LegacyNodeInfo { now, is_disk_low } = codec::decode("a peek", answer)?;
         Ok(Self {
             now,
             is_disk_low,
@@ -412,7 +412,7 @@ pub(crate) struct Start {
 
 /// What a node tells the voters about its starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ToldStarts {
+pub(crate) struct StartAnnouncement {
     /// How often it was started.
     pub(crate) number: u64,
     /// The names of its latest starts, the newest last.

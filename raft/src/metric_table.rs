@@ -9,60 +9,60 @@ pub fn describe() {
     describe_counter!(
         "yin_raft_barrier_rounds_total",
         Unit::Count,
-        "Rounds in which this node made sure that reads see the latest writes: all reads that \
-         wait share one round"
+        "Read index rounds, which ensure that reads on this node see the latest writes. All \
+         pending reads share one round"
     );
     describe_counter!(
         "yin_raft_session_rounds_total",
         Unit::Count,
-        "Questions of this node to the leader because clients sent their first read here, or came \
-         back from another node: reads of clients that stay cause none"
+        "Session lease requests to the leader, sent when a client first reads on this node or \
+         returns from another node. Clients that stay on this node cause none"
     );
     describe_counter!(
         "yin_raft_session_revocations_total",
         Unit::Count,
-        "Requests of this leader to other nodes because clients moved away from them"
+        "Session lease revocations that this leader sent to other nodes because clients moved \
+         away from them"
     );
     describe_counter!(
         "yin_raft_lease_renewals_total",
         Unit::Count,
-        "Questions of this node to the leader in the background, a few per second while clients \
-         read here: they renew its lease, and tell how old its answers can be"
+        "Background requests to the leader that renew this node's lease and bound the staleness \
+         of its reads. A few per second are normal while clients read on this node"
     );
     describe_counter!(
         "yin_raft_snapshots_built_total",
         Unit::Count,
-        "Snapshots that this node built, to shorten its log or to bring another node up to date"
+        "Snapshots that this node built, to compact its log or to bring another node up to date"
     );
     describe_counter!(
         "yin_raft_snapshots_installed_total",
         Unit::Count,
-        "Snapshots that this node got because the log no longer had what it missed: a steady rise \
-         means that it is too slow"
+        "Snapshots that this node received because the entries it needed had been purged from \
+         the log. A steady increase means that the node cannot keep up"
     );
     describe_counter!(
         "yin_raft_snapshot_failures_total",
         Unit::Count,
-        "Failed attempts to build or install a snapshot, which are repeated: a steady rise often \
-         means a full or broken disk, and the log says why"
+        "Failed attempts to build or install a snapshot; they are retried. A steady increase \
+         often means a full or failing disk; see the log for the cause"
     );
     describe_counter!(
         "yin_raft_deaths_total",
         Unit::Count,
-        "Times that this node's replica stopped after an error and was started again: the log \
-         says why"
+        "Restarts of this node's replica after an error; see the log for the cause"
     );
     describe_gauge!(
         "yin_clock_offset_seconds",
         Unit::Seconds,
-        "How far this node's clock is ahead of the majority's, below zero if it is behind: beyond \
-         5 s either way, set it right"
+        "Offset of this node's clock from the majority's; positive if it is ahead. Correct the \
+         clock if the offset exceeds 5 s in either direction"
     );
     describe_gauge!(
         "yin_clocks_ahead_of_log_time_seconds",
         Unit::Seconds,
-        "How far the clocks of a majority are ahead of the cluster's own time, below zero if they \
-         are behind: beyond 3600 s either way, run yin clock"
+        "Offset of the majority's clocks from cluster time; positive if they are ahead. Run yin \
+         clock if the offset exceeds 3600 s in either direction"
     );
     begin();
 }
@@ -71,23 +71,24 @@ fn describe_leadership() {
     describe_gauge!(
         "yin_raft_is_leader",
         Unit::Count,
-        "1 at the leader, 0 at the others"
+        "1 on the leader, 0 on all other nodes"
     );
     describe_gauge!(
         "yin_raft_has_leader",
         Unit::Count,
-        "1 while this node leads or hears from a leader: at 0, its clients cannot write"
+        "1 while this node is the leader or is in contact with one. At 0, its clients cannot \
+         write"
     );
     describe_gauge!(
         "yin_raft_term",
         Unit::Count,
-        "Raft's term: it rises with each election"
+        "The current Raft term, which increases with each election"
     );
     describe_counter!(
         "yin_raft_leader_changes_total",
         Unit::Count,
-        "Times that this node saw another leader, or another term of the same one: many mean that \
-         the network or a disk is slow"
+        "Changes of leader or term that this node has observed. Frequent changes indicate a slow \
+         network or disk"
     );
     describe_gauge!(
         "yin_raft_committed_index",
@@ -97,18 +98,19 @@ fn describe_leadership() {
     describe_gauge!(
         "yin_raft_applied_index",
         Unit::Count,
-        "Index of the last log entry that this node has applied: clients read this state here"
+        "Index of the last log entry that this node has applied, which is the state that its \
+         clients read"
     );
     describe_gauge!(
         "yin_raft_follower_lag_entries",
         Unit::Count,
-        "Log entries that another node does not have yet, by its number (label node): only the \
-         leader knows, and the others show NaN"
+        "Replication lag in log entries, by node id (label node). Only the leader reports it; \
+         other nodes report NaN"
     );
     describe_gauge!(
         "yin_raft_voters",
         Unit::Count,
-        "Members with a vote: writes need a majority of them"
+        "Number of voters. A write needs a majority of them"
     );
 }
 
@@ -116,41 +118,41 @@ fn describe_writes() {
     describe_counter!(
         "yin_raft_writes_refused_total",
         Unit::Count,
-        "Writes refused, by reason (label why): disk means that this node needs free space, places \
-         and queue mean more writes than the cluster can handle"
+        "Rejected writes, by reason (label why): disk means that this node is low on disk space; \
+         places (the concurrency limit) and queue mean that the cluster is overloaded"
     );
     describe_gauge!(
         "yin_raft_writes_in_flight",
         Unit::Count,
-        "Writes of this node's clients that are not done yet"
+        "Writes from this node's clients that are in progress"
     );
     describe_gauge!(
         "yin_raft_writes_waiting",
         Unit::Count,
-        "Writes that wait at the leader for the next log entry"
+        "Writes queued on the leader for the next log entry"
     );
     describe_histogram!(
         "yin_raft_write_wait_seconds",
         Unit::Seconds,
-        "How long the first write of each log entry waited at the leader: a rise means that the \
-         cluster gets more writes than it can handle"
+        "Time that the first write of each log entry was queued on the leader. An increase means \
+         that the cluster receives more writes than it can handle"
     );
     describe_histogram!(
         "yin_raft_entry_commands",
         Unit::Count,
-        "Writes that share one log entry, counted at the leader: it rises with the load"
+        "Writes per log entry, measured on the leader. It increases with load"
     );
     describe_histogram!(
         "yin_raft_commit_seconds",
         Unit::Seconds,
-        "Time from the proposal of a log entry until a majority has it and the leader has applied \
-         it: each write waits for this"
+        "Time from the proposal of a log entry until it is committed and applied on the leader. \
+         It is part of every write's latency"
     );
     describe_counter!(
         "yin_raft_proposals_failed_total",
         Unit::Count,
-        "Log entries that the leader proposed and did not see committed, because it lost the \
-         leadership: their writes are sent again"
+        "Log entries whose commit the leader did not observe because it lost leadership. Their \
+         writes are retried"
     );
 }
 

@@ -24,8 +24,8 @@ use transport::network::{Error, Network, PeerId, Service};
 use crate::codec::{self, Raw};
 use crate::core::Core;
 use crate::message::{
-    Appended, AskVote, GiveVote, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred,
-    encode_append, service,
+    Appended, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred, VoteRequest,
+    VoteResponse, encode_append, service,
 };
 use crate::recovery::stale_copy;
 use crate::store::snapshot::{SnapshotData, SnapshotOf};
@@ -141,8 +141,8 @@ impl Peer {
             let may_ask = stale_copy::before_voting(&core, self.peer).await;
             may_ask.map_err(|refusal| RPCError::Unreachable(Unreachable::new(&refusal)))?;
         }
-        let body = codec::encode(&AskVote::from(rpc));
-        let give: GiveVote = self.ask(service, body, within).await?;
+        let body = codec::encode(&VoteRequest::from(rpc));
+        let give: VoteResponse = self.ask(service, body, within).await?;
         Ok(give.into())
     }
 
@@ -180,7 +180,10 @@ impl Peer {
         drop(request);
         let appended: Appended = self.ask(service, body, within).await?;
         if appended == Appended::Conflict && previous.is_none() {
-            let why = format!("node {} finds a conflict before the first entry", self.peer);
+            let why = format!(
+                "node {} reported a conflict before the first entry",
+                self.peer
+            );
             return Err(RPCError::Network(NetworkError::from_string(why)));
         }
         Ok(AppendEntriesResponse::from(appended).into_stream_result(previous, last))
@@ -221,12 +224,12 @@ impl Peer {
     /// Has a new snapshot taken, because this one cannot be read. To openraft the peer seems unreachable
     /// meanwhile: an error of the storage would end openraft.
     async fn take_another_snapshot(&self, error: &io::Error) -> StreamingError<Types> {
-        tracing::warn!(%error, peer = %self.peer, "a snapshot cannot be sent: another is taken");
+        tracing::warn!(%error, peer = %self.peer, "could not send a snapshot; building a new one");
         if let Some(core) = self.core.upgrade()
             && let Ok(raft) = core.raft()
             && let Err(error) = raft.trigger().snapshot().await
         {
-            tracing::warn!(%error, "no other snapshot was taken");
+            tracing::warn!(%error, "could not build a replacement snapshot");
         }
         StreamingError::from(RPCError::Unreachable(Unreachable::new(error)))
     }
@@ -309,7 +312,7 @@ impl RaftNetworkV2<Types> for Peer {
             self.is_renewed = true;
             if renewed {
                 // openraft asks for the snapshot again at once, and gets the newer one.
-                let why = "a newer snapshot was taken for this peer";
+                let why = "a newer snapshot was built for this peer";
                 return Err(NetworkError::from_string(why).into());
             }
         }
@@ -390,7 +393,7 @@ impl<S: Stream<Item = (Option<LogId>, AppendResult)> + Unpin> Session<S> {
         {
             // The follower has acknowledged the entry that it now misses, so this append overtook the one
             // before it. openraft would conclude that the follower lost its log, and panic.
-            let error = NetworkError::from_string("an append overtook the one before it");
+            let error = NetworkError::from_string("append requests arrived out of order");
             answer = Err(RPCError::Network(error));
         }
         let is_complete = matches!(&answer, Ok(Ok(appended)) if *appended == sent);

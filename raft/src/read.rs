@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::core::Core;
 use crate::interface::{Consistency, Error, Reading};
-use crate::leader_breaker::{self, Asker};
+use crate::leader_breaker::{self, RequestOrigin};
 use crate::read::position::Position;
 use crate::read::read_index;
 use crate::read::session_lease::member;
@@ -24,7 +24,7 @@ const FOR_ANSWER_MAX: Duration = Duration::from_millis(20);
 /// As [`crate::replica::Replica::read`].
 pub(crate) async fn read(
     core: &Core,
-    asker: Asker,
+    asker: RequestOrigin,
     consistency: Consistency,
     within: Duration,
 ) -> Result<Reading, Error> {
@@ -48,7 +48,7 @@ pub(crate) async fn read(
 /// the answer, because its header tells how old the view is when the client gets it.
 async fn bounded(
     core: &Core,
-    asker: Asker,
+    asker: RequestOrigin,
     age: Duration,
     deadline: Instant,
 ) -> Result<Reading, Error> {
@@ -66,7 +66,7 @@ async fn bounded(
 }
 
 /// Waits until this node has everything that was committed before this call.
-async fn newest(core: &Core, asker: Asker, deadline: Instant) -> Result<(), Error> {
+async fn newest(core: &Core, asker: RequestOrigin, deadline: Instant) -> Result<(), Error> {
     let index = read_index::fetch(core, deadline);
     let index = leader_breaker::ask(core, asker, index).await?;
     applied(core, index, deadline).await
@@ -95,7 +95,7 @@ async fn recovered(core: &Core, deadline: Instant) -> Result<(), Error> {
 
 async fn reach(
     core: &Core,
-    asker: Asker,
+    asker: RequestOrigin,
     position: Position,
     deadline: Instant,
 ) -> Result<(), Error> {

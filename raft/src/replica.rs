@@ -17,7 +17,7 @@ use crate::core::{Core, Running};
 use crate::gauges;
 use crate::interface::{Applied, Consistency, Error, Proposal, Reading, Status, Written};
 use crate::leader_breaker;
-use crate::leader_breaker::Asker;
+use crate::leader_breaker::RequestOrigin;
 use crate::members::health;
 use crate::members::heartbeat;
 use crate::members::member_survey::Survey;
@@ -43,7 +43,7 @@ use crate::write::proposer;
 #[derive(Clone)]
 pub struct Replica {
     shared: Arc<SharedReplica>,
-    asker: Asker,
+    asker: RequestOrigin,
 }
 
 /// The replica and the tasks that run it.
@@ -76,7 +76,7 @@ impl Replica {
         let stopped = |why: String| Error::Stopped { why };
         if parts.network.me().0 != options.node.0 {
             let why = format!(
-                "this is node {}, but the network's certificate is node {}'s",
+                "this is node {}, but the network's certificate belongs to node {}",
                 options.node,
                 parts.network.me()
             );
@@ -87,7 +87,7 @@ impl Replica {
         let (reads, reading) = mpsc::channel(read_index::WAITING_MAX);
         let (sessions, asked) = mpsc::channel(session_lease::member::WAITING_MAX);
         let starts = Starts::begin(Arc::clone(&parts.metadata), parts.start)
-            .map_err(|fault| stopped(format!("this start cannot be noted: {fault}")))?;
+            .map_err(|fault| stopped(format!("could not record this start: {fault}")))?;
         let core = Core::new(options, parts, starts, proposals, outgoing, reads, sessions);
         let core = Arc::new(core);
         status::check_disk(&core);
@@ -110,7 +110,7 @@ impl Replica {
         ];
         let tasks = Mutex::new(tasks);
         let shared = Arc::new(SharedReplica { core, tasks });
-        let asker = Asker::Node;
+        let asker = RequestOrigin::Node;
         Ok((Self { shared, asker }, handlers))
     }
 
@@ -120,7 +120,7 @@ impl Replica {
     pub fn for_clients(&self) -> Self {
         Self {
             shared: Arc::clone(&self.shared),
-            asker: Asker::Client,
+            asker: RequestOrigin::Client,
         }
     }
 
@@ -130,7 +130,7 @@ impl Replica {
     pub fn for_node(&self) -> Self {
         Self {
             shared: Arc::clone(&self.shared),
-            asker: Asker::Node,
+            asker: RequestOrigin::Node,
         }
     }
 
@@ -202,7 +202,7 @@ impl Replica {
                 seal.map(|seal| self.shared.core.position_cache.encode(position, &seal.key))
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot read the key of session positions");
+                tracing::warn!(%error, "could not read the session position key");
                 None
             }
         }
@@ -221,7 +221,7 @@ impl Replica {
                 .decode(text, &seal.key, seal.epoch),
             Ok(None) => Err(Invalid::NotReady),
             Err(error) => {
-                tracing::warn!(%error, "cannot read the key of session positions");
+                tracing::warn!(%error, "could not read the session position key");
                 Err(Invalid::NotReady)
             }
         }
@@ -356,7 +356,7 @@ impl Replica {
         let tasks = std::mem::take(&mut *self.shared.tasks.lock());
         for task in tasks {
             if let Err(error) = task.await {
-                tracing::error!(%error, "a task of the replica broke off");
+                tracing::error!(%error, "a replica task failed");
             }
         }
     }

@@ -19,8 +19,9 @@ use crate::members::heartbeat;
 use crate::members::membership;
 use crate::members::voter_check::{self, Voters};
 use crate::message::{
-    About, Admin, Appended, AskVote, GiveVote, Revocation, SnapshotHead, SnapshotRest,
-    SnapshotTaken, ToldStarts, Transfer, Transferred, Write, decode_append, service,
+    Admin, Appended, NodeInfo, Revocation, SnapshotHead, SnapshotRest, SnapshotTaken,
+    StartAnnouncement, Transfer, Transferred, VoteRequest, VoteResponse, Write, decode_append,
+    service,
 };
 use crate::read::read_index;
 use crate::read::session_lease::{self, SessionKey};
@@ -36,14 +37,14 @@ use crate::write::proposer;
 /// All services of this crate.
 pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
     let ask = |service: Service| -> (Service, Arc<dyn Handler>) {
-        let answering = Answering {
+        let answering = ServiceHandler {
             core: Arc::downgrade(core),
             service,
         };
         (service, Arc::new(answering))
     };
     let receive = |service: Service| -> (Service, Arc<dyn Receiver>) {
-        let receiving = Receiving {
+        let receiving = SnapshotHandler {
             core: Arc::downgrade(core),
             service,
         };
@@ -79,18 +80,18 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
 }
 
 /// Answers one service. It does not keep the replica alive, because the network outlives that.
-struct Answering {
+struct ServiceHandler {
     core: Weak<Core>,
     service: Service,
 }
 
-impl Handler for Answering {
+impl Handler for ServiceHandler {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
         Box::pin(self.answer(from, body, left))
     }
 }
 
-impl Answering {
+impl ServiceHandler {
     async fn answer(
         &self,
         from: PeerId,
@@ -124,7 +125,7 @@ impl Answering {
             service::TRANSFER => self.transfer(&core, from, &body).await,
             service::PEEK => {
                 status::check_disk(&core);
-                let about = About {
+                let about = NodeInfo {
                     now: core.clock.now(),
                     is_disk_low: core.is_disk_low(),
                     level: core.options.level,
@@ -132,7 +133,7 @@ impl Answering {
                 Ok(about.answer(&body))
             }
             service::START => {
-                let told: ToldStarts = codec::decode(self.service.name, &body)?;
+                let told: StartAnnouncement = codec::decode(self.service.name, &body)?;
                 // This syncs a small file, once per start of another node. Another thread would keep the
                 // stores open after this replica has stopped.
                 Ok(codec::encode(&stale_copy::hear(&core, from, &told)))
@@ -169,7 +170,7 @@ impl Answering {
         from: PeerId,
         body: &[u8],
     ) -> Result<Bytes, HandlerError> {
-        let ask: AskVote = codec::decode(self.service.name, body)?;
+        let ask: VoteRequest = codec::decode(self.service.name, body)?;
         in_own_name(from, ask.vote.node())?;
         let raft = running(core)?;
         voter_check::check(core, &raft, from).await?;
@@ -184,7 +185,7 @@ impl Answering {
         };
         let given = uncancelled(&raft, asking).await;
         let given = given.map_err(|fatal| HandlerError(fatal.to_string()))?;
-        Ok(codec::encode(&GiveVote::from(given)))
+        Ok(codec::encode(&VoteResponse::from(given)))
     }
 
     async fn append(
@@ -292,19 +293,23 @@ fn in_own_name(from: PeerId, name: u64) -> Result<(), HandlerError> {
     if from.0 == name {
         return Ok(());
     }
-    tracing::warn!(peer = from.0, name, "a peer speaks in another's name");
+    tracing::warn!(
+        peer = from.0,
+        name,
+        "a peer sent a request under another node's id"
+    );
     Err(HandlerError(format!(
-        "node {from} speaks in the name of node {name}"
+        "node {from} sent a request as node {name}"
     )))
 }
 
 /// Receives snapshots, one at a time.
-struct Receiving {
+struct SnapshotHandler {
     core: Weak<Core>,
     service: Service,
 }
 
-impl Receiver for Receiving {
+impl Receiver for SnapshotHandler {
     fn receive(
         &self,
         from: PeerId,
@@ -315,7 +320,7 @@ impl Receiver for Receiving {
     }
 }
 
-impl Receiving {
+impl SnapshotHandler {
     async fn install(
         &self,
         from: PeerId,
@@ -340,7 +345,7 @@ impl Receiving {
             .incoming_snapshots
             .places
             .try_acquire()
-            .map_err(|_| HandlerError("another snapshot is coming in".to_owned()))?;
+            .map_err(|_| HandlerError("another snapshot is being received".to_owned()))?;
         let vote = Vote::from(announced.vote);
         core.sessions.hear(vote.leader_id.term);
         let raft = running(&core)?;
@@ -352,7 +357,7 @@ impl Receiving {
             from = from.0,
             bytes = announced.bytes,
             skipped = rest.skipped,
-            "a snapshot comes in"
+            "receiving a snapshot"
         );
         let announced = (marker, announced.bytes);
         let info = store(&core, rest.id, rest.skipped, announced, chunks).await?;
@@ -380,13 +385,13 @@ async fn store(
     let durability = &core.applied.durability;
     if core.incoming_snapshots.kept_bytes(&id) > skipped {
         // The last part of a broken transfer was still being written when the sender asked.
-        let why = "more of this snapshot is here: ask again how much";
+        let why = "more of this snapshot has already been received: request the offset again";
         return Err(HandlerError(why.to_owned()));
     }
     let arrived = match core.incoming_snapshots.take(&id, skipped) {
         Some(arrived) => arrived,
         None if skipped > 0 => {
-            let why = "the first part of this snapshot is gone: send all of it";
+            let why = "the partial snapshot was discarded: send it from the beginning";
             return Err(HandlerError(why.to_owned()));
         }
         None => ArrivedPart::nothing(durability)

@@ -54,9 +54,9 @@ pub(crate) fn check_disk(core: &Core) {
         return;
     }
     if is_low {
-        tracing::error!("the disk is nearly full: this node takes no writes until there is room");
+        tracing::error!("the disk is nearly full; this node rejects writes until space is freed");
     } else {
-        tracing::info!("there is room on the disk again");
+        tracing::info!("disk space is available again");
     }
     publish(core);
 }

@@ -1,7 +1,7 @@
 //! Gets a write done on this node or, in one hop, at the leader. If the outcome is unknown, it tries again
 //! with the same request id.
 //!
-//! A retry is safe because the state machine remembers request ids. The caller gets "not done" only if no
+//! A retry is safe because the state machine remembers request ids. The caller gets "not applied" only if no
 //! attempt can have reached the log.
 pub(crate) mod batcher;
 pub(crate) mod origins;
@@ -38,11 +38,11 @@ pub(crate) async fn write(
     // This node too must log and apply the write before it can answer.
     if core.is_disk_low() {
         metrics::counter!("yin_raft_writes_refused_total", "why" => "disk").increment(1);
-        return Err(core.unavailable("the disk of this node is nearly full: free space on it"));
+        return Err(core.unavailable("the disk of this node is nearly full: free some space"));
     }
     let Ok(_place) = core.places.try_acquire() else {
         metrics::counter!("yin_raft_writes_refused_total", "why" => "places").increment(1);
-        return Err(core.unavailable("too many writes are under way on this node"));
+        return Err(core.unavailable("too many writes are in progress on this node"));
     };
     let issued = match proposal.issued {
         Some(issued) => issued,
@@ -73,7 +73,7 @@ pub(crate) async fn write(
         reach(core, index, deadline).await?;
     }
     let seal = core.seal().map_err(|error| Error::Unknown {
-        why: format!("it is committed, but this node has failed: {error}"),
+        why: format!("the write is committed, but this node has failed: {error}"),
     })?;
     let epoch = seal.map_or(0, |seal| seal.epoch);
     Ok(Written {
@@ -89,7 +89,7 @@ async fn reach(core: &Core, index: u64, deadline: Instant) -> Result<(), Error> 
         return Ok(());
     }
     Err(Error::Unknown {
-        why: "it is committed, but this node has not applied it in time".to_owned(),
+        why: "the write is committed, but this node did not apply it in time".to_owned(),
     })
 }
 
@@ -129,7 +129,7 @@ impl RetriedWrite<'_> {
                     WriteOutcome::Done { reply, index } => {
                         return answer(reply, index, self.doubt.is_some());
                     }
-                    WriteOutcome::NotLeader { .. } => why = "no leader took it",
+                    WriteOutcome::NotLeader { .. } => why = "no leader accepted the request",
                     WriteOutcome::Unknown { why } => {
                         self.doubt.get_or_insert(why);
                     }
@@ -142,7 +142,7 @@ impl RetriedWrite<'_> {
                             retry_after: Duration::from_millis(retry_after_ms),
                         });
                     }
-                    WriteOutcome::Refused { .. } => why = "the leader refused it",
+                    WriteOutcome::Refused { .. } => why = "the leader rejected the write",
                 }
             } else if let Some(why) = self.core.stopped() {
                 return Err(self.give_up(Error::Stopped { why }));
@@ -167,7 +167,7 @@ impl RetriedWrite<'_> {
             biased;
             outcome = attempt => outcome,
             () = leader_replaced(&mut leadership, leader) => WriteOutcome::Unknown {
-                why: "the leader changed while it was under way".to_owned(),
+                why: "the leader changed while the write was in progress".to_owned(),
             },
         }
     }
@@ -196,7 +196,7 @@ impl RetriedWrite<'_> {
 /// (`is_in_doubt`), the outcome is unknown.
 fn answer(reply: Reply, index: u64, is_in_doubt: bool) -> Result<(Reply, u64), Error> {
     if is_in_doubt && reply == Reply::Rejected(Rejection::RequestExpired) {
-        let why = "it came too late to be looked up".to_owned();
+        let why = "the retry arrived after the deduplication window".to_owned();
         return Err(Error::Unknown { why });
     }
     Ok((reply, index))

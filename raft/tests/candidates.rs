@@ -7,7 +7,7 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use transport::network::{Error, Network as _, PeerId, Service};
 
 use crate::codec;
-use crate::message::{AskVote, encode_append, service};
+use crate::message::{VoteRequest, encode_append, service};
 use crate::tests::support::cluster::{Cluster, WITHIN};
 use crate::tests::support::wait::until;
 use crate::types::{Vote, log_id};
@@ -15,7 +15,7 @@ use crate::types::{Vote, log_id};
 /// Returns the requests with which `node` could claim to lead in a later term.
 fn claims(node: u64, term: u64) -> [(Service, Bytes); 4] {
     let ask = |vote| {
-        codec::encode(&AskVote::from(VoteRequest::new(
+        codec::encode(&VoteRequest::from(VoteRequest::new(
             vote,
             Some(log_id(term, 9_999)),
         )))
@@ -47,7 +47,7 @@ async fn a_node_without_a_vote_cannot_lead() {
             let Err(Error::Refused { why, .. }) = answer else {
                 panic!("{} at node {voter}: {answer:?}", service.name);
             };
-            assert!(why.contains("has no vote"), "{why}");
+            assert!(why.contains("is not a voter"), "{why}");
         }
     }
     cluster.say(leader, "as before").await.unwrap();

@@ -14,9 +14,10 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, V
 
 use crate::codec::{self, Malformed, SequenceBuilder};
 use crate::message::{
-    About, Admin, AdminOutcome, Appended, AskVote, GiveVote, Heard, Peek, ReadIndex, Revocation,
-    Revoked, SessionAnswer, SessionGrant, SnapshotHead, SnapshotRest, SnapshotTaken, ToldStarts,
-    Transfer, Transferred, Write, WriteOutcome, Yielded, decode_append, encode_append,
+    Admin, AdminOutcome, Appended, Heard, LegacyNodeInfo, NodeInfo, ReadIndex, Revocation, Revoked,
+    SessionGrant, SessionResponse, SnapshotHead, SnapshotRest, SnapshotTaken, StartAnnouncement,
+    Transfer, Transferred, VoteRequest, VoteResponse, Write, WriteOutcome, Yielded, decode_append,
+    encode_append,
 };
 use crate::read::session_lease::SessionKey;
 use crate::types::{
@@ -123,11 +124,11 @@ fn votes_and_appends_keep_their_bytes() {
     let vote = Vote::new_committed(2, 3);
     let held = [
         (
-            codec::encode(&AskVote::from(ask)),
+            codec::encode(&VoteRequest::from(ask)),
             "0102030001010901".to_owned(),
         ),
         (
-            codec::encode(&GiveVote::from(give)),
+            codec::encode(&VoteResponse::from(give)),
             "0102030001010901".to_owned(),
         ),
         (
@@ -229,14 +230,14 @@ fn questions_and_outcomes_keep_their_bytes() {
         ),
         (codec::encode(&AdminOutcome::Done), "0100".to_owned()),
         (
-            codec::encode(&Peek {
+            codec::encode(&LegacyNodeInfo {
                 now: Timestamp(300),
                 is_disk_low: true,
             }),
             "01ac0201".to_owned(),
         ),
         (codec::encode(&Admin::AcceptClocks), "0105".to_owned()),
-        (About::question(), "0101".to_owned()),
+        (NodeInfo::question(), "0101".to_owned()),
         (codec::encode(&about()), "01ac020102".to_owned()),
     ];
     assert_held(&held);
@@ -246,7 +247,7 @@ fn questions_and_outcomes_keep_their_bytes() {
 fn starts_keep_their_bytes() {
     assert_held(&[
         (
-            codec::encode(&ToldStarts {
+            codec::encode(&StartAnnouncement {
                 number: 300,
                 names: vec![1, 2],
                 takes_part: true,
@@ -270,7 +271,7 @@ fn session_leases_keep_their_bytes() {
     assert_held(&[
         (codec::encode(&sessions), "010201ac02".to_owned()),
         (
-            codec::encode(&SessionAnswer::Given {
+            codec::encode(&SessionResponse::Given {
                 term: 2,
                 index: 300,
                 lease: Some(5),
@@ -282,7 +283,10 @@ fn session_leases_keep_their_bytes() {
             }),
             "010002ac0201050300060102".to_owned(),
         ),
-        (codec::encode(&SessionAnswer::NotLeader), "0101".to_owned()),
+        (
+            codec::encode(&SessionResponse::NotLeader),
+            "0101".to_owned(),
+        ),
         (
             codec::encode(&Revocation {
                 term: 2,
@@ -305,30 +309,30 @@ fn session_leases_keep_their_bytes() {
     ]);
 }
 
-fn about() -> About {
-    About {
+fn about() -> NodeInfo {
+    NodeInfo {
         now: Timestamp(300),
         is_disk_low: true,
         level: 2,
     }
 }
 
-/// Builds before levels send only the version byte as the question, and can read only a [`Peek`].
+/// Builds before levels send only the version byte as the question, and can read only a [`LegacyNodeInfo`].
 #[test]
 fn builds_before_levels_understand_how_a_node_is_and_are_understood() {
     let old_question = codec::encode(&());
     let answer = about().answer(&old_question);
-    let understood: Peek = codec::decode("a peek", &answer).unwrap();
+    let understood: LegacyNodeInfo = codec::decode("a peek", &answer).unwrap();
     assert!(understood.is_disk_low && understood.now == Timestamp(300));
-    let old = About {
+    let old = NodeInfo {
         level: 0,
         ..about()
     };
-    assert_eq!(About::read(&answer).unwrap(), old);
+    assert_eq!(NodeInfo::read(&answer).unwrap(), old);
 
-    let answer = about().answer(&About::question());
-    assert_eq!(About::read(&answer).unwrap(), about());
-    assert!(About::read(&old_question).is_err());
+    let answer = about().answer(&NodeInfo::question());
+    assert_eq!(NodeInfo::read(&answer).unwrap(), about());
+    assert!(NodeInfo::read(&old_question).is_err());
 }
 
 fn assert_held(held: &[(Bytes, String)]) {

@@ -139,7 +139,7 @@ async fn a_node_whose_entries_the_cluster_lost_says_so() {
     let same = Copy::of(&one);
     cluster.restore(one, same).await;
     let why = cluster.recognised(1).await;
-    assert!(why.contains("has lost entries"), "{why}");
+    assert!(why.contains("has lost acknowledged entries"), "{why}");
     assert_eq!(cluster.leader_among(&BTreeSet::from([2, 3])).await, leader);
 }
 

@@ -6,10 +6,10 @@ use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use crate::message::{Revocation, SessionAnswer, SessionGrant};
+use crate::message::{Revocation, SessionGrant, SessionResponse};
 use crate::read::session_lease::SessionKey;
 use crate::read::session_lease::holder::{HeldSessions, ReadPermission};
-use crate::read::session_lease::table::{LeaseTable, Revocations, TakenQuestion};
+use crate::read::session_lease::table::{LeaseTable, ReceivedRequest, Revocations};
 
 const SESSION: SessionKey = SessionKey(1);
 const TERM: u64 = 1;
@@ -79,12 +79,12 @@ enum Step {
     Taken {
         read: ReadUnderWay,
         question: u64,
-        taken: TakenQuestion,
+        taken: ReceivedRequest,
         index: u64,
         /// `None`: the revocations are under way. Otherwise whether all were confirmed.
         is_confirmed: Option<bool>,
     },
-    Answered(ReadUnderWay, u64, SessionAnswer),
+    Answered(ReadUnderWay, u64, SessionResponse),
     Permitted(ReadUnderWay, ReadPermission),
     Viewed(ReadUnderWay, ReadPermission, u64),
     Committed {
@@ -376,16 +376,16 @@ fn again(read: ReadUnderWay) -> Step {
 fn answer(
     table: &mut LeaseTable,
     node: u64,
-    taken: &TakenQuestion,
+    taken: &ReceivedRequest,
     index: u64,
     is_confirmed: bool,
     now: Duration,
-) -> SessionAnswer {
+) -> SessionResponse {
     let mut sessions = table.answer(node, &[SESSION], taken, now);
     if !is_confirmed {
         sessions = vec![SessionGrant::Later];
     }
-    SessionAnswer::Given {
+    SessionResponse::Given {
         term: TERM,
         index,
         lease: taken.lease,

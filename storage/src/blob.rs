@@ -39,13 +39,13 @@ use futures_util::stream::BoxStream;
 /// Why a request to the bucket failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("there is no blob {key}")]
+    #[error("blob {key} does not exist")]
     NotFound { key: String },
     /// The store is down, slow, or cannot answer now. A later try may succeed.
-    #[error("the blob store does not answer: {why}")]
+    #[error("the blob store is unavailable: {why}")]
     Unavailable { why: String },
     /// The store refuses the request. Credentials, bucket or configuration are probably wrong.
-    #[error("the blob store refuses: {why}")]
+    #[error("the blob store rejected the request: {why}")]
     Refused { why: String },
 }
 

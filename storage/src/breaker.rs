@@ -330,11 +330,15 @@ impl BreakerState {
             Gate::Closed(_) => BreakerStatus::Closed,
         };
         if to == BreakerStatus::Closed {
-            tracing::info!(breaker = self.name, "calls pass again");
+            tracing::info!(
+                breaker = self.name,
+                "circuit breaker closed; calls are allowed again"
+            );
         } else if matches!(self.gate, Gate::Closed(_)) {
             tracing::warn!(
                 breaker = self.name,
-                "too many calls were slow: further ones fail at once, until one that tries is answered"
+                "circuit breaker opened after too many slow calls; calls fail immediately until \
+                 a trial call succeeds"
             );
         }
         metrics::counter!("yin_breaker_changes_total", "breaker" => self.name, "to" => to.name())

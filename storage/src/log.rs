@@ -40,7 +40,7 @@ pub struct LogStatus {
 pub enum LogOpenError {
     /// Synced bytes are missing or changed. The node must not vote with the rest.
     #[error(
-        "the log is damaged: {what}; this node must not vote, it has to come back as a new learner"
+        "the log is corrupt: {what}; this node must not vote, and must rejoin as a new learner"
     )]
     Damaged { what: String },
     /// The directory belongs to another node.
@@ -54,7 +54,8 @@ pub enum LogOpenError {
     },
     /// There should be a log, but there is none.
     #[error(
-        "the log in {dir} is missing: the directory was wiped; remove what is left of it and join again as a new node"
+        "the log in {dir} is missing: the directory was wiped; remove its remaining files and \
+         join again as a new node"
     )]
     Missing { dir: String },
     #[error("the log cannot be read: {0}")]

@@ -7,29 +7,31 @@ pub fn describe() {
     describe_counter!(
         "yin_log_syncs_total",
         Unit::Count,
-        "Syncs of the Raft log to the disk: all writes that wait share one"
+        "Syncs of the Raft log to disk. All pending writes share one sync"
     );
     describe_histogram!(
         "yin_log_sync_seconds",
         Unit::Seconds,
-        "Time to write and sync new log entries: each write of a client waits for it, so a slow \
+        "Time to write and sync new log entries. It is part of every write's latency, so a slow \
          disk shows here first"
     );
     describe_gauge!(
         "yin_log_bytes",
         Unit::Bytes,
-        "Size of the Raft log's files: it falls when a snapshot makes old entries unnecessary"
+        "Size of the Raft log's files. It decreases when old entries are purged after a snapshot"
     );
     describe_counter!(
         "yin_blob_requests_total",
         Unit::Count,
-        "Requests to the S3 bucket, by operation and outcome: failed and not_asked mean that it \
-         does not answer, many refused ones that its address, name or keys are wrong"
+        "Requests to the S3 bucket, by operation and outcome: failed and not_asked (circuit \
+         breaker open) mean that it is unavailable; many refused requests mean that its address, \
+         name or keys are wrong"
     );
     describe_histogram!(
         "yin_blob_request_seconds",
         Unit::Seconds,
-        "Time until the S3 bucket answered, with the time to send the bytes of a put, by operation"
+        "Latency of requests to the S3 bucket, by operation. For a put, it includes the time to \
+         send the data"
     );
     describe_breakers();
     describe_state();
@@ -58,14 +60,14 @@ fn describe_breakers() {
     describe_gauge!(
         "yin_breaker_state",
         Unit::Count,
-        "State of the circuit breakers between this node and the bucket, and between its clients and the \
-         leader, by breaker: 0 closed, 1 half-open (one request tries), 2 open (requests fail at once)"
+        "State of the circuit breakers for the bucket and the leader, by breaker: 0 closed, 1 \
+         half-open (one trial request), 2 open (requests fail immediately)"
     );
     describe_counter!(
         "yin_breaker_changes_total",
         Unit::Count,
-        "Changes of the circuit breakers, by breaker and new state (label to): a steady rise means that the \
-         bucket or the leader is often too slow"
+        "State changes of the circuit breakers, by breaker and new state (label to). A steady \
+         increase means that the bucket or the leader is often too slow"
     );
 }
 
@@ -73,55 +75,56 @@ fn describe_state() {
     describe_counter!(
         "yin_state_cache_hits_total",
         Unit::Count,
-        "Reads of a value or list that the cache answered"
+        "Hits in the cache of values and lists"
     );
     describe_counter!(
         "yin_state_cache_misses_total",
         Unit::Count,
-        "Reads of a value or list that the cache could not answer: they take longer"
+        "Misses in the cache of values and lists"
     );
     describe_gauge!(
         "yin_state_cache_bytes",
         Unit::Bytes,
-        "Memory in use by the cache of values and lists"
+        "Memory used by the cache of values and lists"
     );
     describe_gauge!(
         "yin_state_write_buffer_bytes",
         Unit::Bytes,
-        "Changes in memory that RocksDB does not have yet: far above 128 MiB, the disk does not \
-         take them, and the log says why"
+        "Size of the changes not yet flushed to RocksDB. Far above 128 MiB, flushes are failing; \
+         see the log for the cause"
     );
     describe_gauge!(
         "yin_state_level_0_files",
         Unit::Count,
-        "New files of RocksDB that are not merged yet: near 32, the disk is too slow for the writes"
+        "RocksDB level 0 files awaiting compaction. Near 32, the disk is too slow for the write \
+         load"
     );
     describe_gauge!(
         "yin_state_block_cache_bytes",
         Unit::Bytes,
-        "Memory in use by RocksDB's cache of file blocks"
+        "Memory used by RocksDB's block cache"
     );
     describe_gauge!(
         "yin_state_live_bytes",
         Unit::Bytes,
-        "Estimated size of the stored data, without deleted and replaced values"
+        "Estimated size of the live data, excluding deleted and overwritten values"
     );
     describe_gauge!(
         "yin_state_file_bytes",
         Unit::Bytes,
-        "Size of RocksDB's files: if it stays far above the size of the stored data, they are not \
-         merged fast enough"
+        "Size of RocksDB's files. If it stays far above the size of the live data, compaction is \
+         not keeping up"
     );
     describe_gauge!(
         "yin_state_compaction_bytes",
         Unit::Bytes,
-        "Estimated bytes that RocksDB still has to merge: a steady rise means that the disk is \
-         too slow for the writes"
+        "Estimated bytes awaiting compaction in RocksDB. A steady increase means that the disk \
+         is too slow for the write load"
     );
     describe_gauge!(
         "yin_state_snapshots",
         Unit::Count,
-        "RocksDB snapshots that are held for reads and copies: a number that never falls keeps \
-         old values on the disk"
+        "RocksDB snapshots held for reads and copies. A snapshot that is never released keeps \
+         old values on disk"
     );
 }

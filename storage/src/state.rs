@@ -37,7 +37,8 @@ mod versioned_map;
 pub enum StateOpenError {
     /// The state is older than what was durable. The log may no longer hold the missing entries.
     #[error(
-        "the state in {dir} is behind what was durable (commit {found} of {durable}); this node has to come back as a new learner"
+        "the state in {dir} has lost durable commits (it is at commit {found} of {durable}); \
+         this node must rejoin as a new learner"
     )]
     Behind {
         dir: String,
@@ -45,7 +46,7 @@ pub enum StateOpenError {
         durable: u64,
     },
     /// Files of the state are damaged.
-    #[error("the state is damaged: {what}; this node has to come back as a new learner")]
+    #[error("the state is corrupt: {what}; this node must rejoin as a new learner")]
     Damaged { what: String },
     /// The directory belongs to another node.
     #[error(
@@ -58,7 +59,8 @@ pub enum StateOpenError {
     },
     /// There should be a state, but there is none.
     #[error(
-        "the state in {dir} is missing: the directory was wiped; remove what is left of it and join again as a new node"
+        "the state in {dir} is missing: the directory was wiped; remove its remaining files and \
+         join again as a new node"
     )]
     Missing { dir: String },
     #[error(transparent)]

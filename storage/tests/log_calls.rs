@@ -337,7 +337,10 @@ fn a_panic_of_the_writer_fails_later_calls() {
     run(log.append(vec![(1, entry(1, 10))], done)).unwrap();
     begun.recv_timeout(PATIENCE).unwrap();
     let error = append(&log, vec![(2, entry(2, 10))]).unwrap_err();
-    assert!(error.to_string().contains("writer died"), "{error}");
+    assert!(
+        error.to_string().contains("writer thread terminated"),
+        "{error}"
+    );
 }
 
 #[test]

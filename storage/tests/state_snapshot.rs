@@ -237,7 +237,7 @@ fn a_received_snapshot_that_went_bad_on_the_disk_is_not_installed() {
     let target = RocksState::open(&path, &owner(2), options()).unwrap();
     let refused = || {
         let error = target.install_snapshot(&built.id).unwrap_err().to_string();
-        assert!(error.contains("is damaged"), "{error}");
+        assert!(error.contains("is corrupt"), "{error}");
     };
     refused();
     assert!(all(&target.read().unwrap()).1.is_empty());

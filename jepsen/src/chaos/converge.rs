@@ -110,7 +110,7 @@ async fn converged(world: &World) -> Result<(), String> {
     });
     match all.await {
         Some(()) => Ok(()),
-        None => Err(missing.into_inner().expect("no holder panics")),
+        None => Err(missing.into_inner()),
     }
 }
 

@@ -77,7 +77,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
     let surveyed = match survey_members(core, &members).await {
         Ok(surveyed) => surveyed,
         Err(error) => {
-            tracing::warn!(%error, "cannot look at the other members");
+            tracing::warn!(%error, "could not check the other members");
             return;
         }
     };
@@ -110,7 +110,7 @@ fn check_quorum(core: &Core, members: &Members, survey: &Survey) {
     let low = voting.filter(|(_, it)| it.is_disk_low).count();
     let is_quorum_low = is_quorum_low(members.voters.len(), low);
     if core.is_quorum_low.swap(is_quorum_low, Ordering::Relaxed) != is_quorum_low {
-        tracing::warn!(is_quorum_low, "room on the voters' disks changed");
+        tracing::warn!(is_quorum_low, "the disk space status of the voters changed");
     }
 }
 
@@ -122,7 +122,7 @@ fn is_quorum_low(voters: usize, low: usize) -> bool {
 /// Returns why this leader should not lead, and which voters could lead instead.
 fn unfit(core: &Core, members: &Members, survey: &Survey) -> Option<(&'static str, BTreeSet<u64>)> {
     let why = if !members.voters.contains(&core.me()) {
-        "it has no vote any more"
+        "it is no longer a voter"
     } else if core.is_disk_low() {
         "its disk is nearly full"
     } else {
@@ -139,18 +139,18 @@ async fn hand_over(core: &Arc<Core>, raft: &Raft, why: &str, fit: &BTreeSet<u64>
     let Some(to) = membership::furthest(raft, fit) else {
         tracing::warn!(
             why,
-            "this node should not lead, but there is no one to hand over to"
+            "this node should step down, but no other voter can take over"
         );
         return;
     };
-    tracing::warn!(why, to, "this node should not lead");
+    tracing::warn!(why, to, "this node is stepping down as leader");
     let transfer = Admin::TransferLeader { to: Some(to) };
     match membership::change_as_leader(core, transfer, HAND_OVER_WITHIN).await {
         AdminOutcome::Done | AdminOutcome::NotLeader { .. } => {}
         AdminOutcome::Refused { why }
         | AdminOutcome::Later { why }
         | AdminOutcome::Unknown { why } => {
-            tracing::warn!(why, "leadership was not handed over");
+            tracing::warn!(why, "leadership transfer failed");
         }
     }
 }

@@ -48,7 +48,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         if let Ok(raft) = core.raft()
             && let Err(error) = raft.trigger().heartbeat().await
         {
-            tracing::debug!(%error, "no heartbeat: the replica has ended");
+            tracing::debug!(%error, "heartbeat not sent: the replica has stopped");
         }
     }
 }

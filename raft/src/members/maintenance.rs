@@ -8,7 +8,7 @@ use model::time::{self, Timestamp};
 
 use crate::core::Core;
 use crate::interface::{Consistency, Error};
-use crate::leader_breaker::Asker;
+use crate::leader_breaker::RequestOrigin;
 use crate::members::member_survey::{self, Members, SurveyResult};
 use crate::message::{AdminOutcome, WriteOutcome};
 use crate::read;
@@ -19,7 +19,7 @@ use crate::write::proposer;
 pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
     // The leader's stamps begin here, unless a write came first.
     if let Err(error) = core.stamp_at_once() {
-        return tracing::warn!(%error, "cannot tell log time");
+        return tracing::warn!(%error, "could not determine log time");
     }
     raise(core, surveyed).await;
     let Some(clocks) = surveyed.clocks else {
@@ -29,7 +29,7 @@ pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
     if let Some(to) = core.stamps.follow(term, clocks) {
         tracing::info!(
             to = to.0,
-            "log time leaps to what the clocks of a majority say"
+            "advancing log time to match the clocks of a majority"
         );
         let to = ClockReading {
             time: to,
@@ -39,10 +39,12 @@ pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
             WriteOutcome::Done {
                 reply: Reply::Rejected(why),
                 ..
-            } => tracing::error!(%why, "log time does not follow the clocks; writes go on"),
+            } => {
+                tracing::error!(%why, "log time was not advanced to match the clocks; writes continue")
+            }
             WriteOutcome::Done { .. } => {}
             other => {
-                tracing::warn!(outcome = ?other, "log time did not leap; trying again");
+                tracing::warn!(outcome = ?other, "could not advance log time; retrying");
                 return;
             }
         }
@@ -63,7 +65,7 @@ pub(crate) async fn accept_clocks(core: &Core, members: &Members) -> AdminOutcom
         .await
         .clocks
     else {
-        return refused("too few voters answered to tell the time".to_owned());
+        return refused("too few voters responded to determine the time".to_owned());
     };
     if clocks.reached <= log_time {
         return AdminOutcome::Done;
@@ -94,11 +96,11 @@ async fn raise(core: &Core, surveyed: &SurveyResult) {
     };
     tracing::info!(
         feature_level = common,
-        "every member knows a new feature level: it begins"
+        "all members support a new feature level; activating it"
     );
     let outcome = propose(core, level::raise(common), None).await;
     if !matches!(outcome, WriteOutcome::Done { .. }) {
-        tracing::warn!(?outcome, "the feature level did not rise; trying again");
+        tracing::warn!(?outcome, "could not raise the feature level; retrying");
     }
 }
 
@@ -106,7 +108,7 @@ async fn jump(core: &Core, term: u64, to: ClockReading, is_ordered: bool) -> Wri
     // A new leader may not have applied the rise of the level yet.
     let reading = read::read(
         core,
-        Asker::Node,
+        RequestOrigin::Node,
         Consistency::Linearizable,
         core.election() * 4,
     )

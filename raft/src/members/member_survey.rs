@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use transport::network::PeerId;
 
 use crate::core::Core;
-use crate::message::{About, service};
+use crate::message::{NodeInfo, service};
 use crate::time::stamp::{ClockReading, MajorityClocks};
 
 /// After a longer round trip, an answer says too little about the other clock. Only nodes that are far apart
@@ -158,17 +158,17 @@ async fn ask(core: &Core, node: u64, reading: ClockReading) -> Option<MemberRepo
     let within = WITHIN.max(Duration::from_millis(core.options.timing.election_min_ms));
     let answer = core
         .network
-        .request(PeerId(node), service::PEEK, About::question(), within)
+        .request(PeerId(node), service::PEEK, NodeInfo::question(), within)
         .await;
     let half_way = began + asked.elapsed() / 2;
-    let about = match answer.map(|answer| About::read(&answer)) {
+    let about = match answer.map(|answer| NodeInfo::read(&answer)) {
         Ok(Ok(about)) => about,
         Ok(Err(error)) => {
-            tracing::warn!(%error, peer = node, "cannot read how a peer is");
+            tracing::warn!(%error, peer = node, "could not decode a peer's status report");
             return None;
         }
         Err(error) => {
-            tracing::debug!(%error, peer = node, "a peer does not say how it is");
+            tracing::debug!(%error, peer = node, "a peer did not respond to a status request");
             return None;
         }
     };

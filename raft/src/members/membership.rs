@@ -35,7 +35,7 @@ pub(crate) async fn change(core: &Arc<Core>, admin: Admin) -> Result<(), Error> 
     let deadline = Instant::now() + WITHIN;
     let mut leadership = core.leadership.subscribe();
     let mut doubt = None;
-    let mut why_not = "no leader took it".to_owned();
+    let mut why_not = "no leader accepted the request".to_owned();
     loop {
         let leader = leadership.borrow_and_update().leader;
         let outcome = match leader {
@@ -106,7 +106,7 @@ async fn ask(core: &Core, leader: u64, admin: &Admin, deadline: Instant) -> Admi
         .network
         .request(PeerId(leader), service::ADMIN, body, within);
     match request.await {
-        Ok(answer) => codec::decode("an admin outcome", &answer).unwrap_or_else(|error| {
+        Ok(answer) => codec::decode("an admin response", &answer).unwrap_or_else(|error| {
             AdminOutcome::Unknown {
                 why: error.to_string(),
             }
@@ -142,10 +142,10 @@ pub(crate) async fn change_as_leader(
     match tokio::time::timeout(within, doing).await {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(error)) => AdminOutcome::Unknown {
-            why: format!("it broke off: {error}"),
+            why: format!("the operation was aborted: {error}"),
         },
         Err(_) => AdminOutcome::Unknown {
-            why: "it did not end in time".to_owned(),
+            why: "the operation timed out".to_owned(),
         },
     }
 }
@@ -189,7 +189,7 @@ async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
             }
             if !session_lease::leader::dismiss(core, node).await {
                 return AdminOutcome::Later {
-                    why: "this node has only begun to lead".to_owned(),
+                    why: "this node has only just become the leader".to_owned(),
                 };
             }
             // That may have taken a second, in which another change may have begun.
@@ -207,7 +207,7 @@ async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
             match member_of(raft, node) {
                 None => {
                     return AdminOutcome::Refused {
-                        why: format!("node {node} is no member"),
+                        why: format!("node {node} is not a member"),
                     };
                 }
                 Some(known) if known == member => return AdminOutcome::Done,
@@ -236,7 +236,7 @@ fn not_now(core: &Core, raft: &Raft, admin: &Admin) -> Option<AdminOutcome> {
     if config.get_joint_config().len() > 1 {
         // The leader that began it is still at work, or `finish` will end it.
         return Some(AdminOutcome::Later {
-            why: "an earlier change of the voters is not at its end".to_owned(),
+            why: "a previous membership change is still in progress".to_owned(),
         });
     }
     // This node was removed a moment ago. The next leader can do it.
@@ -281,14 +281,14 @@ pub(crate) async fn finish(core: &Core, raft: &Raft, seen: &mut Option<u64>) {
     let Some(voters) = voters.filter(|_| is_stuck) else {
         return;
     };
-    tracing::warn!(?voters, "ending a membership change that was left half way");
+    tracing::warn!(?voters, "completing an interrupted membership change");
     let asked = raft.clone();
     let finishing = async move { asked.change_membership(voters, true).await };
     let finishing = uncancelled(raft, finishing);
     match tokio::time::timeout(core.election() * 4, finishing).await {
         Ok(Ok(_)) => {}
-        Ok(Err(error)) => tracing::warn!(%error, "the membership change is still half way"),
-        Err(_) => tracing::warn!("the membership change is still half way: no quorum"),
+        Ok(Err(error)) => tracing::warn!(%error, "the membership change is still incomplete"),
+        Err(_) => tracing::warn!("the membership change is still incomplete: no quorum"),
     }
 }
 
@@ -359,7 +359,7 @@ async fn transfer(core: &Core, raft: &Raft, to: Option<u64>) -> AdminOutcome {
         Some(to) if others.contains(&to) => to,
         Some(to) => {
             return AdminOutcome::Refused {
-                why: format!("node {to} has no vote, so it cannot lead"),
+                why: format!("node {to} is not a voter, so it cannot be the leader"),
             };
         }
         // Only voters that answer: one that died a moment ago may have the longest log.
@@ -367,7 +367,7 @@ async fn transfer(core: &Core, raft: &Raft, to: Option<u64>) -> AdminOutcome {
             Some(target) => target,
             None => {
                 return AdminOutcome::Refused {
-                    why: "no other voter is there and could lead".to_owned(),
+                    why: "no other voter is available to become the leader".to_owned(),
                 };
             }
         },
@@ -377,7 +377,7 @@ async fn transfer(core: &Core, raft: &Raft, to: Option<u64>) -> AdminOutcome {
             why: error.to_string(),
         };
     }
-    tracing::info!(to = target, "handing leadership over");
+    tracing::info!(to = target, "transferring leadership");
     let mut leadership = core.leadership.subscribe();
     let is_other = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != me));
     if tokio::time::timeout(core.election(), is_other)
@@ -402,7 +402,7 @@ async fn step_down(core: &Core, raft: &Raft) {
         AdminOutcome::Refused { why }
         | AdminOutcome::Later { why }
         | AdminOutcome::Unknown { why } => {
-            tracing::warn!(why, "leadership was not handed over");
+            tracing::warn!(why, "leadership transfer failed");
         }
     }
 }

@@ -17,9 +17,9 @@ pub fn explain(standing: &Standing) -> BTreeMap<NodeId, String> {
         if let Some(why) = why_it_cannot_vote(standing, node) {
             why
         } else if now.contains(&node) {
-            "gets a vote now".to_owned()
+            "is being promoted".to_owned()
         } else if later.contains(&node) {
-            "gets a vote once it was here for some minutes".to_owned()
+            "will be promoted after it has been up for a few minutes".to_owned()
         } else {
             why_others_vote(standing, node)
         }
@@ -41,16 +41,17 @@ fn next_voters(standing: &Standing) -> BTreeSet<NodeId> {
 
 fn why_it_votes(standing: &Standing, node: NodeId) -> String {
     if standing.retired.contains(&node) {
-        return "retired, and leaves once a majority of the others is alive".to_owned();
+        return "retired; will be removed once a majority of the other nodes is alive".to_owned();
     }
     if standing.voteless.contains(&node) {
-        return "set never to vote, but no other node can take its place now".to_owned();
+        return "configured never to vote, but no other node can replace it now".to_owned();
     }
     if standing.lost.contains(&node) {
-        return "silent for long, but no other node can take its place now".to_owned();
+        return "unreachable for a long time, but no other node can replace it now".to_owned();
     }
     if standing.silent.contains(&node) {
-        return "silent, and loses its vote if it stays so and another node can take it".to_owned();
+        return "unreachable; will be demoted if this persists and another node can replace it"
+            .to_owned();
     }
     let zone = standing.zone(node);
     let voters = voters_in(standing, zone);
@@ -75,11 +76,11 @@ fn why_it_votes(standing: &Standing, node: NodeId) -> String {
 
 fn why_it_cannot_vote(standing: &Standing, node: NodeId) -> Option<String> {
     if standing.retired.contains(&node) {
-        Some("retired, and leaves".to_owned())
+        Some("retired; will be removed".to_owned())
     } else if standing.voteless.contains(&node) {
-        Some("set never to vote".to_owned())
+        Some("configured never to vote".to_owned())
     } else if !standing.alive.contains(&node) {
-        Some("silent".to_owned())
+        Some("unreachable".to_owned())
     } else if let Some(why) = standing.unfit.get(&node) {
         Some((*why).to_owned())
     } else if standing.has_caught_up(node) {

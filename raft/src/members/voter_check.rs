@@ -41,7 +41,7 @@ impl Voters {
         let applied = match core.applied.durability.membership() {
             Ok(membership) => membership.voter_ids().collect(),
             Err(fault) => {
-                tracing::warn!(%fault, "reading which nodes vote");
+                tracing::warn!(%fault, "could not read the set of voters");
                 BTreeSet::new()
             }
         };
@@ -69,10 +69,10 @@ impl Voters {
 
 /// The verdict on the last node that was not known as a voter.
 #[derive(Default)]
-pub(crate) struct Candidates(Mutex<Option<Judged>>);
+pub(crate) struct VoterCheck(Mutex<Option<Verdict>>);
 
 #[derive(Clone)]
-struct Judged {
+struct Verdict {
     node: u64,
     /// Whether the node may lead; `None` until that is known.
     may_lead: watch::Receiver<Option<bool>>,
@@ -96,7 +96,7 @@ pub(crate) async fn check(core: &Arc<Core>, raft: &Raft, from: PeerId) -> Result
         return Ok(());
     }
     Err(HandlerError(format!(
-        "node {node} has no vote, so it cannot lead"
+        "node {node} is not a voter, so it cannot be the leader"
     )))
 }
 
@@ -109,7 +109,7 @@ fn judge(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<boo
         return last.may_lead.clone();
     }
     let (tell, may_lead) = watch::channel(None);
-    *judged = Some(Judged {
+    *judged = Some(Verdict {
         node,
         may_lead: may_lead.clone(),
         until: Instant::now() + core.election(),
@@ -121,7 +121,7 @@ fn judge(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<boo
             _ = stopping.wait_for(|is_stopping| *is_stopping) => {}
             may_lead = may_lead_by_all(&core, &raft, node) => {
                 if !may_lead {
-                    tracing::warn!(peer = node, "a node that does not vote wants to lead: refused");
+                    tracing::warn!(peer = node, "rejected a vote or append request from a node that is not a voter");
                 }
                 tell.send_replace(Some(may_lead));
             }
@@ -173,7 +173,7 @@ async fn ask(core: &Core, node: u64) -> Option<(u64, Voters)> {
     match codec::decode("the voters", &answer) {
         Ok(voters) => Some((node, voters)),
         Err(error) => {
-            tracing::warn!(peer = node, %error, "an answer cannot be read");
+            tracing::warn!(peer = node, %error, "could not decode a response");
             None
         }
     }

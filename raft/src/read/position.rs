@@ -18,14 +18,17 @@ pub struct Position {
 /// Why a position that a client sent is not valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
-    #[error("the session position is not one of this cluster's: drop it and ask without")]
+    #[error("the session position does not belong to this cluster: retry without it")]
     Forged,
     #[error(
-        "the session position is of an earlier life of this cluster (it was restored from a backup): drop it and log in again"
+        "the session position predates the restore of this cluster from a backup: discard it and \
+         log in again"
     )]
     OldEpoch,
     /// This node does not have the cluster's identity yet, so it cannot check. Try another node.
-    #[error("this node has not yet joined far enough to check session positions: ask another node")]
+    #[error(
+        "this node is still joining and cannot validate session positions yet: use another node"
+    )]
     NotReady,
 }
 

@@ -59,7 +59,7 @@ impl Progress {
             waiting.waiters.insert(ticket, sender);
             (reached, ticket)
         };
-        let _forget = Forget {
+        let _forget = WaiterGuard {
             progress: self,
             ticket,
         };
@@ -72,12 +72,12 @@ impl Progress {
 }
 
 /// Removes a waiter when it stops waiting, for whatever reason.
-struct Forget<'a> {
+struct WaiterGuard<'a> {
     progress: &'a Progress,
     ticket: (u64, u64),
 }
 
-impl Drop for Forget<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         self.progress.lock().waiters.remove(&self.ticket);
     }

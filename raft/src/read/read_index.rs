@@ -55,7 +55,7 @@ pub(crate) async fn fetch(core: &Core, deadline: Instant) -> Result<u64, Error> 
         let (waiting, answer) = oneshot::channel();
         core.reads
             .try_send(waiting)
-            .map_err(|_| core.unavailable("too many reads wait for the leader"))?;
+            .map_err(|_| core.unavailable("too many reads are waiting for the leader"))?;
         match tokio::time::timeout_at(deadline, answer).await {
             Ok(Ok(Some(index))) => return Ok(index),
             Ok(Ok(None)) => {}
@@ -72,7 +72,7 @@ pub(crate) async fn fetch(core: &Core, deadline: Instant) -> Result<u64, Error> 
 }
 
 fn no_quorum(core: &Core) -> Error {
-    core.unavailable("no leader with a quorum answered in time")
+    core.unavailable("no leader with a quorum responded in time")
 }
 
 /// Runs rounds until the replica stops.
@@ -131,7 +131,7 @@ async fn round(core: &Core) -> Option<u64> {
         match request.await {
             Ok(answer) => codec::decode("a read index", &answer).ok(),
             Err(error) => {
-                tracing::debug!(%error, leader, "the leader did not answer a read barrier");
+                tracing::debug!(%error, leader, "the leader did not respond to a read index request");
                 None
             }
         }
@@ -187,7 +187,7 @@ pub(crate) async fn confirm(raft: &Raft) -> Result<ConfirmedIndex, Option<ReadIn
             Err(Some(ReadIndex::NoQuorum))
         }
         Err(RaftError::Fatal(error)) => {
-            tracing::debug!(%error, "no read index");
+            tracing::debug!(%error, "could not obtain a read index");
             Err(None)
         }
     }

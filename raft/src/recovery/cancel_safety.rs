@@ -55,7 +55,10 @@ where
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let call = self.call.as_mut().expect("nobody polls what is done");
+        let call = self
+            .call
+            .as_mut()
+            .expect("a completed future is not polled again");
         let output = std::task::ready!(call.as_mut().poll(context));
         self.call = None;
         Poll::Ready(output)

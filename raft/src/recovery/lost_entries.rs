@@ -94,9 +94,9 @@ fn id_at(core: &Core, index: u64) -> io::Result<Option<LogId>> {
 
 fn has_lost(core: &Core, applied: LogId) -> HandlerError {
     let why = format!(
-        "the cluster has lost entries that were acknowledged: this node has them up to entry {}, and \
-         the leader has others in their place. A majority of the voters must have been started from \
-         older copies",
+        "the cluster has lost acknowledged entries: this node has them up to entry {}, but the \
+         leader has different entries at those indexes. A majority of the voters must have been \
+         started from older copies of their data",
         applied.index()
     );
     core.applied.durability.note_damage(&why);

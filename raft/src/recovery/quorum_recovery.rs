@@ -277,7 +277,7 @@ fn next_term(log: &dyn LogStore) -> io::Result<u64> {
 /// Makes `node` the only voter; the learners stay.
 fn sole(node: u64, old: &Membership) -> io::Result<Membership> {
     let Some(own) = old.get_node(&node) else {
-        let why = format!("as far as its data goes, node {node} is no member of its cluster");
+        let why = format!("according to its own data, node {node} is not a member of its cluster");
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     };
     let learners: BTreeSet<u64> = old.learner_ids().collect();

@@ -101,7 +101,7 @@ impl Replay {
             }
             let entry = codec::decode_entry(&bytes)?;
             if entry.index() != index {
-                let why = format!("entry {index} of the log says that it is {}", entry.index());
+                let why = format!("log entry {index} contains the index {}", entry.index());
                 return Err(Fault(why));
             }
             if self.is_behind_target(&entry)? {

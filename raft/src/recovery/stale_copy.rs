@@ -34,7 +34,7 @@ use transport::network::{Error, HandlerError, PeerId};
 
 use crate::codec;
 use crate::core::Core;
-use crate::message::{Heard, Start, ToldStarts, service};
+use crate::message::{Heard, Start, StartAnnouncement, service};
 use crate::status;
 use crate::store::reconcile;
 use crate::types::index_of;
@@ -47,7 +47,7 @@ const OTHERS_MAX: usize = 256;
 
 /// Kept on disk beside log and state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Kept {
+struct StartRecords {
     /// How often this node was started.
     number: u64,
     /// The names of the latest starts, the newest last.
@@ -62,7 +62,7 @@ struct Kept {
 /// This node's starts, and those of other nodes.
 pub(crate) struct Starts {
     metadata: Arc<dyn MetadataStore>,
-    kept: Mutex<Kept>,
+    kept: Mutex<StartRecords>,
     /// True once every voter that answers knows this start.
     are_told: watch::Sender<bool>,
     /// Set when this node first follows a leader or votes. From then on the cluster counts on its log,
@@ -76,14 +76,16 @@ impl Starts {
     /// # Errors
     /// When the disk fails, or the stored starts cannot be decoded.
     pub(crate) fn begin(metadata: Arc<dyn MetadataStore>, name: u64) -> Result<Self, Fault> {
-        let mut kept: Kept = match metadata.load()? {
-            Some(saved) => codec::decode("the notes of starts", &saved)
+        let mut kept: StartRecords = match metadata.load()? {
+            Some(saved) => codec::decode("the record of node starts", &saved)
                 .map_err(|error| Fault(error.to_string()))?,
-            None => Kept::default(),
+            None => StartRecords::default(),
         };
         let is_accepted = std::mem::take(&mut kept.is_copy);
         if is_accepted {
-            tracing::warn!("this older copy of the node takes part, as an operator decided");
+            tracing::warn!(
+                "this node runs on an older copy of its data, as permitted by an operator"
+            );
         }
         kept.number += 1;
         kept.names.push(name);
@@ -98,7 +100,7 @@ impl Starts {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
+    fn lock(&self) -> MutexGuard<'_, StartRecords> {
         self.kept.lock()
     }
 
@@ -106,9 +108,9 @@ impl Starts {
         self.takes_part.load(Ordering::Acquire)
     }
 
-    fn told(&self) -> ToldStarts {
+    fn told(&self) -> StartAnnouncement {
         let kept = self.lock();
-        ToldStarts {
+        StartAnnouncement {
             number: kept.number,
             names: kept.names.clone(),
             takes_part: self.takes_part(),
@@ -116,7 +118,7 @@ impl Starts {
     }
 
     /// Stores the starts that node `from` tells. If the node lacks its own latest start, returns that start.
-    fn hear(&self, from: u64, told: &ToldStarts, members: &BTreeSet<u64>) -> Option<Start> {
+    fn hear(&self, from: u64, told: &StartAnnouncement, members: &BTreeSet<u64>) -> Option<Start> {
         let mut kept = self.lock();
         let known = kept.others.get(&from).copied();
         if let Some(known) = known.filter(|known| !told.takes_part && told.lacks(*known)) {
@@ -135,14 +137,14 @@ impl Starts {
     }
 
     /// After a failed save, they are known until this process ends.
-    fn save(&self, kept: &Kept) {
+    fn save(&self, kept: &StartRecords) {
         if let Err(Fault(why)) = self.metadata.save(&codec::encode(kept)) {
-            tracing::warn!(why, "the starts of other nodes cannot be noted");
+            tracing::warn!(why, "could not record the starts of other nodes");
         }
     }
 }
 
-impl ToldStarts {
+impl StartAnnouncement {
     fn latest(&self) -> Start {
         Start {
             number: self.number,
@@ -161,7 +163,7 @@ impl ToldStarts {
     }
 }
 
-pub(crate) fn hear(core: &Core, from: PeerId, told: &ToldStarts) -> Heard {
+pub(crate) fn hear(core: &Core, from: PeerId, told: &StartAnnouncement) -> Heard {
     let status = status::now(core);
     let members = status.addresses.keys().map(|node| node.0).collect();
     if let Some(Start { number, .. }) = core.starts.hear(from.0, told, &members) {
@@ -192,7 +194,10 @@ async fn keep_telling(core: &Core) {
             Ok(voters) => voters.difference(&told).map(|node| PeerId(*node)).collect(),
             // Until the voters can be read, this node does not vote.
             Err(Fault(why)) => {
-                tracing::warn!(why, "whom to tell of this start cannot be read");
+                tracing::warn!(
+                    why,
+                    "could not determine which nodes to notify of this start"
+                );
                 tokio::time::sleep(Duration::from_millis(core.options.timing.watch_ms)).await;
                 continue;
             }
@@ -270,7 +275,8 @@ pub(crate) async fn tell(core: &Core, peer: PeerId) -> Result<(), String> {
         Heard::Later { number } => {
             let latest = core.starts.told().number;
             format!(
-                "node {peer} knows this node's start number {number}, and this was number {latest}"
+                "node {peer} has recorded start number {number} of this node, but the last start \
+                 in this data is number {latest}"
             )
         }
         Heard::Plausible { had } => {
@@ -279,7 +285,8 @@ pub(crate) async fn tell(core: &Core, peer: PeerId) -> Result<(), String> {
                 return Ok(());
             }
             format!(
-                "its log ends at entry {reach}, and node {peer}, which leads, knows that it had entry {had}"
+                "its log ends at entry {reach}, but the leader, node {peer}, knows that it had \
+                 entry {had}"
             )
         }
     };

@@ -36,7 +36,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const TELL_EVERY: Duration = Duration::from_millis(50);
 
 /// The reason that is given after a normal stop.
-const TOLD: &str = "it was told to stop";
+const TOLD: &str = "shutdown was requested";
 
 /// Opens openraft on the stores.
 ///
@@ -82,7 +82,7 @@ pub(crate) async fn open(core: &Arc<Core>) -> Result<(Raft, Shutdown), String> {
 
 /// Runs until the replica is stopped, or has died too often.
 pub(crate) async fn supervise(core: Arc<Core>, mut raft: Raft, mut shutdown: Shutdown) {
-    let mut deaths = Deaths::default();
+    let mut deaths = RecentFailures::default();
     loop {
         let end = watch_openraft(&core, &raft).await;
         core.set_running(Running::Restarting);
@@ -94,14 +94,11 @@ pub(crate) async fn supervise(core: Arc<Core>, mut raft: Raft, mut shutdown: Shu
         match end {
             End::Told => return stop(&core, TOLD.to_owned()),
             End::Died if !is_released => {
-                return stop(
-                    &core,
-                    format!("{why}; and it does not let go of its stores"),
-                );
+                return stop(&core, format!("{why}; it also did not release its stores"));
             }
             End::Died => {}
         }
-        tracing::error!(why, "the replica died; it is started anew from its stores");
+        tracing::error!(why, "the replica failed; restarting it from its stores");
         metrics::counter!("yin_raft_deaths_total").increment(1);
         let Some(reopened) = reopen(&core, &mut deaths, why).await else {
             return;
@@ -218,7 +215,7 @@ async fn close(raft: Raft, shutdown: Shutdown) -> (String, bool) {
     let running = raft.metrics().borrow_watched().running_state.clone();
     let why = match running {
         Err(fatal) => fatal.to_string(),
-        Ok(()) => "it ended without a word, so it panicked".to_owned(),
+        Ok(()) => "it exited without an error, which indicates a panic".to_owned(),
     };
     if let Err(error) = raft.shutdown().await {
         tracing::warn!(%error, "openraft did not shut down cleanly");
@@ -230,7 +227,7 @@ async fn close(raft: Raft, shutdown: Shutdown) -> (String, bool) {
 
 async fn reopen(
     core: &Arc<Core>,
-    deaths: &mut Deaths,
+    deaths: &mut RecentFailures,
     mut why: String,
 ) -> Option<(Raft, Shutdown)> {
     let mut stopping = core.stopping.subscribe();
@@ -243,7 +240,7 @@ async fn reopen(
             let seconds = DEATHS_WITHIN.as_secs();
             stop(
                 core,
-                format!("it died {DEATHS_MAX} times in {seconds} s, last of: {why}"),
+                format!("it failed {DEATHS_MAX} times in {seconds} s, most recently with: {why}"),
             );
             return None;
         }
@@ -255,7 +252,7 @@ async fn reopen(
         match open(core).await {
             Ok(opened) => return Some(opened),
             Err(error) => {
-                tracing::error!(error, "the replica does not open");
+                tracing::error!(error, "could not open the replica");
                 why = error;
             }
         }
@@ -270,9 +267,9 @@ fn stop(core: &Core, why: String) {
 }
 
 #[derive(Default)]
-struct Deaths(VecDeque<Instant>);
+struct RecentFailures(VecDeque<Instant>);
 
-impl Deaths {
+impl RecentFailures {
     /// Notes a death. Returns true when it is one too many.
     fn note(&mut self, now: Instant) -> bool {
         self.0.push_back(now);
@@ -289,7 +286,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn three_deaths_in_a_minute_are_too_many() {
-        let mut deaths = Deaths::default();
+        let mut deaths = RecentFailures::default();
         let start = Instant::now();
         assert!(!deaths.note(start));
         assert!(!deaths.note(start + Duration::from_secs(30)));

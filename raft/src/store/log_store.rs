@@ -85,7 +85,7 @@ fn decode_all(entries: &[(u64, Bytes)]) -> io::Result<Vec<Entry>> {
             }
             Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("entry {index} of the log says that it is {}", entry.index()),
+                format!("log entry {index} contains the index {}", entry.index()),
             ))
         })
         .collect()

@@ -47,7 +47,7 @@ pub(crate) async fn reconcile(durability: &Arc<Durability>, log: &dyn LogStore) 
     }
     tracing::info!(
         index = applied.index(),
-        "the state is ahead of the log: a snapshot takes the log's place"
+        "the state is ahead of the log; replacing the log with a snapshot"
     );
     let this = Arc::clone(durability);
     durability.work(move || this.cover(applied)).await
@@ -60,7 +60,8 @@ fn check_no_gap(durability: &Durability, log: &dyn LogStore, applied: u64) -> io
     if purged <= applied {
         return Ok(());
     }
-    let what = format!("the state ends at entry {applied}, and the log begins behind {purged}");
+    let what =
+        format!("the state ends at entry {applied}, but the log begins after entry {purged}");
     durability.note_damage(&what);
     Err(io::Error::new(io::ErrorKind::InvalidData, what))
 }
@@ -92,7 +93,7 @@ async fn cut_off_others(log: &dyn LogStore, applied: LogId) -> io::Result<()> {
     if codec::decode_entry(bytes)?.log_id != applied {
         tracing::warn!(
             index,
-            "the log differs from what is applied and is cut off there"
+            "the log conflicts with the applied state; truncating it"
         );
         log.truncate_from(index).await?;
     }

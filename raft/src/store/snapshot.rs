@@ -65,7 +65,7 @@ impl Durability {
             return Ok(());
         }
         Err(io::Error::other(format!(
-            "the log up to {index} may not go: the state is durable only up to {durable}"
+            "cannot purge the log up to {index}: the state is durable only up to {durable}"
         )))
     }
 
@@ -85,7 +85,7 @@ impl Durability {
         match done {
             Ok(result) => result.map_err(io::Error::other),
             Err(error) => Err(io::Error::other(format!(
-                "work on the state broke off: {error}"
+                "a state operation was aborted: {error}"
             ))),
         }
     }
@@ -114,7 +114,7 @@ impl Durability {
                 return Err(error);
             }
             let retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
-            tracing::warn!(%error, retry_in_ms, "{what} failed and is tried again");
+            tracing::warn!(%error, retry_in_ms, "{what} failed; retrying");
             metrics::counter!("yin_raft_snapshot_failures_total").increment(1);
             tokio::select! {
                 biased;
@@ -136,10 +136,10 @@ impl Durability {
     }
 
     /// Returns all snapshots on this disk, the last begun last.
-    fn held(&self) -> Result<Vec<Held>, Fault> {
+    fn held(&self) -> Result<Vec<LocalSnapshot>, Fault> {
         let held = self.state.snapshots()?.into_iter().map(|info| {
             let reach = codec::decode_marker(&info.marker)?.last_log_id;
-            Ok(Held { info, reach })
+            Ok(LocalSnapshot { info, reach })
         });
         held.collect()
     }
@@ -153,7 +153,7 @@ impl Durability {
 
     /// Returns the current snapshot: the one that reaches furthest. One that was long under way may arrive
     /// after a newer one was built, and the log behind the newer one is gone by then.
-    fn furthest(&self) -> Result<Option<Held>, Fault> {
+    fn furthest(&self) -> Result<Option<LocalSnapshot>, Fault> {
         Ok(self.held()?.into_iter().max_by_key(|held| held.reach))
     }
 
@@ -235,7 +235,7 @@ impl Durability {
 }
 
 /// A snapshot on this disk, and the last entry in it.
-struct Held {
+struct LocalSnapshot {
     info: SnapshotInfo,
     reach: Option<LogId>,
 }
@@ -243,7 +243,10 @@ struct Held {
 /// Returns the snapshots that are not needed when the state has reached `applied`. Two are needed: the one
 /// that reaches furthest, and the last one beyond `applied`, which may be about to be installed. In `held`,
 /// the last begun comes last.
-fn superfluous(held: &[Held], applied: Option<LogId>) -> impl Iterator<Item = &Held> {
+fn superfluous(
+    held: &[LocalSnapshot],
+    applied: Option<LogId>,
+) -> impl Iterator<Item = &LocalSnapshot> {
     let numbered = || held.iter().enumerate();
     let furthest = numbered().max_by_key(|(_, held)| held.reach);
     let coming = numbered().rfind(|(_, held)| held.reach > applied);
@@ -278,7 +281,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
 
     /// Tries again until it succeeds, because openraft ends when this fails.
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf> {
-        let what = "taking a snapshot";
+        let what = "building a snapshot";
         self.durability
             .repeat(&self.guard, what, || self.build())
             .await
@@ -318,7 +321,7 @@ impl Builder {
 pub(crate) async fn finish_interrupted(durability: &Arc<Durability>) -> io::Result<()> {
     let this = Arc::clone(durability);
     let install = move || {
-        let Some(Held { info, reach }) = this.furthest()? else {
+        let Some(LocalSnapshot { info, reach }) = this.furthest()? else {
             return Ok(());
         };
         if reach <= this.applied()? {
@@ -326,14 +329,14 @@ pub(crate) async fn finish_interrupted(durability: &Arc<Durability>) -> io::Resu
         }
         tracing::info!(
             snapshot = info.id,
-            "installing a snapshot that came in before"
+            "installing a previously received snapshot"
         );
         let id = info.id.clone();
         let durability = Arc::clone(&this);
         match this.install(&SnapshotData { durability, info }) {
             // The snapshot was damaged. The next step checks whether the log still has its entries.
             Err(error) if !this.holds(&id) => {
-                tracing::error!(%error, "a snapshot that came in before is lost");
+                tracing::error!(%error, "a previously received snapshot is missing");
                 Ok(())
             }
             installed => installed.map(drop),

@@ -54,7 +54,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         if is_due && let Ok(raft) = core.raft() {
             (index, bytes) = (status.applied_index, applied_bytes);
             if let Err(error) = raft.trigger().snapshot().await {
-                tracing::warn!(%error, "no snapshot was taken");
+                tracing::warn!(%error, "could not build a snapshot");
             }
         }
     }
@@ -95,11 +95,11 @@ pub(crate) async fn renew(core: &Core, reach: u64, bytes: u64) -> bool {
     if !is_stale || core.is_disk_low() || is_needed(core, &status::now(core)) {
         return false;
     }
-    tracing::info!(behind, "a peer needs a snapshot: a new one is taken");
+    tracing::info!(behind, "a peer needs a snapshot; building a new one");
     match take_now(core).await {
         Ok(()) => true,
         Err(error) => {
-            tracing::warn!(%error, "a peer gets an old snapshot");
+            tracing::warn!(%error, "could not build a new snapshot; sending the peer an old one");
             false
         }
     }
@@ -118,7 +118,7 @@ pub(crate) async fn take_now(core: &Core) -> Result<(), Error> {
             return Ok(());
         }
         if core.is_disk_low() {
-            return Err(core.unavailable("no snapshot is taken while the disk is nearly full"));
+            return Err(core.unavailable("snapshots are not built while the disk is nearly full"));
         }
         raft.trigger()
             .snapshot()
@@ -131,7 +131,7 @@ pub(crate) async fn take_now(core: &Core) -> Result<(), Error> {
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(core.unavailable("the snapshot was not finished in time"));
+            return Err(core.unavailable("timed out building the snapshot"));
         }
     }
 }

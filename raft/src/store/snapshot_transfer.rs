@@ -36,11 +36,11 @@ const KEPT_FOR: Duration = Duration::from_secs(600);
 pub(crate) struct IncomingSnapshots {
     /// One comes in at a time.
     pub(crate) places: Semaphore,
-    beginning: Mutex<Option<Beginning>>,
+    beginning: Mutex<Option<PartialSnapshot>>,
 }
 
 /// A snapshot whose transfer broke off.
-struct Beginning {
+struct PartialSnapshot {
     id: String,
     arrived: ArrivedPart,
     until: Instant,
@@ -93,7 +93,7 @@ impl IncomingSnapshots {
 
     /// Keeps the beginning of the snapshot `id`.
     pub(crate) fn keep(&self, id: String, arrived: ArrivedPart) {
-        let beginning = Beginning {
+        let beginning = PartialSnapshot {
             id,
             arrived,
             until: Instant::now() + KEPT_FOR,
@@ -109,7 +109,7 @@ impl IncomingSnapshots {
         drop(late);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Beginning>> {
+    fn lock(&self) -> MutexGuard<'_, Option<PartialSnapshot>> {
         self.beginning.lock()
     }
 }
@@ -253,7 +253,7 @@ pub(crate) async fn receive(
     let info = durability.work(finish).await?;
     if info.marker != marker || info.bytes != bytes {
         return Err(BrokenTransfer {
-            why: "what arrived is not the snapshot that was announced".to_owned(),
+            why: "the received snapshot does not match the announced one".to_owned(),
             arrived: None,
         });
     }

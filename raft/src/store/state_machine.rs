@@ -189,7 +189,9 @@ impl RaftStateMachine<Types> for StateMachine {
         if installed != *meta {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("snapshot {id} holds {installed:?} and was said to hold {meta:?}"),
+                format!(
+                    "snapshot {id} contains {installed:?}, but its metadata specifies {meta:?}"
+                ),
             ));
         }
         self.meta = installed;
@@ -307,7 +309,7 @@ pub(crate) fn replay(state: &Arc<dyn StateStore>, entries: Vec<Entry>) -> Result
 fn share_out(replies: Vec<Reply>, counts: &[usize]) -> Result<Vec<Replies>, Fault> {
     if replies.len() != counts.iter().sum::<usize>() {
         return Err(Fault(
-            "the model did not answer every command exactly once".to_owned(),
+            "the model did not return exactly one reply per command".to_owned(),
         ));
     }
     let mut replies = replies.into_iter();

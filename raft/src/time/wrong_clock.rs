@@ -30,9 +30,12 @@ impl WrongClock {
         let is_off = off_ms.unsigned_abs() > core.options.timing.clock_skew_ms_max;
         if std::mem::replace(&mut self.is_off, is_off) != is_off {
             if is_off {
-                tracing::warn!(off_ms, "this machine's clock is wrong: set it right (NTP)");
+                tracing::warn!(
+                    off_ms,
+                    "this machine's clock is wrong: synchronise it (NTP)"
+                );
             } else {
-                tracing::info!(off_ms, "this machine's clock is right again");
+                tracing::info!(off_ms, "this machine's clock is correct again");
             }
         }
         let is_log_off =
@@ -41,11 +44,12 @@ impl WrongClock {
             if is_log_off {
                 tracing::warn!(
                     ahead_of_log_ms,
-                    "the clocks of a majority are far from the cluster's own time, which does not \
-                     follow them: set them right; if they are right, run `yin clock --accept`"
+                    "the clocks of a majority differ too much from cluster time, which will not \
+                     follow them: correct the clocks, or run `yin clock --accept` if they are \
+                     correct"
                 );
             } else {
-                tracing::info!("the cluster's time is near the clocks again");
+                tracing::info!("cluster time agrees with the clocks again");
             }
         }
     }

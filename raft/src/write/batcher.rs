@@ -39,10 +39,10 @@ pub(crate) async fn forward(
         Err(Missing::Untaken(Why::Stopped)) => core.refused("this replica is stopping"),
         Err(Missing::Untaken(Why::Late)) => WriteOutcome::NotLeader { leader: None },
         Err(Missing::Taken(Why::Late)) => WriteOutcome::Unknown {
-            why: format!("node {leader} gave no answer in time"),
+            why: format!("node {leader} did not respond in time"),
         },
         Err(Missing::Taken(Why::Stopped)) => WriteOutcome::Unknown {
-            why: "the replica stopped while it waited for the leader".to_owned(),
+            why: "the replica stopped while waiting for the leader".to_owned(),
         },
     }
 }
@@ -135,7 +135,7 @@ impl Request {
                 answer = asking => answer,
                 () = leader_replaced(&mut leadership, self.leader) => Err(NetworkError::NoAnswer {
                     peer,
-                    why: "the leader changed while it was under way".to_owned(),
+                    why: "the leader changed while the write was in progress".to_owned(),
                 }),
             }
         };
@@ -175,7 +175,7 @@ fn outcomes(
         Ok(answer) => match codec::decode::<Vec<WriteOutcome>>("outcomes of writes", &answer) {
             Ok(outcomes) if outcomes.len() == count => ControlFlow::Continue(outcomes),
             Ok(outcomes) => unknown(format!(
-                "{count} writes were answered with {} outcomes",
+                "the response to {count} writes contained {} outcomes",
                 outcomes.len()
             )),
             Err(error) => unknown(error.to_string()),

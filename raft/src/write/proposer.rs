@@ -66,7 +66,8 @@ pub(crate) async fn propose_all(
     let is_done = |outcome: &WriteOutcome| matches!(outcome, WriteOutcome::Done { .. });
     // Again, because a node may have got one of them in between, without the writes.
     if outcomes.iter().any(is_done) && !take_back(core, node, &sessions, deadline).await {
-        let why = "it is committed, but another node may still show the client an older state";
+        let why =
+            "the write is committed, but another node may still return older data to this client";
         for outcome in outcomes.iter_mut().filter(|outcome| is_done(outcome)) {
             *outcome = WriteOutcome::Unknown {
                 why: why.to_owned(),
@@ -99,7 +100,7 @@ fn enqueue(core: &Core, write: Write) -> ControlFlow<WriteOutcome, OutcomeReceiv
         Ok(()) => ControlFlow::Continue(receiver),
         Err(mpsc::error::TrySendError::Full(_)) => {
             metrics::counter!("yin_raft_writes_refused_total", "why" => "queue").increment(1);
-            ControlFlow::Break(core.refused("too many writes wait at the leader"))
+            ControlFlow::Break(core.refused("the leader's write queue is full"))
         }
         Err(mpsc::error::TrySendError::Closed(_)) => {
             ControlFlow::Break(core.refused("this replica is stopping"))
@@ -123,9 +124,9 @@ async fn wait_for_outcome(
     };
     match missing {
         Missing::Untaken(Why::Stopped) => core.refused("this replica is stopping"),
-        Missing::Untaken(Why::Late) => core.refused("the leader did not get to it in time"),
-        Missing::Taken(Why::Stopped) => unknown("the replica stopped while it waited for a quorum"),
-        Missing::Taken(Why::Late) => unknown("a quorum did not take it in time"),
+        Missing::Untaken(Why::Late) => core.refused("the write timed out in the leader's queue"),
+        Missing::Taken(Why::Stopped) => unknown("the replica stopped while waiting for a quorum"),
+        Missing::Taken(Why::Late) => unknown("timed out waiting for a quorum"),
     }
 }
 
@@ -153,8 +154,8 @@ fn check_level(core: &Core, needed: u32) -> ControlFlow<WriteOutcome> {
     let why = match core.level() {
         Ok(level) if level >= needed => return ControlFlow::Continue(()),
         Ok(level) => format!(
-            "this needs feature level {needed} and the cluster is at {level}: `yin status` says \
-             which nodes have to be upgraded"
+            "this operation requires feature level {needed}, but the cluster is at level \
+             {level}: `yin status` shows which nodes must be upgraded"
         ),
         Err(error) => error.to_string(),
     };
@@ -237,10 +238,10 @@ pub(crate) async fn command(
                 reply,
                 index: written.log_id.index(),
             },
-            None => unknown("it was committed without a reply"),
+            None => unknown("the write was committed without a reply"),
         },
         Ok(Err(error)) => not_written(error),
-        Err(_) => unknown("a quorum did not take it in time"),
+        Err(_) => unknown("timed out waiting for a quorum"),
     }
 }
 
@@ -304,7 +305,7 @@ async fn catch_up_log_time(core: &Core, stamp: Timestamp) -> Result<(), WriteOut
         outcome => {
             tracing::warn!(
                 ?outcome,
-                "log time did not move after a long sleep; trying again"
+                "could not advance log time after a long downtime; retrying"
             );
             Err(WriteOutcome::NotLeader { leader: None })
         }

@@ -40,8 +40,9 @@ impl Access {
         let newest = *self.renewals.get(&peer)?;
         (renewals.saturating_add(1) < newest).then(|| {
             format!(
-                "this certificate of node {peer} was replaced twice since it was signed, and is refused. If \
-                 its data directory is an old copy, empty it and join as a new node"
+                "this certificate of node {peer} is rejected because it has been renewed twice \
+                 since it was issued. If the node's data directory is an old copy, empty it and \
+                 join as a new node"
             )
         })
     }

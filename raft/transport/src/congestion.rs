@@ -33,7 +33,7 @@ impl ControllerFactory for LossTolerantConfig {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
         Box::new(LossTolerant {
             cubic: Arc::new(CubicConfig::default()).build(now, current_mtu),
-            line: Line::default(),
+            line: PathStats::default(),
         })
     }
 }
@@ -41,12 +41,12 @@ impl ControllerFactory for LossTolerantConfig {
 /// Cubic that does not hear of losses on a line with room.
 struct LossTolerant {
     cubic: Box<dyn Controller>,
-    line: Line,
+    line: PathStats,
 }
 
 /// What is known about a line.
 #[derive(Clone, Copy, Debug, Default)]
-struct Line {
+struct PathStats {
     /// Sent and lost bytes. Both are halved now and then, so that old ones count less.
     sent: u64,
     lost: u64,
@@ -57,7 +57,7 @@ struct Line {
     period: Option<(Instant, Duration)>,
 }
 
-impl Line {
+impl PathStats {
     fn note_round_trip(&mut self, now: Instant, time: Duration) {
         self.round_trip = time;
         let (begun, shortest) = self.period.unwrap_or((now, time));
@@ -169,16 +169,16 @@ mod tests {
 
     const PACKET: u64 = 1_450;
 
-    fn line(round_trip_ms: u64, round_trip_min_ms: u64) -> Line {
-        Line {
+    fn line(round_trip_ms: u64, round_trip_min_ms: u64) -> PathStats {
+        PathStats {
             round_trip: Duration::from_millis(round_trip_ms),
             round_trip_min: Duration::from_millis(round_trip_min_ms),
-            ..Line::default()
+            ..PathStats::default()
         }
     }
 
     /// Returns how many of 100 losses count, when one packet in `one_in` gets lost.
-    fn count(mut line: Line, one_in: u64) -> usize {
+    fn count(mut line: PathStats, one_in: u64) -> usize {
         let losses = (0..100).filter(|_| {
             (0..one_in).for_each(|_| line.note_sent(PACKET));
             line.is_full_after(PACKET)
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_route_that_got_longer_is_no_queue_after_half_a_minute() {
-        let (start, mut line) = (Instant::now(), Line::default());
+        let (start, mut line) = (Instant::now(), PathStats::default());
         let mut pass = |seconds: std::ops::Range<u64>, round_trip_ms| {
             for second in seconds {
                 let now = start + Duration::from_secs(second);

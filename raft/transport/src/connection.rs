@@ -163,7 +163,7 @@ impl PeerConnection {
         }
         silence.timeouts += 1;
         if silence.timeouts >= TIMEOUTS_MAX && now - silence.heard >= SILENCE_MIN {
-            tracing::warn!(peer = %self.peer, timeouts = silence.timeouts, "connection is silent, dropping it");
+            tracing::warn!(peer = %self.peer, timeouts = silence.timeouts, "closing an unresponsive connection");
             self.quic.close(close_codes::SILENT, b"no answer");
         }
     }
@@ -239,7 +239,7 @@ impl PeerConnection {
                     .increment(bytes as u64);
                 read_answer_frame(&frame)
             }
-            Ok(None) => Ok(Err(StreamError::Lost("the peer ended the stream".into()))),
+            Ok(None) => Ok(Err(StreamError::Lost("the peer closed the stream".into()))),
             Err(error) => Err(error),
         };
         answer.unwrap_or_else(|error| {
@@ -274,7 +274,7 @@ async fn in_time<T>(
 ) -> Result<T, StreamError> {
     timeout_at(deadline, step).await.unwrap_or_else(|_| {
         Err(StreamError::Unsent(
-            "its time was up before a stream was free".into(),
+            "timed out waiting for a free stream".into(),
         ))
     })
 }

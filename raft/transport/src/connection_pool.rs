@@ -70,10 +70,10 @@ impl Dialler {
         let (connection, proven) = self.connect(address, expected).await?;
         let (peer, renewals) = proven;
         let objection = match expected {
-            Some(expected) if expected != peer => {
-                Some(format!("node {peer} lives there, not node {expected}"))
-            }
-            _ if peer == self.me => Some("this node itself lives there".to_owned()),
+            Some(expected) if expected != peer => Some(format!(
+                "the address belongs to node {peer}, not to node {expected}"
+            )),
+            _ if peer == self.me => Some("the address belongs to this node".to_owned()),
             _ => self.refusal(peer, renewals),
         };
         if let Some(why) = objection {
@@ -135,7 +135,7 @@ impl Dialler {
             .map_err(|error| error.to_string())?;
         let connection = timeout(DIAL_TIME, connecting)
             .await
-            .map_err(|_| format!("{address} does not answer"))?
+            .map_err(|_| format!("{address} does not respond"))?
             .map_err(|error| DialFailure {
                 why: format!("{address}: {error}"),
                 // This side ended the handshake.
@@ -362,7 +362,7 @@ impl PoolEntry {
         };
         match timeout_at(until, outcome.wait_for(Option::is_some)).await {
             Ok(Ok(outcome)) => outcome.clone().unwrap_or_else(|| Err("not dialled".into())),
-            Ok(Err(_closed)) => Err("the dial was given up".into()),
+            Ok(Err(_closed)) => Err("the connection attempt was cancelled".into()),
             Err(_elapsed) => Err("still dialling".into()),
         }
     }
@@ -390,7 +390,7 @@ impl PoolEntry {
     ) -> Result<Arc<PeerConnection>, String> {
         let mut state = self.state();
         if state.moves != moves {
-            return Err("the peer moved meanwhile".into());
+            return Err("the peer's address changed while connecting".into());
         }
         state.has_met_stranger = dialled.as_ref().is_err_and(|failure| failure.is_stranger);
         let dialled = dialled.map_err(|failure| failure.why);
@@ -415,7 +415,9 @@ impl PoolEntry {
             state.failures = 0;
             state.has_met_stranger = false;
             if let Phase::Up(connection) = std::mem::replace(&mut state.phase, Phase::Idle) {
-                connection.quic.close(close_codes::MOVED, b"the peer moved");
+                connection
+                    .quic
+                    .close(close_codes::MOVED, b"the peer's address changed");
             }
         }
     }

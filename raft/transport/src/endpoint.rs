@@ -68,9 +68,7 @@ pub enum BindError {
     },
     #[error("this node's identity is not usable: {0}")]
     Identity(String),
-    #[error(
-        "listening on {0} does not tell others where this node is: give the address to advertise"
-    )]
+    #[error("other nodes cannot connect to the listen address {0}: set the address to advertise")]
     NoAdvertise(SocketAddr),
 }
 
@@ -178,7 +176,7 @@ impl Endpoint {
     pub fn renew(&self, identity: &NodeIdentity) -> Result<(), String> {
         let dialler = &self.shared.dialler;
         if identity.peer != dialler.me || identity.cluster_id != dialler.cluster_id {
-            return Err("that is another node's identity".to_owned());
+            return Err("the identity belongs to another node".to_owned());
         }
         let configs = tls::quic_configs(identity)?;
         dialler.endpoint.set_server_config(Some(configs.server));
@@ -289,7 +287,7 @@ impl Network for Endpoint {
         self.shared.stop();
         let told = self.shared.dialler.endpoint.wait_idle();
         if timeout(CLOSE_TIME, told).await.is_err() {
-            tracing::debug!("closed before every peer had confirmed it");
+            tracing::debug!("closed the endpoint before all peers acknowledged it");
         }
     }
 }
@@ -354,10 +352,10 @@ impl EndpointState {
         deadline: Instant,
     ) -> Result<Arc<PeerConnection>, StreamError> {
         if peer == self.dialler.me {
-            return Err(StreamError::Unsent("that is this node itself".into()));
+            return Err(StreamError::Unsent("the peer is this node".into()));
         }
         let entry = self.pool.of_peer(peer);
-        let entry = entry.ok_or_else(|| StreamError::Unsent("its address is not known".into()))?;
+        let entry = entry.ok_or_else(|| StreamError::Unsent("its address is unknown".into()))?;
         entry
             .connection(deadline)
             .await
@@ -380,14 +378,14 @@ impl EndpointState {
             return;
         };
         if body.len() >= MESSAGE_BYTES_MAX {
-            tracing::warn!(%address, bytes = body.len(), "message is too long, dropped");
+            tracing::warn!(%address, bytes = body.len(), "dropped an oversized message");
             self.counters.messages_unsent.increment(1);
             return;
         }
         let counters = self.counters.clone();
         self.runtime.spawn(async move {
             let sent = timeout(MESSAGE_TIME, post(&entry, body)).await;
-            match sent.unwrap_or_else(|_| Err("took too long".into())) {
+            match sent.unwrap_or_else(|_| Err("timed out".into())) {
                 Ok(()) => counters.messages_sent.increment(1),
                 Err(why) => {
                     tracing::debug!(%address, why, "message dropped");
@@ -404,7 +402,7 @@ impl EndpointState {
         *self.admission.write() = None;
         self.dialler
             .endpoint
-            .close(close_codes::BYE, b"the node stops");
+            .close(close_codes::BYE, b"the node is shutting down");
         self.pool.clear();
     }
 }

@@ -139,7 +139,7 @@ pub fn take(buffer: &mut BytesMut) -> Result<Option<RpcFrame>, FrameError> {
         && version != VERSION
     {
         return Err(FrameError::Malformed(format!(
-            "frame version {version} is not known here, only {VERSION}"
+            "unsupported frame version {version}; expected {VERSION}"
         )));
     }
     if buffer.len() < 4 + length {
@@ -176,12 +176,14 @@ impl FrameReader {
     pub(crate) async fn kind(&mut self) -> Result<StreamKind, FrameError> {
         while self.buffer.is_empty() {
             if !self.fill().await? {
-                return Err(FrameError::Lost("the stream ended before it began".into()));
+                return Err(FrameError::Lost(
+                    "the stream ended before its first byte".into(),
+                ));
             }
         }
         let byte = self.buffer.get_u8();
         StreamKind::from_byte(byte)
-            .ok_or_else(|| FrameError::Malformed(format!("stream kind {byte} is not known here")))
+            .ok_or_else(|| FrameError::Malformed(format!("unknown stream kind {byte}")))
     }
 
     /// Reads the next frame; `None` when the stream ended between two frames.
@@ -194,7 +196,9 @@ impl FrameReader {
                 if self.buffer.is_empty() {
                     return Ok(None);
                 }
-                return Err(FrameError::Lost("the stream ended within a frame".into()));
+                return Err(FrameError::Lost(
+                    "the stream ended in the middle of a frame".into(),
+                ));
             }
         }
     }
@@ -213,7 +217,9 @@ impl FrameReader {
                 Ok(true)
             }
             Ok(None) => Ok(false),
-            Err(ReadError::Reset(_)) => Err(FrameError::Lost("the sender broke off".into())),
+            Err(ReadError::Reset(_)) => {
+                Err(FrameError::Lost("the sender aborted the transfer".into()))
+            }
             Err(error) => Err(FrameError::Lost(error.to_string())),
         }
     }

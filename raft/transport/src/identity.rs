@@ -60,13 +60,13 @@ pub enum Error {
     Certificate(String),
     #[error("the certificate does not name a node of cluster {0}")]
     OtherCluster(String),
-    #[error("the signing request is refused: {0}")]
+    #[error("the certificate signing request was rejected: {0}")]
     Request(String),
-    #[error("the sealed CA key cannot be opened: wrong seal key, other cluster, or damaged bytes")]
+    #[error("could not decrypt the CA key: wrong seal key, different cluster, or corrupt data")]
     Unseal,
-    #[error("the CA's key does not belong to the CA's certificate")]
+    #[error("the CA key does not match the CA certificate")]
     KeyMismatch,
-    #[error("no key or signature could be made: {0}")]
+    #[error("could not generate a key or signature: {0}")]
     Crypto(String),
 }
 
@@ -389,7 +389,7 @@ pub fn cluster_of(certificate: &[u8]) -> Result<String, Error> {
             check_cluster_id(id).ok()?;
             Some(id.to_owned())
         })
-        .ok_or_else(|| Error::Certificate("it names no yin cluster".into()))
+        .ok_or_else(|| Error::Certificate("it does not name a yin cluster".into()))
 }
 
 /// Returns random bytes from the operating system.
@@ -405,7 +405,7 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
 pub(crate) fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>, Error> {
     match X509Certificate::from_der(certificate) {
         Ok(([], parsed)) => Ok(parsed),
-        Ok(_) => Err(Error::Certificate("bytes follow its end".into())),
+        Ok(_) => Err(Error::Certificate("it has trailing bytes".into())),
         Err(error) => Err(Error::Certificate(error.to_string())),
     }
 }

@@ -200,7 +200,7 @@ impl IncomingStream {
             let bytes = &shared.counters().class(class).bytes_sent;
             let written = |count: usize| bytes.increment(count as u64);
             if let Err(error) = write_frames(&mut send, queue, |_| true, written).await {
-                tracing::debug!(%peer, %error, "answers cannot be written");
+                tracing::debug!(%peer, %error, "could not write responses");
             }
         });
         answers
@@ -215,7 +215,7 @@ impl IncomingStream {
         let bytes = &self.shared.counters().class(class).bytes_sent;
         let written = |count: usize| bytes.increment(count as u64);
         if let Err(error) = write_frames(&mut send, frames, |_| true, written).await {
-            tracing::debug!(peer = %self.peer, %error, "the answer came too late: the request is gone");
+            tracing::debug!(peer = %self.peer, %error, "discarded a late response: the request was cancelled");
         }
     }
 }
@@ -225,7 +225,7 @@ impl EndpointState {
     fn barred(&self, peer: PeerId, service: u8) -> Option<HandlerError> {
         let is_barred = self.dialler().access.borrow().bars(peer, service);
         is_barred.then(|| {
-            tracing::debug!(%peer, service, "a retired node's request is refused");
+            tracing::debug!(%peer, service, "rejected a request from a retired node");
             HandlerError(format!("node {peer} was retired"))
         })
     }

@@ -97,18 +97,21 @@ pub trait Admission: Send + Sync + 'static {
 /// Why a node could not join.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JoinError {
-    #[error("no address to join at was given: name at least one node of the cluster as host:port")]
+    #[error("no join address was given: specify at least one node of the cluster as host:port")]
     NoAddress,
     #[error(
-        "{address} does not belong to the cluster that this join token was made for ({why}); \
-         check the address and the token"
+        "{address} does not belong to the cluster that issued this join token ({why}); check the \
+         address and the token"
     )]
     WrongCluster { address: String, why: String },
-    #[error("the cluster refused: {0}")]
+    #[error("the cluster rejected the join request: {0}")]
     Refused(String),
-    #[error("{address} gave an answer that cannot be used: {why}")]
+    #[error("{address} sent an invalid response: {why}")]
     BadAnswer { address: String, why: String },
-    #[error("no node answered in time; {0}; check the addresses and UDP between the machines")]
+    #[error(
+        "no node responded in time; {0}; check the addresses, and that UDP is allowed between \
+         the machines"
+    )]
     NoAnswer(String),
 }
 
@@ -144,7 +147,7 @@ pub async fn join(
                 }
                 Ok(Err(AttemptError::Final(error))) => return Err(error),
                 Ok(Err(AttemptError::Temporary(why))) => failures.push(format!("{address}: {why}")),
-                Err(_elapsed) => failures.push(format!("{address}: no answer")),
+                Err(_elapsed) => failures.push(format!("{address}: no response")),
             }
         }
         // Trying again cannot help if every address belongs to another cluster.
@@ -195,11 +198,11 @@ async fn ask(
             let words = String::from_utf8_lossy(words).into_owned();
             return Err(AttemptError::Temporary(words));
         }
-        _ => return Err(bad("it is of another release".into())),
+        _ => return Err(bad("it runs an incompatible release".into())),
     };
     let named = tls::shown_certificate(&connection)
         .and_then(|certificate| cluster_of(&certificate).ok())
-        .ok_or_else(|| bad("its certificate names no cluster".into()))?;
+        .ok_or_else(|| bad("its certificate does not name a cluster".into()))?;
     check(&grant, token, request, &named).map_err(bad)?;
     verify_grant(&grant).map_err(|error| bad(format!("its certificate is not valid: {error}")))?;
     Ok(grant)
@@ -240,7 +243,7 @@ async fn dial_at(
         .map_err(|error| temporary(error.to_string()))?;
     let dialled = timeout(DIAL_TIME, connecting)
         .await
-        .map_err(|_| temporary("does not answer".into()))?;
+        .map_err(|_| temporary("does not respond".into()))?;
     let address = address.to_owned();
     dialled.map_err(|error| match pinned.objection() {
         Some(why) => AttemptError::Final(JoinError::WrongCluster { address, why }),
@@ -269,7 +272,7 @@ fn check(
         return Err("it is for another cluster".into());
     }
     if Sha256::digest(&grant.ca_certificate)[..] != token.ca_digest {
-        return Err("its CA is not the join token's".into());
+        return Err("its CA does not match the join token".into());
     }
     let peer = peer_of(&grant.certificate, cluster_id).map_err(|error| error.to_string())?;
     if peer != grant.peer {
@@ -341,7 +344,7 @@ impl PinnedCa {
         let authority = chain
             .iter()
             .find(|certificate| Sha256::digest(certificate)[..] == self.digest)
-            .ok_or("it shows another CA than the token's")?;
+            .ok_or("it presented a CA that does not match the join token")?;
         let verified = roots(authority).and_then(|roots| verify_chain(leaf, &roots));
         verified.map_err(|error| error.to_string())?;
         // The cluster's id is not known yet. But the certificate must name a node of some cluster.

@@ -84,14 +84,17 @@ impl Drop for CountedConnection<'_> {
 pub(crate) async fn serve(shared: &EndpointState, connection: Connection) {
     let Some(_counted) = shared.joins.count(connection.remote_address().ip()) else {
         shared.counters().connections_refused.increment(1);
-        connection.close(close_codes::BUSY, b"too many nodes join at once; try again");
+        connection.close(
+            close_codes::BUSY,
+            b"too many nodes are joining concurrently; try again",
+        );
         return;
     };
     let address = connection.remote_address();
     match timeout(JOIN_TIME, answer(shared, &connection)).await {
         Ok(Ok(())) => tracing::debug!(%address, "join answered"),
-        Ok(Err(why)) => tracing::warn!(%address, why, "join broken off"),
-        Err(_elapsed) => tracing::warn!(%address, "join took too long"),
+        Ok(Err(why)) => tracing::warn!(%address, why, "join aborted"),
+        Err(_elapsed) => tracing::warn!(%address, "join timed out"),
     }
     connection.close(close_codes::BYE, b"");
 }
@@ -117,14 +120,15 @@ async fn answer(shared: &EndpointState, connection: &Connection) -> Result<(), S
     };
     let (mut send, message) = timeout(REQUEST_TIME, asked)
         .await
-        .map_err(|_elapsed| "no request came".to_owned())??;
+        .map_err(|_elapsed| "no request was received".to_owned())??;
     let request = match message.as_slice() {
         [VERSION, request @ ..] => postcard::from_bytes::<JoinRequest>(request).ok(),
         _ => None,
     };
     let (code, body) = match (request, shared.admission()) {
         (None, _) => {
-            let words = "the join request cannot be read; is the new node of another release?";
+            let words =
+                "could not decode the join request; does the new node run a different release?";
             (REFUSED, words.into())
         }
         (Some(_), None) => (LATER, b"the node is still starting".to_vec()),

@@ -400,11 +400,11 @@ fn find<T: ?Sized>(table: &[(Service, Arc<T>)], service: Service) -> Option<&Arc
 }
 
 fn unknown(service: Service) -> HandlerError {
-    HandlerError(format!("service {} is not known here", service.number))
+    HandlerError(format!("unknown service {}", service.number))
 }
 
 fn lost(peer: PeerId) -> Error {
-    let why = "the time was up".to_owned();
+    let why = "timed out".to_owned();
     Error::NoAnswer { peer, why }
 }
 

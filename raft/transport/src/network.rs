@@ -49,10 +49,10 @@ pub enum Error {
     #[error("node {peer} cannot be reached: {why}")]
     Unreachable { peer: PeerId, why: String },
     /// Perhaps delivered: the connection broke or the time ended after the request was sent.
-    #[error("node {peer} gave no answer: {why}")]
+    #[error("node {peer} did not respond: {why}")]
     NoAnswer { peer: PeerId, why: String },
     /// The peer's handler refused, for the reason `why`.
-    #[error("node {peer} refused: {why}")]
+    #[error("node {peer} rejected the request: {why}")]
     Refused { peer: PeerId, why: String },
 }
 

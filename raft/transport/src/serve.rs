@@ -104,7 +104,7 @@ async fn shake_hands(incoming: Incoming) -> Option<(Connection, Vec<u8>)> {
             return None;
         }
         Err(_elapsed) => {
-            tracing::debug!(%address, "handshake took too long");
+            tracing::debug!(%address, "handshake timed out");
             return None;
         }
     };
@@ -123,7 +123,9 @@ async fn admit(shared: Arc<EndpointState>, connection: Connection, protocol: &[u
     }
     let dialler = shared.dialler();
     let peer = match dialler.proven_peer(&connection) {
-        Ok((peer, _)) if peer == dialler.me => Err("that is this node's own id".to_owned()),
+        Ok((peer, _)) if peer == dialler.me => {
+            Err("the peer presented this node's own id".to_owned())
+        }
         proven => proven,
     };
     match peer {
@@ -134,7 +136,7 @@ async fn admit(shared: Arc<EndpointState>, connection: Connection, protocol: &[u
                 () = serve(shared.clone(), connection.clone(), peer) => {}
                 why = access::refused(access, peer, renewals) => {
                     // The node has a newer certificate and dials again with that.
-                    tracing::info!(%peer, "closing a connection with a replaced certificate");
+                    tracing::info!(%peer, "closing a connection that uses a superseded certificate");
                     connection.close(close_codes::BAD_CERTIFICATE, why.as_bytes());
                 }
             }
@@ -182,7 +184,7 @@ async fn receive_message(
     let bytes = match timeout(MESSAGE_TIME, stream.read_to_end(MESSAGE_BYTES_MAX + 1)).await {
         Ok(Ok(bytes)) => Bytes::from(bytes),
         Ok(Err(quinn::ReadToEndError::TooLong)) => {
-            let why = format!("a message has at most {MESSAGE_BYTES_MAX} bytes");
+            let why = format!("a message may have at most {MESSAGE_BYTES_MAX} bytes");
             connection.close(close_codes::MALFORMED, why.as_bytes());
             return;
         }
@@ -190,7 +192,7 @@ async fn receive_message(
         Ok(Err(quinn::ReadToEndError::Read(_))) | Err(_) => return,
     };
     if bytes.first() != Some(&VERSION) {
-        connection.close(close_codes::MALFORMED, b"message version is not known here");
+        connection.close(close_codes::MALFORMED, b"unsupported message version");
         return;
     }
     if shared.dialler().access.borrow().barred.contains(&peer) {
@@ -240,7 +242,7 @@ impl HandlerTable {
         match timeout(left, handler.handle(from, frame.body, left)).await {
             Ok(answer) => answer_frame(frame.number, answer),
             Err(_elapsed) => {
-                tracing::debug!(%from, service = service.name, ?left, "handler was late");
+                tracing::debug!(%from, service = service.name, ?left, "the handler missed its deadline");
                 OutgoingFrame {
                     code: AnswerCode::Late as u8,
                     number: frame.number,
@@ -255,7 +257,7 @@ impl HandlerTable {
 /// Refuses a request for a service that is not in the table.
 pub(crate) fn unknown_service(number: u8) -> HandlerError {
     HandlerError(format!(
-        "service {number} is not known here; is one of the nodes of another release?"
+        "unknown service {number}; do the nodes run different releases?"
     ))
 }
 
@@ -263,7 +265,7 @@ pub(crate) fn unknown_service(number: u8) -> HandlerError {
 pub(crate) fn answer_frame(number: u64, answer: Result<Bytes, HandlerError>) -> OutgoingFrame {
     let answer = match answer {
         Ok(body) if body.len() > BODY_BYTES_MAX => Err(HandlerError(format!(
-            "the answer has {} bytes, more than the {BODY_BYTES_MAX} of a frame",
+            "the response has {} bytes, which exceeds the frame limit of {BODY_BYTES_MAX}",
             body.len()
         ))),
         answer => answer,

@@ -47,7 +47,7 @@ impl StreamError {
             StreamError::Lost(why) => Error::NoAnswer { peer, why },
             StreamError::TimedOut => Error::NoAnswer {
                 peer,
-                why: "the time was up".into(),
+                why: "timed out".into(),
             },
             StreamError::Refused(why) => Error::Refused { peer, why },
         }
@@ -63,7 +63,8 @@ pub(crate) fn check_body_length(body: &Bytes) -> Result<(), StreamError> {
         return Ok(());
     }
     Err(StreamError::Refused(format!(
-        "the request has {} bytes, more than the {BODY_BYTES_MAX} of a frame; send it as a transfer",
+        "the request has {} bytes, which exceeds the frame limit of {BODY_BYTES_MAX}; send it as \
+         a transfer",
         body.len()
     )))
 }
@@ -121,11 +122,6 @@ impl SharedStream {
         self.pending.clone()
     }
 
-    /// Returns `false` once the task has ended.
-    pub(crate) fn is_open(&self) -> bool {
-        !self.queue.is_closed()
-    }
-
     /// Sends a request and waits for its answer.
     ///
     /// # Errors
@@ -136,7 +132,8 @@ impl SharedStream {
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, StreamError> {
-        let crowded = |_| StreamError::Unsent("its time was up behind other requests".into());
+        let crowded =
+            |_| StreamError::Unsent("timed out while queued behind other requests".into());
         let _permit = timeout_at(deadline, self.in_flight.acquire())
             .await
             .map_err(crowded)?
@@ -152,7 +149,7 @@ impl SharedStream {
         };
         match timeout_at(deadline, self.queue.send(frame)).await {
             Ok(Ok(())) => {}
-            Ok(Err(_closed)) => return Err(StreamError::Unsent("the connection broke".into())),
+            Ok(Err(_closed)) => return Err(StreamError::Unsent("the connection was lost".into())),
             Err(elapsed) => return Err(crowded(elapsed)),
         }
         match timeout_at(deadline, answer).await {
@@ -199,7 +196,7 @@ impl SharedStreamTask {
                 counters.bytes_received.increment(bytes as u64);
                 self.pending.answer(frame)?;
             }
-            Err(FrameError::Lost("the peer ended the stream".into()))
+            Err(FrameError::Lost("the peer closed the stream".into()))
         };
         let (code, why) = tokio::select! {
             written = write => match written {
@@ -249,7 +246,7 @@ impl PendingRequests {
                 requests.insert(number, request);
                 Ok(waiter)
             }
-            None => Err(StreamError::Unsent("the connection broke".into())),
+            None => Err(StreamError::Unsent("the connection was lost".into())),
         })
     }
 
@@ -319,7 +316,7 @@ pub(crate) fn read_answer_frame(
         }
         code if code == AnswerCode::Late as u8 => Ok(Err(StreamError::TimedOut)),
         code => Err(FrameError::Malformed(format!(
-            "outcome {code} is not known here"
+            "unknown response code {code}"
         ))),
     }
 }

@@ -106,7 +106,7 @@ pub fn rustls_configs(identity: &NodeIdentity) -> Result<RustlsConfigs, String> 
     let named = peer_of(&identity.certificate, &identity.cluster_id).map_err(text)?;
     if named != identity.peer {
         return Err(format!(
-            "this node's certificate is node {named}'s, not node {}'s",
+            "this node's certificate belongs to node {named}, not to node {}",
             identity.peer
         ));
     }
@@ -117,7 +117,7 @@ pub fn rustls_configs(identity: &NodeIdentity) -> Result<RustlsConfigs, String> 
         .with_client_cert_verifier(verifier)
         // Joining nodes know only the digest of the CA, so it is sent, too.
         .with_single_cert(vec![certificate.clone(), authority], key.clone_key())
-        .map_err(|error| format!("this node's key and certificate do not fit: {error}"))?;
+        .map_err(|error| format!("this node's key does not match its certificate: {error}"))?;
     server.alpn_protocols = vec![PROTOCOL.to_vec(), JOIN_PROTOCOL.to_vec()];
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
@@ -133,7 +133,7 @@ pub fn rustls_configs(identity: &NodeIdentity) -> Result<RustlsConfigs, String> 
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(server_verifier))
         .with_client_auth_cert(vec![certificate], key)
-        .map_err(|error| format!("this node's key and certificate do not fit: {error}"))?;
+        .map_err(|error| format!("this node's key does not match its certificate: {error}"))?;
     client.alpn_protocols = vec![PROTOCOL.to_vec()];
     client.resumption = Resumption::disabled();
     Ok(RustlsConfigs { server, client })
@@ -349,7 +349,7 @@ pub(crate) fn proven_peer(
     cluster_id: &str,
 ) -> Result<(PeerId, u64), identity::Error> {
     let certificate = shown_certificate(connection)
-        .ok_or_else(|| identity::Error::Certificate("none was shown".into()))?;
+        .ok_or_else(|| identity::Error::Certificate("no certificate was presented".into()))?;
     Ok((
         peer_of(&certificate, cluster_id)?,
         renewals_of(&certificate)?,

@@ -64,13 +64,13 @@ pub enum TokenError {
     )]
     Prefix,
     #[error(
-        "the join token has {0} characters instead of {whole}: a part of it is missing or doubled; \
-         copy the whole line that the cluster printed",
+        "the join token has {0} characters instead of {whole}: part of it is missing or \
+         duplicated; copy the whole line that the cluster printed",
         whole = TOKEN_PREFIX.len() + 2 * TOKEN_PART_CHARS + 1
     )]
     Length(usize),
     #[error(
-        "the join token's {0} is damaged (only letters, digits, '-' and '_' belong there); copy \
+        "the join token's {0} is malformed (only letters, digits, '-' and '_' are allowed); copy \
          the whole line that the cluster printed"
     )]
     Part(&'static str),

@@ -34,7 +34,7 @@ impl PeerConnection {
         let started = Instant::now();
         let opened = timeout(stalled, self.quic.open_bi())
             .await
-            .map_err(|_| StreamError::Unsent("no stream was free in time".into()))?;
+            .map_err(|_| StreamError::Unsent("timed out waiting for a free stream".into()))?;
         let (stream, receive) = opened.map_err(|error| StreamError::Unsent(error.to_string()))?;
         let mut sending = RequestStream::new(stream, priority::BULK);
         let mut reader = FrameReader::new(receive);
@@ -94,8 +94,9 @@ impl PeerConnection {
         let mut number = 1;
         loop {
             let next = timeout(stalled, chunks.recv()).await;
-            let next =
-                next.map_err(|_| StreamError::Lost("no chunk to send for too long".into()))?;
+            let next = next.map_err(|_| {
+                StreamError::Lost("timed out waiting for the next chunk to send".into())
+            })?;
             let Some(mut chunk) = next else { break };
             while !chunk.is_empty() {
                 let piece = chunk.split_to(chunk.len().min(PIECE_BYTES));
@@ -183,7 +184,7 @@ async fn pump(
     let broken_off = |why: String| {
         Err(Error::NoAnswer {
             peer: from,
-            why: format!("the transfer broke off: {why}"),
+            why: format!("the transfer was aborted: {why}"),
         })
     };
     let mut expected = 1;
@@ -193,13 +194,13 @@ async fn pump(
                 received(HEADER_BYTES + frame.body.len());
                 match frame.code {
                     _ if frame.number != expected => {
-                        let why = format!("part {} came instead of {expected}", frame.number);
+                        let why = format!("received part {} instead of {expected}", frame.number);
                         (broken_off(why.clone()), Some(Err(why)))
                     }
                     code if code == TransferPart::End as u8 => return Ok(()),
                     code if code == TransferPart::Chunk as u8 => (Ok(frame.body), None),
                     code => {
-                        let why = format!("part kind {code} is not known here");
+                        let why = format!("unknown part kind {code}");
                         (broken_off(why.clone()), Some(Err(why)))
                     }
                 }

@@ -128,9 +128,9 @@ impl S3Bucket {
         watch.report(answer)
     }
 
-    fn pass(&self, operation: &'static str) -> Result<Watch, Error> {
+    fn pass(&self, operation: &'static str) -> Result<RequestObserver, Error> {
         match self.breaker().admit() {
-            Ok(call) => Ok(Watch {
+            Ok(call) => Ok(RequestObserver {
                 bucket: self.clone(),
                 operation,
                 began: Instant::now(),
@@ -139,7 +139,8 @@ impl S3Bucket {
             Err(wait) => {
                 count(operation, "not_asked");
                 Err(Error::unavailable(format!(
-                    "it was too slow or failed too often just now; asked again in {} ms",
+                    "the circuit breaker is open after slow or failed requests; next attempt in \
+                     {} ms",
                     wait.as_millis()
                 )))
             }
@@ -177,7 +178,7 @@ impl S3Bucket {
                 }
                 Ok(_) => Some((
                     Err(Error::unavailable(
-                        "it sent another number of bytes than it said",
+                        "the response body does not have the declared length",
                     )),
                     None,
                 )),
@@ -195,14 +196,14 @@ impl S3Bucket {
 }
 
 /// Tells the breaker and the metrics how a request went.
-struct Watch {
+struct RequestObserver {
     bucket: S3Bucket,
     operation: &'static str,
     began: Instant,
     call: BreakerCall,
 }
 
-impl Watch {
+impl RequestObserver {
     /// Waits for the answer. `sending`: the time that the request's own data may take.
     async fn until<T>(&mut self, sending: Duration, answer: impl Future<Output = T>) -> T {
         let more = self.bucket.config().more_patience() + sending;
@@ -403,7 +404,7 @@ pub(super) fn path(key: &str) -> Result<Path, Error> {
         .ok()
         .filter(|path| path.as_ref() == key && !key.is_empty());
     path.ok_or_else(|| Error::Refused {
-        why: format!("{key:?} can't be the key of a blob"),
+        why: format!("{key:?} is not a valid blob key"),
     })
 }
 
@@ -419,7 +420,7 @@ async fn within<T>(
     match tokio::time::timeout(limit, request).await {
         Ok(result) => result.map_err(|error| translate(key, error)),
         Err(_) => Err(Error::unavailable(format!(
-            "no answer within {} ms",
+            "no response within {} ms",
             limit.as_millis()
         ))),
     }

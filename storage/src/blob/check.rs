@@ -151,7 +151,7 @@ impl Check<'_> {
         if whole != BODY || part.is_some_and(|part| part != PART) {
             return Err(Problem::Refused {
                 right: Right::GetObject,
-                why: "it gave other bytes than were written".into(),
+                why: "the data read back differs from the data written".into(),
             });
         }
         Ok(())
@@ -192,7 +192,8 @@ impl Check<'_> {
                 // s3rver has no such request. Everything else works there.
                 Err(Problem::Refused { why, .. }) => tracing::warn!(
                     why,
-                    "this blob store keeps the parts of interrupted uploads: have it delete old ones"
+                    "this blob store retains the parts of interrupted uploads: configure it to \
+                     delete old ones"
                 ),
                 aborted => {
                     aborted?;
@@ -212,7 +213,7 @@ impl Check<'_> {
         let answer = match tokio::time::timeout(limit, request).await {
             Ok(answer) => answer.map_err(RequestFailure::from),
             Err(_) => Err(RequestFailure::NoAnswer {
-                why: format!("no answer within {} ms", limit.as_millis()),
+                why: format!("no response within {} ms", limit.as_millis()),
             }),
         };
         let problem = match answer {

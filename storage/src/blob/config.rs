@@ -185,7 +185,7 @@ impl BucketConfig {
         )?;
         limit(
             (PART_BYTES_MIN..=PART_BYTES_MAX).contains(&self.part_bytes),
-            "size of a part",
+            "part size",
             "5 to 64 MiB",
         )?;
         limit(
@@ -250,24 +250,31 @@ pub enum BucketConfigError {
     #[error("the blob store's {field} is missing: set it")]
     Empty { field: &'static str },
     #[error(
-        "the blob store's {field} has a blank or control character in it: check how it was pasted"
+        "the blob store's {field} contains whitespace or a control character: check how it was \
+         pasted"
     )]
     Blank { field: &'static str },
     #[error(
-        "{endpoint:?} is no endpoint of a blob store: write it as https://host, https://host:port or https://host/path"
+        "{endpoint:?} is not a valid blob store endpoint: use https://host, https://host:port or \
+         https://host/path"
     )]
     Endpoint { endpoint: String },
     #[error(
-        "{endpoint:?} would send everything readable: use https, or allow http if the network is trusted"
+        "{endpoint:?} would send all data unencrypted: use https, or allow http if the network \
+         is trusted"
     )]
     PlainHttp { endpoint: String },
-    #[error("{bucket:?} is no name of a bucket: a path belongs into the endpoint")]
+    #[error("{bucket:?} is not a valid bucket name: put any path in the endpoint")]
     Bucket { bucket: String },
-    #[error("{region:?} is no name of a region: without one, any word does, such as us-east-1")]
+    #[error(
+        "{region:?} is not a valid region name: if the store has no regions, use any name, such \
+         as us-east-1"
+    )]
     Region { region: String },
     /// A bucket name cannot stand in front of an IP address.
     #[error(
-        "{endpoint:?} has an address for a host, so that the bucket belongs in the path: set path_style"
+        "the host of {endpoint:?} is an IP address, so the bucket name must be in the path: set \
+         path_style"
     )]
     PathStyle { endpoint: String },
     #[error("the blob store's {field} is out of range: {range}")]
@@ -275,7 +282,7 @@ pub enum BucketConfigError {
         field: &'static str,
         range: &'static str,
     },
-    #[error("the blob store's client can't be built: {why}")]
+    #[error("could not create the blob store client: {why}")]
     Client { why: String },
 }
 

@@ -47,7 +47,7 @@ pub enum KeySource {
 
 /// No keys could be had, so no request was sent to the store.
 #[derive(Debug, thiserror::Error)]
-#[error("no keys for the bucket: {why}")]
+#[error("no credentials for the bucket: {why}")]
 pub(super) struct NoKeys {
     pub(super) why: String,
 }
@@ -152,7 +152,10 @@ impl KeysInFiles {
             match read_and_check(read) {
                 Ok(keys) => known.credential = Arc::new(keys.into()),
                 // Perhaps the file is just being replaced.
-                Err(why) => tracing::warn!(why, "the bucket's keys stay as they were"),
+                Err(why) => tracing::warn!(
+                    why,
+                    "could not reload the bucket credentials; keeping the current ones"
+                ),
             }
         }
         known.credential.clone()

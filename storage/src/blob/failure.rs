@@ -38,7 +38,7 @@ pub(super) fn translate(key: &str, error: object_store::Error) -> Error {
         | Theirs::UnknownConfigurationKey { .. } => Error::Refused { why: why(&error) },
         // An answer came, so the store is neither down nor busy. It would answer the same again.
         _ if cause::<HttpError>(&error).is_none() => Error::Refused {
-            why: format!("its answer cannot be used: {}", why(&error)),
+            why: format!("invalid response: {}", why(&error)),
         },
         _ => Error::unavailable(why(&error)),
     }
@@ -48,7 +48,7 @@ pub(super) fn translate(key: &str, error: object_store::Error) -> Error {
 pub(super) fn not_missing(error: Error) -> Error {
     match error {
         Error::NotFound { key } => Error::Refused {
-            why: format!("it has no place for {key}: is the bucket there?"),
+            why: format!("cannot store {key}: does the bucket exist?"),
         },
         error => error,
     }

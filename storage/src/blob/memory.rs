@@ -123,7 +123,7 @@ impl MemoryBlobs {
         }
         if inner.failures > 0 {
             inner.failures -= 1;
-            return Err(Error::unavailable("it broke (500)"));
+            return Err(Error::unavailable("internal server error (500)"));
         }
         if inner.is_refusing {
             return Err(Error::Refused {

@@ -133,12 +133,12 @@ impl Problem {
             RequestFailure::Certificate { why } => Self::Certificate { why },
             // Every S3 store can list a bucket, so this is another kind of server.
             RequestFailure::Missing if right == Right::ListBucket => Self::NotS3 {
-                why: "it has no such page (404)".into(),
+                why: "not found (404)".into(),
             },
             RequestFailure::Nonsense { why } if right == Right::ListBucket => Self::NotS3 { why },
             // The store restarted, or it shows new blobs late.
             RequestFailure::Missing => Self::Failing {
-                why: "what was just written is not there".into(),
+                why: "an object that was just written was not found".into(),
             },
             RequestFailure::Nonsense { why } => Self::Refused { right, why },
         }

@@ -67,7 +67,7 @@ impl StoreRefusal {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("no answer within {} ms", after.as_millis())]
+#[error("no response within {} ms", after.as_millis())]
 struct TimedOut {
     after: Duration,
 }
@@ -131,7 +131,8 @@ impl AttemptService {
             return Ok(answer);
         }
         tracing::warn!(
-            "this machine's clock leapt beside the blob store's: signing by the store's"
+            "the offset between this machine's clock and the blob store's changed; signing \
+             requests with the store's time"
         );
         let mut request = again;
         self.sign(&mut request).await?;
@@ -231,10 +232,10 @@ pub(super) fn refusal(status: u16, body: &[u8]) -> StoreRefusal {
     let body = String::from_utf8_lossy(body);
     let message = element(&body, "Message").unwrap_or_else(|| {
         let advice = match status {
-            300..=399 => "the bucket is elsewhere: check region and endpoint",
-            401 | 403 => "check the keys and what they may do",
+            300..=399 => "the bucket is in a different location: check the region and endpoint",
+            401 | 403 => "check the keys and their permissions",
             408 | 409 | 425 | 429 => "the store is busy",
-            500.. => "the store has trouble of its own",
+            500.. => "the store has an internal error",
             _ => "check the endpoint",
         };
         advice.to_owned()

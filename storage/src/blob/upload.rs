@@ -164,7 +164,7 @@ impl PartsInFlight {
         let Ok(runtime) = Handle::try_current() else {
             tracing::warn!(
                 key,
-                "an upload was dropped outside of the runtime and stays unfinished"
+                "an upload was dropped outside the runtime and remains incomplete"
             );
             return;
         };
@@ -172,19 +172,19 @@ impl PartsInFlight {
             let mut waits = ABORT_WAITS_S.into_iter();
             let error = loop {
                 let error = match self.abort(&bucket, &key).await {
-                    Ok(()) => return tracing::debug!(key, "aborted an upload that was given up"),
+                    Ok(()) => return tracing::debug!(key, "aborted an abandoned upload"),
                     Err(error) => error,
                 };
                 match waits.next() {
                     Some(wait_s) if matches!(error, Error::Unavailable { .. }) => {
-                        tracing::debug!(key, %error, wait_s, "can't abort an upload that was given up");
+                        tracing::debug!(key, %error, wait_s, "could not abort an abandoned upload");
                         tokio::time::sleep(Duration::from_secs(wait_s)).await;
                     }
                     Some(_) | None => break error,
                 }
             };
             tracing::warn!(
-                key, %error, "parts of an upload stay in the bucket until its lifecycle rule removes them"
+                key, %error, "parts of an upload remain in the bucket until its lifecycle rule removes them"
             );
         });
     }
@@ -197,7 +197,7 @@ impl Writer for BucketUpload {
             return Err(error.clone());
         }
         // If the caller drops this call before its end, it is unknown how much of the chunk was sent.
-        self.failed = Some(Error::unavailable("an earlier write was given up"));
+        self.failed = Some(Error::unavailable("an earlier write was cancelled"));
         let taken = self.take(chunk).await;
         self.failed = taken.clone().err();
         taken
@@ -238,14 +238,14 @@ fn filling() -> PutPayloadMut {
 /// send the same bytes again.
 fn not_forgotten(error: Error) -> Error {
     match error {
-        Error::NotFound { .. } => {
-            Error::unavailable("it has forgotten the upload, as some stores do when they restart")
-        }
+        Error::NotFound { .. } => Error::unavailable(
+            "the upload no longer exists; some stores lose uploads when they restart",
+        ),
         error => error,
     }
 }
 
 /// The task of a part panicked, or the runtime stopped it.
 fn broken(error: JoinError) -> Error {
-    Error::unavailable(format!("the upload of a part broke off: {error}"))
+    Error::unavailable(format!("the upload of a part was aborted: {error}"))
 }

@@ -106,7 +106,7 @@ impl LogIndex {
         match self.next {
             Some(next) if next != index => Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                format!("entry {index} does not follow: the log goes on at {next}"),
+                format!("entry {index} is not contiguous: the next index of the log is {next}"),
             )),
             _ => Ok(()),
         }

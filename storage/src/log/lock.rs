@@ -33,7 +33,7 @@ impl Drop for DirectoryLock {
     fn drop(&mut self) {
         // Closing the file is not enough: a process that is being forked also has it open for a moment.
         if let Err(error) = rustix::fs::flock(&self.0, FlockOperation::Unlock) {
-            tracing::warn!(%error, "the log's lock is released only by the end of the process");
+            tracing::warn!(%error, "could not unlock the log; it stays locked until the process exits");
         }
     }
 }

@@ -155,8 +155,8 @@ impl MemoryLog {
         done: Option<SyncCallback>,
     ) -> io::Result<()> {
         let result = {
-            self.inner
-                .lock()
+            let mut inner = self.inner.lock();
+            inner
                 .check_end()
                 .and_then(|()| check(&inner.now))
                 .map(|changes| {
@@ -208,7 +208,7 @@ impl LogStore for MemoryLog {
             let mut next = now.next;
             for (index, _) in &entries {
                 if next.is_some_and(|next| next != *index) {
-                    return Err(invalid(format!("entry {index} does not follow")));
+                    return Err(invalid(format!("entry {index} is not contiguous")));
                 }
                 next = Some(index + 1);
             }
@@ -229,7 +229,7 @@ impl LogStore for MemoryLog {
         self.write(|_| Ok(vec![LogChange::Vote(vote)]), Some(done))?;
         synced
             .await
-            .unwrap_or_else(|_| Err(io::Error::other("the log has ended")))
+            .unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
     }
 
     async fn save_committed(&self, committed: Bytes) -> io::Result<()> {

@@ -40,7 +40,7 @@ pub(super) fn read_error(shared: &SharedLog, segment: u64, error: &io::Error) ->
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
     );
     if is_damage && shared.damage.set(error.to_string()).is_ok() {
-        tracing::error!(%error, "the log is damaged: this node stops taking part with it");
+        tracing::error!(%error, "the log is corrupt; this node stops using it");
     }
     error
 }

@@ -86,7 +86,7 @@ pub(super) fn recover(
     cache_bytes: usize,
 ) -> Result<Recovered, LogOpenError> {
     let Some(synced) = synced else {
-        return damaged("the note of what was synced does not verify".to_owned());
+        return damaged("the record of the synced position is corrupt".to_owned());
     };
     segment_file::remove_prepared(dir)?;
     let run = needed_run(dir, owner, synced)?;
@@ -99,7 +99,7 @@ pub(super) fn recover(
             && before.end != segment.header.previous_end
         {
             return damaged(format!(
-                "segment {} is readable up to byte {} but went on to {}",
+                "segment {} is readable up to byte {} but should end at {}",
                 before.sequence, before.end, segment.header.previous_end
             ));
         }
@@ -175,10 +175,7 @@ fn needed_run(
         && last > synced.segment
         && was_never_in_use(dir, owner, last)?
     {
-        tracing::warn!(
-            segment = last,
-            "a log segment that was never in use is removed"
-        );
+        tracing::warn!(segment = last, "removing an unused log segment");
         fs::remove_file(segment_file::segment_path(dir, last))?;
         present.pop();
     }
@@ -187,7 +184,7 @@ fn needed_run(
             missing(dir)
         } else {
             LogOpenError::Damaged {
-                what: "all its segments are gone".to_owned(),
+                what: "all its segments are missing".to_owned(),
             }
         });
     };
@@ -239,14 +236,14 @@ impl Segment {
         let header = match segment_file::read_header(&bytes) {
             Ok(header) => header,
             Err(BadHeader::Damaged) => {
-                return damaged(format!("the header of segment {sequence} does not verify"));
+                return damaged(format!("the header of segment {sequence} is corrupt"));
             }
             Err(BadHeader::Unknown) => return Err(unsupported_version_error(&path).into()),
         };
         check_owner(dir, owner, &header)?;
         if header.sequence != sequence {
             return damaged(format!(
-                "the file of segment {sequence} holds segment {}",
+                "the file of segment {sequence} contains segment {}",
                 header.sequence
             ));
         }
@@ -290,13 +287,13 @@ fn cut_tail(segment: &Segment, active: &ActiveSegment) -> Result<(), LogOpenErro
             tracing::warn!(
                 segment = sequence,
                 offset = active.end,
-                "the log's tail is torn: a write that was never acknowledged is cut off"
+                "truncating a torn write at the end of the log; it was never acknowledged"
             );
         } else {
             tracing::debug!(
                 segment = sequence,
                 offset = active.end,
-                "what is left in the log's tail is cleared"
+                "clearing leftover data at the end of the log"
             );
         }
         // Otherwise old frames of the torn batch could follow a shorter new batch and count as valid
@@ -355,7 +352,7 @@ impl Replay {
             }
         }
         if done.next_batch == 1 {
-            return damaged(format!("the head of segment {sequence} does not verify"));
+            return damaged(format!("the summary of segment {sequence} is corrupt"));
         }
         self.segments += 1;
         Ok(done)
@@ -392,7 +389,7 @@ impl Replay {
             }
             FrameKind::Purge => {
                 let Some((base, marker)) = frame.payload.split_first_chunk() else {
-                    return damaged(format!("a purge in segment {sequence} is too short"));
+                    return damaged(format!("a purge record in segment {sequence} is too short"));
                 };
                 self.base = u64::from_le_bytes(*base);
                 self.last_indexes.purge_to(index, sequence);
@@ -413,7 +410,8 @@ impl Replay {
             self.index.committed = summary.committed.map(Into::into);
         } else if summary.next != self.index.next() {
             return damaged(format!(
-                "segment {sequence} begins after entry {:?}, the one before ends at {:?}",
+                "segment {sequence} begins after entry {:?}, but the previous segment ends at \
+                 {:?}",
                 summary.next,
                 self.index.next()
             ));
@@ -428,7 +426,7 @@ fn unsupported_version_error(path: &Path) -> io::Error {
     io::Error::new(
         io::ErrorKind::Unsupported,
         format!(
-            "{} was written by another version of yin: start that one",
+            "{} was written by a different version of yin: start that version",
             path.display()
         ),
     )
@@ -462,7 +460,7 @@ pub(super) fn entry_of(bytes: &[u8], location: &Location, index: u64) -> io::Res
         _ => Err(io::Error::new(
             io::ErrorKind::InvalidData,
             format!(
-                "entry {index} in segment {} at byte {} is damaged",
+                "entry {index} in segment {} at byte {} is corrupt",
                 location.segment, location.offset
             ),
         )),

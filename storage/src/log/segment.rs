@@ -80,14 +80,14 @@ impl SegmentLog {
         fs::create_dir_all(dir)?;
         let lock = DirectoryLock::take(dir)?;
         if !segment_file::list_segments(dir)?.is_empty() {
-            let what = format!("there is a log in {}", dir.display());
+            let what = format!("a log already exists in {}", dir.display());
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, what).into());
         }
         if let Some(synced) = SyncedFile::read(dir)?
             && synced.segment > 0
         {
             return Err(LogOpenError::Damaged {
-                what: format!("there was one up to segment {}", synced.segment),
+                what: format!("its segments up to {} are missing", synced.segment),
             });
         }
         segment_file::remove_prepared(dir)?;
@@ -130,7 +130,7 @@ impl SegmentLog {
         let lock = DirectoryLock::take(dir)?;
         if !SyncedFile::is_in(dir)? {
             return Err(LogOpenError::Damaged {
-                what: "the note of what was synced is gone".to_owned(),
+                what: "the record of the synced position is missing".to_owned(),
             });
         }
         let (synced_file, synced) = SyncedFile::open(dir)?;
@@ -347,7 +347,7 @@ fn check_follow(index: &LogIndex, entries: &[(u64, Bytes)]) -> io::Result<()> {
         None => Ok(()),
         Some((_, (index, _))) => Err(io::Error::new(
             io::ErrorKind::InvalidInput,
-            format!("entry {index} does not follow the one before it"),
+            format!("entry {index} does not follow the previous entry"),
         )),
     }
 }
@@ -359,7 +359,7 @@ fn check_payloads<'a>(payloads: impl IntoIterator<Item = &'a Bytes>) -> io::Resu
     }
     Err(io::Error::new(
         io::ErrorKind::InvalidInput,
-        format!("{largest} bytes are too many for one record of the log"),
+        format!("{largest} bytes exceed the size limit of a log record"),
     ))
 }
 
@@ -479,7 +479,7 @@ impl SegmentLogInner {
             // A callback may hold the last clone. Then this is the writer thread, which cannot join
             // itself.
             if thread.thread().id() != this && thread.join().is_err() {
-                tracing::error!("a thread of the log panicked");
+                tracing::error!("a log thread panicked");
             }
             self.shared.pool.stop();
         }
@@ -490,7 +490,7 @@ impl SegmentLogInner {
 impl Drop for SegmentLogInner {
     fn drop(&mut self) {
         if let Err(error) = self.close() {
-            tracing::debug!(%error, "the log had ended before it was closed");
+            tracing::debug!(%error, "the log had already stopped when it was closed");
         }
     }
 }

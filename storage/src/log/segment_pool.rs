@@ -150,7 +150,7 @@ impl SegmentPool {
                 // An unfinished file only takes space, which matters on a full disk.
                 && let Err(error) = segment_file::remove_if_present(&path)
             {
-                tracing::warn!(%error, "what was made of the next log segment stays for now");
+                tracing::warn!(%error, "could not remove a partially prepared log segment");
             }
             let mut state = self.lock();
             match made {
@@ -161,7 +161,7 @@ impl SegmentPool {
                 }),
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::warn!(%error, "the next log segment cannot be prepared");
+                    tracing::warn!(%error, "could not prepare the next log segment");
                 }
             }
             state.wanted = None;

@@ -201,7 +201,7 @@ impl SharedLog {
             // If a reader still holds the file, it can read on, and the segment is not reused.
             let path = segment_file::segment_path(&self.dir, sequence);
             if let Err(error) = self.pool.recycle(&path, Arc::into_inner(file)) {
-                tracing::warn!(%error, segment = sequence, "a purged log segment stays for now");
+                tracing::warn!(%error, segment = sequence, "could not release a purged log segment");
             }
         }
         for queued in records {
@@ -214,7 +214,7 @@ impl SharedLog {
 
     /// Ends the log for good. All queued and later records fail.
     pub(super) fn fail(&self, error: &io::Error, records: Vec<QueuedRecord>) {
-        tracing::error!(%error, "the log cannot be written and takes nothing any more");
+        tracing::error!(%error, "could not write the log; it accepts no further writes");
         let reason = ClosedReason {
             kind: error.kind(),
             why: format!("the log cannot be written: {error}"),
@@ -243,7 +243,7 @@ impl SharedLog {
     pub(super) fn closed_error(&self) -> io::Error {
         let state = self.lock();
         state.closed.as_ref().map_or_else(
-            || io::Error::other("the log takes nothing any more"),
+            || io::Error::other("the log accepts no further writes"),
             ClosedReason::error,
         )
     }

@@ -45,7 +45,7 @@ impl LogWriter {
             }
         }
         if let Err(error) = self.synced_file.sync() {
-            tracing::warn!(%error, "the note of what was synced may be lost in a power cut");
+            tracing::warn!(%error, "the record of the synced position may be lost in a power failure");
         }
     }
 
@@ -201,7 +201,7 @@ struct FailOnPanic(Arc<SharedLog>);
 impl Drop for FailOnPanic {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let error = io::Error::other("the log's writer died");
+            let error = io::Error::other("the log writer thread terminated");
             self.0.fail(&error, Vec::new());
         }
     }

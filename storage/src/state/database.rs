@@ -62,7 +62,7 @@ impl Database {
         options: &Options,
     ) -> Result<Arc<Self>, Fault> {
         let path = dir.join(DATABASE);
-        let failed = |error: &dyn std::fmt::Display| fault("the state cannot be begun", error);
+        let failed = |error: &dyn std::fmt::Display| fault("the state cannot be created", error);
         match fs::remove_dir_all(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(&error)),
             Ok(()) | Err(_) => {}
@@ -81,7 +81,7 @@ impl Database {
     /// # Errors
     /// When the disk fails.
     pub(super) fn set_owner(&self, owner: &DirectoryOwner) -> Result<(), Fault> {
-        let what = "the owner of the state cannot be noted";
+        let what = "the owner of the state cannot be recorded";
         let encoded = postcard::to_stdvec(owner).map_err(|error| fault(what, &error))?;
         self.db
             .put(OWNER, encoded)
@@ -174,7 +174,7 @@ impl Database {
     /// When damage was found.
     pub(super) fn check(&self) -> Result<(), Fault> {
         match self.damage.get() {
-            Some(what) => Err(Fault(format!("it is damaged: {what}"))),
+            Some(what) => Err(Fault(format!("it is corrupt: {what}"))),
             None => Ok(()),
         }
     }
@@ -213,10 +213,10 @@ impl Database {
         let what = self.damage.get().map_or("", String::as_str);
         tracing::error!(
             what,
-            "the state is damaged: this node stops answering from it"
+            "the state is corrupt; this node stops serving from it"
         );
         if let Err(error) = write_durably(&self.damaged, what.as_bytes()) {
-            tracing::error!(%error, "the damage cannot be noted: the next start may not see it");
+            tracing::error!(%error, "could not record the corruption; the next start may not detect it");
         }
     }
 
@@ -228,7 +228,7 @@ impl Database {
         let format = read(FORMAT)?;
         if format.as_deref() != Some(&FORMAT_NUMBER.to_be_bytes()) {
             let what = format!(
-                "the state in {} has the format {format:?}, and this version of yin knows \
+                "the state in {} has format {format:?}, but this version of yin supports \
                  {FORMAT_NUMBER}: start the version that wrote it",
                 dir.display()
             );
@@ -236,7 +236,7 @@ impl Database {
         }
         let found = read(OWNER)?.unwrap_or_default();
         let found: DirectoryOwner = postcard::from_bytes(&found)
-            .map_err(|error| fault("whose state it is cannot be understood", &error))?;
+            .map_err(|error| fault("the owner of the state cannot be decoded", &error))?;
         if found == *owner {
             return Ok(());
         }

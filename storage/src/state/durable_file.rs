@@ -95,10 +95,10 @@ impl DurableFile {
     pub(super) fn open(dir: &Path) -> Result<DurableFile, StateOpenError> {
         let path = dir.join(NAME);
         let damaged = |what: &str| StateOpenError::Damaged {
-            what: format!("the note of what was durable {what}"),
+            what: format!("the record of durable commits {what}"),
         };
         let bytes = fs::read(&path).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => damaged("is gone"),
+            io::ErrorKind::NotFound => damaged("is missing"),
             _ => unreadable(&path, &error).into(),
         })?;
         let body = match bytes.split_last_chunk::<4>() {

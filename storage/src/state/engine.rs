@@ -155,7 +155,7 @@ impl StateEngine {
         let record = self.flush_all()?;
         durable
             .set(record.commit_count())
-            .map_err(|error| fault("what is durable cannot be noted", &error))?;
+            .map_err(|error| fault("the durable commit cannot be recorded", &error))?;
         Ok(record.marker)
     }
 
@@ -216,7 +216,7 @@ impl Drop for StateEngine {
         if self.db.damage().is_none()
             && let Err(error) = self.flush_all()
         {
-            tracing::error!(%error, "what was committed last is applied again at the next start");
+            tracing::error!(%error, "could not flush on shutdown; the last commits will be replayed at the next start");
         }
         let background = std::mem::take(&mut *self.background.lock());
         if !background.is_empty() {
@@ -224,7 +224,7 @@ impl Drop for StateEngine {
         }
         for thread in background {
             if thread.join().is_err() {
-                tracing::error!("a thread of the state panicked");
+                tracing::error!("a state thread panicked");
             }
         }
     }

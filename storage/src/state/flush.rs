@@ -110,7 +110,7 @@ impl Flusher {
             if retry.is_closing || self.db.damage().is_some() {
                 return flushed;
             }
-            tracing::warn!(%error, "a write buffer stays in memory, and is written again soon");
+            tracing::warn!(%error, "could not flush a memtable; keeping it in memory and retrying");
             self.closed.wait_for(&mut retry, pause);
             pause = (2 * pause).min(PAUSE_MAX);
         }
@@ -136,7 +136,7 @@ impl Flusher {
             // reads.
             let max_keys = RocksView::take(&self.db).and_then(|view| MaxKeys::of(&view));
             Ok(max_keys.unwrap_or_else(|error| {
-                tracing::warn!(%error, "where keys end in the new state is not known");
+                tracing::warn!(%error, "could not determine the greatest keys of the new state");
                 MaxKeys::unknown()
             }))
         })
@@ -155,11 +155,11 @@ impl Flusher {
         let files = self
             .db
             .property_int_value_cf(&state, properties::num_files_at_level(0))
-            .map_err(|error| fault("the number of files is not known", &error))?;
+            .map_err(|error| fault("could not determine the number of files", &error))?;
         if files.unwrap_or(0) >= options::LEVEL_0_FILES_MAX {
             self.db
                 .wait_for_compact(&WaitForCompactOptions::default())
-                .map_err(|error| self.db.fault("files cannot be merged", &error))?;
+                .map_err(|error| self.db.fault("could not compact files", &error))?;
         }
         Ok(())
     }
@@ -174,12 +174,12 @@ pub(super) fn take_files(db: &Database, paths: Vec<PathBuf>) -> Result<(), Fault
     options.set_allow_blocking_flush(true);
     let state = rocks_view::state_of(db)?;
     db.ingest_external_file_cf_opts(&state, &options, paths)
-        .map_err(|error| db.fault("the database does not take its files", &error))
+        .map_err(|error| db.fault("the database could not ingest the files", &error))
 }
 
 pub(super) fn remove(dir: &Path) {
     if let Err(error) = fs::remove_dir_all(dir) {
-        tracing::warn!(%error, "a temporary directory stays for now");
+        tracing::warn!(%error, "could not remove a temporary directory");
     }
 }
 
@@ -187,7 +187,7 @@ pub(super) fn remove(dir: &Path) {
 fn write_file(path: &Path, immutable: &ImmutableMemtable) -> Result<MaxKeys, Fault> {
     let options = options::of_memtable_file()?;
     let mut writer = SstFileWriter::create(&options);
-    let failed = |error: rocksdb::Error| fault("the write buffer cannot be written", &error);
+    let failed = |error: rocksdb::Error| fault("the memtable cannot be written", &error);
     writer.open(path).map_err(failed)?;
     writer
         .put(key::RECORD, immutable.record.encode())
@@ -203,7 +203,7 @@ fn write_file(path: &Path, immutable: &ImmutableMemtable) -> Result<MaxKeys, Fau
         .map_err(failed)?;
         if writer.file_size() >= synced + SYNC_BYTES {
             synced = writer.file_size();
-            sync(path).map_err(|error| fault("the write buffer cannot be synced", &error))?;
+            sync(path).map_err(|error| fault("the memtable's file cannot be synced", &error))?;
         }
     }
     writer.finish().map_err(failed)?;

@@ -16,7 +16,9 @@ pub(super) fn is_models(key: &[u8]) -> bool {
 pub(super) fn check(changes: &Changes) -> Result<(), Fault> {
     match changes.keys().find(|key| !is_models(key)) {
         None => Ok(()),
-        Some(key) => Err(Fault(format!("the key {key:02x?} is the store's own"))),
+        Some(key) => Err(Fault(format!(
+            "the key {key:02x?} is reserved for the store"
+        ))),
     }
 }
 

@@ -79,7 +79,7 @@ impl MemoryState {
 
     fn reborn(&self, commits: u64) -> MemoryState {
         let mut inner = self.lock();
-        inner.end = Some("this state was left".to_owned());
+        inner.end = Some("this state was replaced by a reopened one".to_owned());
         let (marker, pairs) = {
             let versions = inner.versions.lock();
             let left = versions.durable.saturating_add(commits).min(versions.now);
@@ -215,7 +215,7 @@ impl MemoryStateInner {
         snapshots
             .find(|snapshot| snapshot.info.id == id)
             .cloned()
-            .ok_or_else(|| Fault(format!("there is no snapshot {id}")))
+            .ok_or_else(|| Fault(format!("snapshot {id} does not exist")))
     }
 
     fn keep(&mut self, snapshot: Snapshot) -> SnapshotInfo {
@@ -255,7 +255,7 @@ fn encode(marker: &[u8], pairs: &[Pair]) -> Result<Bytes, Fault> {
 }
 
 fn decode(stream: &[u8]) -> Result<(Snapshot, Vec<Pair>), Fault> {
-    let damaged = || Fault("the snapshot is damaged".to_owned());
+    let damaged = || Fault("the snapshot is corrupt".to_owned());
     let (hash, body) = stream
         .split_first_chunk::<HASH_BYTES>()
         .ok_or_else(damaged)?;

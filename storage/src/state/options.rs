@@ -94,7 +94,7 @@ pub(super) fn of_memtable_file() -> Result<rocksdb::Options, Fault> {
 fn with_prefix(mut rocks: rocksdb::Options) -> Result<rocksdb::Options, Fault> {
     rocks
         .get_options_from_string(format!("prefix_extractor=capped:{PREFIX_BYTES}"))
-        .map_err(|error| Fault(format!("RocksDB does not take its options: {error}")))
+        .map_err(|error| Fault(format!("RocksDB rejected its options: {error}")))
 }
 
 /// How index and filter of a file are stored.

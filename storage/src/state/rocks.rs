@@ -51,7 +51,7 @@ impl RocksState {
         options: Options,
     ) -> Result<RocksState, StateOpenError> {
         if DurableFile::is_in(dir)? {
-            return Err(Fault(format!("there is a state in {}", dir.display())).into());
+            return Err(Fault(format!("a state already exists in {}", dir.display())).into());
         }
         let db = Database::create(dir, owner, &options)?;
         let record = CommitRecord {
@@ -62,7 +62,7 @@ impl RocksState {
         let state = rocks_view::state_of(&db)?;
         db.put_cf(&state, key::RECORD, record.encode())
             .and_then(|()| db.flush_cf(&state))
-            .map_err(|error| fault("the state cannot be begun", &error))?;
+            .map_err(|error| fault("the state cannot be created", &error))?;
         drop(state);
         let durable = DurableFile::create(dir, record.commit_count())
             .and_then(|durable| match dir.parent() {
@@ -71,7 +71,7 @@ impl RocksState {
                 }
                 _ => Ok(durable),
             })
-            .map_err(|error| fault("the state cannot be begun", &error))?;
+            .map_err(|error| fault("the state cannot be created", &error))?;
         Ok(RocksState::with(dir, owner, options, db, durable, record)?)
     }
 
@@ -99,7 +99,8 @@ impl RocksState {
             Some(_) => {}
             None => {
                 return Err(StateOpenError::Damaged {
-                    what: "it comes from another snapshot than what was durable".to_owned(),
+                    what: "it derives from a different snapshot than the last durable commit"
+                        .to_owned(),
                 });
             }
         }
@@ -128,7 +129,7 @@ impl RocksState {
     /// # Errors
     /// When the disk fails.
     pub fn checkpoint(&self, path: &Path) -> Result<MarkedView, Fault> {
-        let what = "no checkpoint can be made";
+        let what = "a checkpoint cannot be created";
         fs::create_dir(path).map_err(|error| fault(what, &error))?;
         self.engine.make_durable()?;
         let (flushed, _pause) = self.engine.flusher.pause();

@@ -84,7 +84,7 @@ impl RocksView {
 
 pub(super) fn state_of(db: &DB) -> Result<Arc<BoundColumnFamily<'_>>, Fault> {
     db.cf_handle(STATE)
-        .ok_or_else(|| Fault("the database has no state in it".to_owned()))
+        .ok_or_else(|| Fault("the database contains no state".to_owned()))
 }
 
 impl View for RocksView {

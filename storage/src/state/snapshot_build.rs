@@ -88,7 +88,7 @@ fn file_bytes_aim(engine: &StateEngine) -> Result<u64, Fault> {
     let live = engine
         .db
         .property_int_value_cf(&state, properties::ESTIMATE_LIVE_DATA_SIZE)
-        .map_err(|error| fault("the state's size is not known", &error))?
+        .map_err(|error| fault("the size of the state cannot be determined", &error))?
         .unwrap_or(0);
     let share = live / options::SNAPSHOT_FILES;
     Ok(share.max(engine.options.snapshot_file_bytes))

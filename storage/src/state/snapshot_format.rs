@@ -47,7 +47,9 @@ impl From<ManifestError> for Fault {
     fn from(error: ManifestError) -> Fault {
         Fault(match error {
             ManifestError::Damaged(what) => what.to_owned(),
-            ManifestError::Unknown => "the snapshot is of another version of yin".to_owned(),
+            ManifestError::Unknown => {
+                "the snapshot was written by a different version of yin".to_owned()
+            }
         })
     }
 }
@@ -93,7 +95,7 @@ impl Manifest {
         };
         let body_bytes = number(8) as usize;
         if !fixed.starts_with(MAGIC) || body_bytes > MANIFEST_BYTES_MAX {
-            return Err(ManifestError::Damaged("this is no snapshot"));
+            return Err(ManifestError::Damaged("the data is not a snapshot"));
         }
         let end = FIXED_BYTES + body_bytes;
         let Some(body) = bytes.get(FIXED_BYTES..end) else {
@@ -101,7 +103,7 @@ impl Manifest {
         };
         if crc32c::crc32c(body) != number(12) {
             return Err(ManifestError::Damaged(
-                "the manifest of the snapshot is damaged",
+                "the manifest of the snapshot is corrupt",
             ));
         }
         let manifest: Manifest = postcard::from_bytes(body).map_err(|_| ManifestError::Unknown)?;

@@ -30,7 +30,7 @@ pub(super) fn install(engine: &StateEngine, id: &str) -> Result<(), Fault> {
         commits: 0,
         marker: Bytes::copy_from_slice(&snapshot.manifest.marker),
     };
-    let failed = |error| fault("what is durable cannot be noted", &error);
+    let failed = |error| fault("the durable commit cannot be recorded", &error);
     durable.allow(record.commit_count()).map_err(failed)?;
     // From now on only views of the new state can use the cache.
     engine.cache.clear(engine.flusher.tree.version() + 1);
@@ -58,7 +58,7 @@ fn verify(engine: &StateEngine, snapshot: &StoredSnapshot) -> Result<(), Fault> 
             .and_then(checksum_of)
             .map_err(|error| fault("the snapshot cannot be read", &error))?;
         if found != *expected {
-            let what = format!("file {number} of snapshot {} is damaged", snapshot.info.id);
+            let what = format!("file {number} of snapshot {} is corrupt", snapshot.info.id);
             engine.snapshots.remove(&snapshot.info.id);
             return Err(Fault(what));
         }

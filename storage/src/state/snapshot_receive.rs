@@ -64,7 +64,7 @@ impl SnapshotSink for SnapshotReceiver {
                 body.syncs.end()?;
                 self.unfinished.finish(body.manifest, true)
             }
-            _ => Err(Fault("the snapshot ended too early".to_owned())),
+            _ => Err(Fault("the snapshot is truncated".to_owned())),
         }
     }
 }
@@ -77,7 +77,7 @@ impl Body {
                     Ok(())
                 } else {
                     Err(Fault(
-                        "the snapshot does not end where it should".to_owned(),
+                        "the snapshot does not have the expected length".to_owned(),
                     ))
                 };
             };
@@ -108,7 +108,7 @@ impl Body {
         };
         if checksum != expected {
             return Err(Fault(format!(
-                "file {} of the snapshot came damaged",
+                "file {} of the received snapshot is corrupt",
                 self.number
             )));
         }

@@ -72,7 +72,7 @@ impl SnapshotChunks {
             // The receiver also finds the damage, but only this node can choose another snapshot to
             // send.
             if sent != expected {
-                return Err(fault(&what(), &"it is damaged"));
+                return Err(fault(&what(), &"it is corrupt"));
             }
             self.files.pop();
         }

@@ -53,7 +53,7 @@ impl Drop for StoredSnapshot {
         if self.is_dropped.load(Ordering::Relaxed)
             && let Err(error) = fs::remove_dir_all(&self.path)
         {
-            tracing::warn!(%error, "an old snapshot stays for now");
+            tracing::warn!(%error, "could not remove an old snapshot");
         }
     }
 }
@@ -69,7 +69,7 @@ impl Drop for UnfinishedSnapshot {
     fn drop(&mut self) {
         match fs::remove_dir_all(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(%error, "an unfinished snapshot stays for now");
+                tracing::warn!(%error, "could not remove an incomplete snapshot");
             }
             _ => {}
         }
@@ -94,7 +94,7 @@ impl UnfinishedSnapshot {
         write_durably(&self.path.join(MANIFEST), &frame)
             .and_then(|()| fs::rename(&self.path, &path))
             .and_then(|()| sync_dir(&self.store.dir))
-            .map_err(|error| fault("the snapshot cannot be kept", &error))?;
+            .map_err(|error| fault("the snapshot cannot be stored", &error))?;
         let snapshot = StoredSnapshot {
             manifest,
             info: info.clone(),
@@ -141,7 +141,7 @@ impl SnapshotStore {
         snapshots
             .find(|snapshot| snapshot.info.id == id)
             .cloned()
-            .ok_or_else(|| Fault(format!("there is no snapshot {id}")))
+            .ok_or_else(|| Fault(format!("snapshot {id} does not exist")))
     }
 
     pub(super) fn begin(&self) -> Result<UnfinishedSnapshot, Fault> {
@@ -161,7 +161,7 @@ impl SnapshotStore {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => fs::create_dir(&path),
         }
-        .map_err(|error| fault("no directory for a snapshot", &error))?;
+        .map_err(|error| fault("a snapshot directory cannot be created", &error))?;
         Ok(path)
     }
 }
@@ -204,7 +204,7 @@ fn read_dir(dir: &Path) -> io::Result<SnapshotIndex> {
             None => None,
         };
         let Some((number, snapshot)) = number.zip(snapshot) else {
-            tracing::info!(path = %path.display(), "an unfinished snapshot is removed");
+            tracing::info!(path = %path.display(), "removing an incomplete snapshot");
             fs::remove_dir_all(&path)?;
             continue;
         };

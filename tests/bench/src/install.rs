@@ -237,7 +237,7 @@ fn read_arrival(log: &str) -> Result<(u64, f64)> {
         let at = line["timestamp"].as_str();
         Ok(at.context("a line without its time")?.parse()?)
     };
-    let (came, installed) = (line("a snapshot comes in")?, line("snapshot installed")?);
+    let (came, installed) = (line("receiving a snapshot")?, line("snapshot installed")?);
     let took = at(&installed)?.duration_since(at(&came)?);
     let bytes = came["bytes"].as_u64();
     let bytes = bytes.context("a snapshot without its bytes")?;
@@ -334,8 +334,7 @@ impl Watch {
         self.watched.is_enough.store(true, Ordering::Relaxed);
         let ended = self.thread.join().ok().context("the load broke down")?;
         ended.context("the load")?;
-        let mut seen = self.watched.seen.lock();
-        let seen = seen.as_mut().map(|seen| std::mem::take(&mut **seen));
+        let seen = std::mem::take(&mut *self.watched.seen.lock());
         Ok(Sight {
             rate: self.rate,
             seen: seen.ok().context("the load broke down")?,
@@ -395,9 +394,9 @@ mod tests {
     #[test]
     fn a_snapshot_is_timed_by_the_log_of_the_node_that_gets_it() {
         let log = concat!(
-            r#"{"timestamp":"2026-11-23T23:59:59.250000Z","level":"INFO","message":"a snapshot comes in","from":1,"bytes":163000000}"#,
+            r#"{"timestamp":"2026-11-23T23:59:59.250000Z","level":"INFO","message":"receiving a snapshot","from":1,"bytes":163000000}"#,
             "\nno JSON\n",
-            r#"{"timestamp":"2026-11-23T23:59:59.500000Z","level":"INFO","message":"a snapshot comes in","from":2,"bytes":163000000}"#,
+            r#"{"timestamp":"2026-11-23T23:59:59.500000Z","level":"INFO","message":"receiving a snapshot","from":2,"bytes":163000000}"#,
             "\n",
             r#"{"timestamp":"2026-11-24T00:00:00.750000Z","level":"INFO","message":"snapshot installed","index":9}"#,
         );

@@ -345,7 +345,7 @@ impl Net {
             let own = inner.socket_life(from).unwrap_or_default();
             let load_back = Load::Answer {
                 call,
-                outcome: Err("the connection broke"),
+                outcome: Err("the connection was lost"),
                 vote: None,
             };
             inner.put(Packet {

@@ -156,7 +156,7 @@ async fn certificates_renew_themselves_and_old_ones_are_refused() {
     let thief = impostor(&first);
     wait::until("the first certificate to be refused", PATIENCE, || async {
         let answer = asks(&thief, &cluster.nodes[0], 1).await;
-        matches!(answer, Err(error) if error.to_string().contains("replaced twice")).then_some(())
+        matches!(answer, Err(error) if error.to_string().contains("renewed twice")).then_some(())
     })
     .await;
     let friend = cluster.nodes[1].client().register("ben").await;

@@ -60,7 +60,7 @@ async fn idle_clients_do_not_take_the_files_that_snapshots_need() {
     }
     node.says("few open files").await;
     let log = node.log();
-    assert!(!log.contains("the replica died"), "{log}");
+    assert!(!log.contains("the replica failed; restarting"), "{log}");
 }
 
 #[tokio::test]

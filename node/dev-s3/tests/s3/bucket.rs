@@ -430,7 +430,7 @@ async fn fails_at_once(bucket: &S3Bucket) -> Option<Duration> {
     let start = Instant::now();
     for _ in 0..100 {
         match bucket.size("a").await {
-            Err(Error::Unavailable { why }) if why.contains("asked again in") => {}
+            Err(Error::Unavailable { why }) if why.contains("next attempt in") => {}
             Err(Error::Unavailable { .. }) => return None,
             other => panic!("{other:?}"),
         }

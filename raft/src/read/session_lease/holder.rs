@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::SessionKey;
-use crate::message::{Revocation, SessionAnswer, SessionGrant};
+use crate::message::{Revocation, SessionGrant, SessionResponse};
 
 /// With more sessions, this node forgets some, and asks the leader at their next read.
 const HELD_MAX: usize = 50_000;
@@ -25,7 +25,7 @@ pub(crate) struct HeldSessions {
     /// When the lease is over.
     until: Duration,
     sessions: BTreeMap<SessionKey, HeldSession>,
-    questions: BTreeMap<u64, QuestionUnderWay>,
+    questions: BTreeMap<u64, PendingRequest>,
     last_question: u64,
     /// When a held session was last read.
     used: Duration,
@@ -40,7 +40,7 @@ struct HeldSession {
 
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-struct QuestionUnderWay {
+struct PendingRequest {
     sent: Duration,
     /// Sorted.
     sessions: Vec<SessionKey>,
@@ -124,7 +124,7 @@ impl HeldSessions {
     /// [`HeldSessions::answered`].
     pub(crate) fn ask(&mut self, sessions: Vec<SessionKey>, now: Duration) -> u64 {
         self.last_question += 1;
-        let question = QuestionUnderWay {
+        let question = PendingRequest {
             sent: now,
             sessions,
             revoked: BTreeMap::new(),
@@ -138,14 +138,14 @@ impl HeldSessions {
     pub(crate) fn answered(
         &mut self,
         question: u64,
-        answer: Option<&SessionAnswer>,
+        answer: Option<&SessionResponse>,
         now: Duration,
     ) -> Vec<Option<ReadPermission>> {
         let Some(question) = self.questions.remove(&question) else {
             return Vec::new();
         };
         let none = || vec![None; question.sessions.len()];
-        let Some(SessionAnswer::Given {
+        let Some(SessionResponse::Given {
             term,
             index,
             lease,
@@ -258,8 +258,8 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    fn answer(term: u64, lease: u64, grants: &[SessionGrant]) -> SessionAnswer {
-        SessionAnswer::Given {
+    fn answer(term: u64, lease: u64, grants: &[SessionGrant]) -> SessionResponse {
+        SessionResponse::Given {
             term,
             index: 7,
             lease: Some(lease),

@@ -13,11 +13,11 @@ use tokio::time::{Instant, sleep, timeout_at};
 use transport::network::PeerId;
 
 use super::opening::TermOpening;
-use super::table::{LeaseTable, Revocations, TakenQuestion};
+use super::table::{LeaseTable, ReceivedRequest, Revocations};
 use super::{LedTerm, SessionKey, TermTable, member};
 use crate::codec;
 use crate::core::Core;
-use crate::message::{Revocation, Revoked, SessionAnswer, SessionGrant, Yielded, service};
+use crate::message::{Revocation, Revoked, SessionGrant, SessionResponse, Yielded, service};
 use crate::read::read_index;
 
 /// Answers a question of `node` about these sorted `sessions`, within the time `left`.
@@ -26,9 +26,9 @@ pub(crate) async fn answer(
     node: u64,
     sessions: &[SessionKey],
     left: Duration,
-) -> SessionAnswer {
+) -> SessionResponse {
     let given = give(core, node, sessions, Instant::now() + left).await;
-    given.unwrap_or(SessionAnswer::NotLeader)
+    given.unwrap_or(SessionResponse::NotLeader)
 }
 
 /// Returns once no node but `node` can show an older state to clients with these `sessions`. Call it after
@@ -133,7 +133,7 @@ async fn give(
     node: u64,
     sessions: &[SessionKey],
     deadline: Instant,
-) -> Option<SessionAnswer> {
+) -> Option<SessionResponse> {
     let leadership = core.leader();
     let raft = core.raft().ok()?;
     if leadership.leader != Some(core.me()) {
@@ -160,7 +160,7 @@ async fn give(
             *grant = SessionGrant::Later;
         }
     }
-    Some(SessionAnswer::Given {
+    Some(SessionResponse::Given {
         term,
         index: confirmed.index.max(taken_back.applied),
         lease: taken.lease,
@@ -175,7 +175,7 @@ impl super::SessionLeases {
         node: u64,
         sessions: &[SessionKey],
         may_hold: bool,
-    ) -> Option<TakenQuestion> {
+    ) -> Option<ReceivedRequest> {
         let mut state = self.lock();
         let now = self.clock.since_boot();
         // This leader is one of the voters that will confirm the answer.
@@ -189,7 +189,7 @@ impl super::SessionLeases {
         term: u64,
         node: u64,
         sessions: &[SessionKey],
-        taken: &TakenQuestion,
+        taken: &ReceivedRequest,
     ) -> Option<Vec<SessionGrant>> {
         let mut state = self.lock();
         let now = self.clock.since_boot();
@@ -247,7 +247,7 @@ pub(super) fn is_on(core: &Core) -> bool {
 
 /// What came of revocations.
 #[derive(Default)]
-struct TakenBack {
+struct RevocationResults {
     /// How much of the log the old holders may have shown.
     applied: u64,
     /// Sessions that some node did not give up.
@@ -255,7 +255,7 @@ struct TakenBack {
 }
 
 /// Has all nodes give up what `revocations` name.
-async fn revoke(core: &Core, term: u64, revocations: &Revocations) -> TakenBack {
+async fn revoke(core: &Core, term: u64, revocations: &Revocations) -> RevocationResults {
     let nodes = revocations.nodes.iter();
     let asking = nodes.map(|(node, sessions)| async move {
         let revocation = Revocation {
@@ -265,7 +265,7 @@ async fn revoke(core: &Core, term: u64, revocations: &Revocations) -> TakenBack 
         };
         (*node, sessions, revoke_at(core, *node, revocation).await)
     });
-    let mut taken = TakenBack::default();
+    let mut taken = RevocationResults::default();
     for (node, sessions, answer) in join_all(asking).await {
         let mut state = core.sessions.lock();
         let table = state.table.as_mut().filter(|it| it.term == term);
@@ -302,7 +302,7 @@ async fn revoke_at(core: &Core, node: u64, revocation: Revocation) -> Option<Rev
     match asking.await {
         Ok(answer) => codec::decode(service::REVOKE.name, &answer).ok(),
         Err(error) => {
-            tracing::debug!(%error, peer = node, "a node does not give up a session");
+            tracing::debug!(%error, peer = node, "could not revoke a node's session lease");
             None
         }
     }

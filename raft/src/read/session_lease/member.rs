@@ -19,9 +19,9 @@ use super::leader;
 use crate::codec;
 use crate::core::{Core, Leadership};
 use crate::interface::{Error, Reading};
-use crate::leader_breaker::{self, Asker};
+use crate::leader_breaker::{self, RequestOrigin};
 use crate::message::{
-    ReadIndex, Revocation, Revoked, SessionAnswer, SessionGrant, Yielded, service,
+    ReadIndex, Revocation, Revoked, SessionGrant, SessionResponse, Yielded, service,
 };
 use crate::read::pacer::Pacer;
 
@@ -49,7 +49,7 @@ pub(crate) struct QueuedSession {
 /// As [`crate::replica::Replica::read`].
 pub(crate) async fn read(
     core: &Core,
-    asker: Asker,
+    asker: RequestOrigin,
     token: TokenHash,
     deadline: Instant,
 ) -> Result<Reading, Error> {
@@ -226,7 +226,7 @@ async fn fetch(
         core.sessions
             .waiting
             .try_send(QueuedSession { session, answer })
-            .map_err(|_| core.unavailable("too many reads wait for the leader"))?;
+            .map_err(|_| core.unavailable("too many reads are waiting for the leader"))?;
         match timeout_at(deadline, permission).await {
             Ok(Ok(Some(permission))) => return Ok(permission),
             Ok(Ok(None)) => {}
@@ -243,7 +243,7 @@ async fn fetch(
 }
 
 fn no_leader(core: &Core) -> Error {
-    core.unavailable("no leader with a quorum let this node answer in time")
+    core.unavailable("no leader with a quorum granted the session lease in time")
 }
 
 /// Asks about the sessions of all these reads at once.
@@ -274,7 +274,7 @@ async fn ask(core: &Core, sessions: Vec<SessionKey>) -> Vec<Option<ReadPermissio
         // The old leader may not reach a quorum any more.
         _ = leadership.changed() => None,
     };
-    if let Some(SessionAnswer::Given { index, .. }) = &answer {
+    if let Some(SessionResponse::Given { index, .. }) = &answer {
         core.proofs
             .note(sent, *index, core.applied.progress.applied());
     }
@@ -287,7 +287,7 @@ async fn ask_leader(
     core: &Core,
     Leadership { term, leader }: Leadership,
     sessions: &[SessionKey],
-) -> Option<SessionAnswer> {
+) -> Option<SessionResponse> {
     let (leader, within) = (leader?, core.election());
     if leader == core.me() {
         return Some(leader::answer(core, leader, sessions, within).await);
@@ -305,7 +305,7 @@ async fn ask_leader(
                 .network
                 .request(peer, service::READ_INDEX, body, within);
             match codec::decode(service::READ_INDEX.name, &asking.await.ok()?) {
-                Ok(ReadIndex::At(index)) => Some(SessionAnswer::Given {
+                Ok(ReadIndex::At(index)) => Some(SessionResponse::Given {
                     term,
                     index,
                     lease: None,
@@ -315,7 +315,7 @@ async fn ask_leader(
             }
         }
         Err(error) => {
-            tracing::debug!(%error, leader, "the leader did not answer about sessions");
+            tracing::debug!(%error, leader, "the leader did not respond to a session lease request");
             None
         }
     }

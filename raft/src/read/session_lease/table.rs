@@ -75,7 +75,7 @@ struct SessionOwner {
 /// A question that the table has taken. It is answered after the revocations and a read index.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub(crate) struct TakenQuestion {
+pub(crate) struct ReceivedRequest {
     /// The decision with which the node's lease began; `None` if it is not renewed.
     pub(crate) lease: Option<u64>,
     /// The decision about each session, in the order of the question. `None`: it is not in the table.
@@ -114,14 +114,14 @@ impl LeaseTable {
         sessions: &[SessionKey],
         may_hold: bool,
         now: Duration,
-    ) -> TakenQuestion {
+    ) -> ReceivedRequest {
         self.sweep(now);
         let lease = self.renew(node, may_hold, now);
         let sessions_asked = sessions.iter();
         let numbers = sessions_asked
             .map(|session| self.take_over(node, *session, lease.is_some(), now))
             .collect();
-        TakenQuestion {
+        ReceivedRequest {
             lease,
             numbers,
             revocations: self.revocations(sessions, now),
@@ -133,7 +133,7 @@ impl LeaseTable {
         &mut self,
         node: u64,
         sessions: &[SessionKey],
-        taken: &TakenQuestion,
+        taken: &ReceivedRequest,
         now: Duration,
     ) -> Vec<SessionGrant> {
         let sessions = sessions.iter().zip(&taken.numbers);

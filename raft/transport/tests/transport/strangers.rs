@@ -58,7 +58,11 @@ async fn nobody_without_a_certificate_gets_a_byte_in() {
         .unwrap();
     assert_eq!(try_stream(&connection, &request()).await, None);
     let (code, why) = closed_with(&connection).await;
-    assert_eq!((code, why.contains("none was shown")), (1, true), "{why}");
+    assert_eq!(
+        (code, why.contains("no certificate was presented")),
+        (1, true),
+        "{why}"
+    );
     // The join protocol accepts only join requests.
     let connection = raw_client(&cluster, None, b"yin-join/1", two.local_addr())
         .await

@@ -179,7 +179,7 @@ fn read_goals() -> Vec<Goal> {
 fn scaling_goals() -> Vec<Goal> {
     use Bound::{AtLeast, AtMost};
     use Measure::{
-        Depth, InstallLikes, InstallReads, InstallSpeed, LearnerCost, LikeCost, Ratio, ReadsScale,
+        Depth, InstallLikes, InstallReads, InstallSpeed, LearnerCost, LikeCost, ReadsScale,
     };
     vec![
         goal(

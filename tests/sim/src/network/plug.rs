@@ -245,7 +245,7 @@ impl Network for Plug {
                 }
                 answer
             }
-            Err(_) => Err(lost(peer, "the time was up")),
+            Err(_) => Err(lost(peer, "timed out")),
         }
     }
 
@@ -300,7 +300,7 @@ impl Network for Plug {
         if matches!(answer, Ok(Ok(_) | Err(Error::Refused { .. }))) {
             forget.stream_to = None;
         }
-        answer.unwrap_or_else(|_| Err(lost(peer, "the time was up")))
+        answer.unwrap_or_else(|_| Err(lost(peer, "timed out")))
     }
 
     fn message(&self, _address: SocketAddr, _body: Bytes) {
