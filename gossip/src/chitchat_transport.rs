@@ -1,7 +1,7 @@
-//! Carries chitchat's messages over the cluster's network, and drops messages with a false sender.
+//! Carries chitchat's messages over the cluster network, and drops messages with a forged sender.
 //!
-//! chitchat does not check the sender of a message. The network knows it from the certificate. So a
-//! message is accepted only if its sender uses its own id.
+//! chitchat does not authenticate senders, but the network identifies them by certificate. A message is
+//! accepted only if it carries its sender's own id.
 use std::net::SocketAddr;
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! [`Gossip`], through which other parts report, watch members and stop gossip.
+//! [`Gossip`]: the handle for publishing this node's report, watching members and stopping gossip.
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
-//! Gossip tells each node which nodes are alive, their addresses, their progress and their load. It
-//! runs chitchat over the cluster's own transport.
+//! Gossip tells each node which nodes are alive, along with their addresses, progress and load. It runs
+//! chitchat over the cluster's own transport.
 //!
-//! Gossip only gives hints; the log decides membership.
+//! Gossip provides only hints; the log determines membership.
 //!
-//! Read [`members`] for what nodes report, then [`Gossip`] for how to take part. `chitchat_transport`
-//! carries chitchat's messages over the network, `task` turns its state into members.
+//! Read [`members`] for what nodes report, then [`Gossip`] for the interface. `chitchat_transport` carries
+//! chitchat's messages over the network, and `task` derives the member list from chitchat's state.
 pub mod members;
 
 mod chitchat_transport;

@@ -1,9 +1,8 @@
-//! The task that keeps chitchat running and updates the members from its state.
+//! The task that keeps chitchat running and updates the member list from its state.
 //!
-//! This task decides whether a node is alive, not chitchat's own detector. That one counts reports.
-//! In a larger cluster a node gets more reports per round, so the detector allows shorter gaps.
-//! Here a node is dead when its heartbeat has not grown for [`ROUNDS_MISSED`] rounds, with 3 nodes
-//! as with 50.
+//! This task determines liveness instead of chitchat's failure detector. That detector counts reports, and a
+//! node in a larger cluster receives more reports per round, so it tolerates ever shorter gaps. Here a node is
+//! dead once its heartbeat counter has not increased for [`ROUNDS_MISSED`] rounds, regardless of cluster size.
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;

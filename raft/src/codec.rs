@@ -1,8 +1,8 @@
-//! The byte formats of entries, votes and markers, on disk and between peers.
+//! The on-disk and wire formats of entries, votes and markers.
 //!
-//! Each value starts with the version of its format, followed by postcard. The structs are our own,
-//! because openraft's serde derives are not a stable format. A test holds the bytes of each format,
-//! so that a change shows. A changed format gets a new version and can still read the old one.
+//! Each value is a format version followed by postcard data. The structs are defined here because openraft's
+//! serde derives are not a stable format. A test pins the bytes of each format. A changed format gets a new
+//! version, and the old version must remain readable.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The state that all parts of one replica share.
+//! State shared by all components of a replica.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

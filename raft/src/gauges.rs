@@ -1,5 +1,4 @@
-//! The gauges of a replica. They are only updated when an operator asks for the metrics, so they cost nothing
-//! in between.
+//! A replica's gauges. They are updated only when metrics are scraped.
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What the crates above pass to a [`Replica`] and get from it: writes, reads, errors, status and events.
+//! The argument and result types of a [`Replica`]: writes, reads, errors, status and events.
 //!
 //! [`Replica`]: crate::replica::Replica
 use std::collections::BTreeMap;

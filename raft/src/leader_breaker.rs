@@ -1,7 +1,7 @@
-//! A circuit breaker for the requests of clients that need the leader. While the leader is too slow, or there
-//! is none for long, they fail at once. Reads of what this node has applied go on.
+//! A circuit breaker for client requests that need the leader. While the leader is too slow, or has been absent
+//! for a long time, they fail immediately. Reads of locally applied state continue.
 //!
-//! Raft's own messages do not pass it, nor does anything that this node or an operator asks for: see
+//! Raft messages, internal requests and operator requests bypass it: see
 //! [`Replica::for_clients`](crate::replica::Replica::for_clients).
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,4 +1,4 @@
-//! The messages between replicas: one struct per question and answer, all encoded by [`crate::codec`].
+//! Messages between replicas: one struct per request and response, all encoded by [`crate::codec`].
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 

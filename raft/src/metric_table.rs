@@ -1,5 +1,5 @@
-//! The table of this crate's metrics: kind, name, unit and meaning. `/metrics` and
-//! `docs/reference/metrics.md` print the meaning.
+//! This crate's metrics: type, name, unit and description. The descriptions appear in `/metrics` and in
+//! `docs/reference/metrics.md`.
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram};
 
 /// Describes the metrics to the recorder, and lets the counters begin at zero.

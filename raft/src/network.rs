@@ -1,4 +1,4 @@
-//! Implements openraft's network on our `Network` trait: the requests to this node's peers.
+//! Implements openraft's network interface on the `Network` trait: outgoing requests to peers.
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;

@@ -1,5 +1,4 @@
-//! What a replica is started with: identity, timing, all limits with their units, and the network,
-//! stores and clocks that it uses.
+//! A replica's configuration: identity, timing and limits, and the network, stores and clocks that it uses.
 use std::sync::Arc;
 use std::time::Duration;
 

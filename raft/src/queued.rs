@@ -1,7 +1,7 @@
-//! Writes and reads that wait in queues.
+//! Queued writes and reads.
 //!
-//! Either the queue's task takes a write, or its caller gives up at the deadline, but never both. So a
-//! caller that gave up first knows that nothing was done.
+//! Either the queue's task claims a write, or its caller cancels it at the deadline, but never both. A caller
+//! that cancels first therefore knows that the write was not applied.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Returns a view that is as fresh as the caller asks for, or an error.
+//! The read path: returns a view with the requested consistency, or an error.
 pub(crate) mod freshness;
 pub(crate) mod pacer;
 pub mod position;

@@ -1,4 +1,4 @@
-//! The handle on this node's replica: write, read, membership, status.
+//! The handle to this node's replica: writes, reads, membership and status.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;

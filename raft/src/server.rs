@@ -1,6 +1,6 @@
-//! Answers the requests of this node's peers.
+//! Handles incoming requests from peers.
 //!
-//! A peer's identity comes from its certificate. A vote or an append in the name of another node is refused.
+//! A peer's identity comes from its certificate. A vote or append request under another node's id is rejected.
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 

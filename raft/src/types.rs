@@ -1,8 +1,8 @@
-//! The types that openraft is used with. None of them leaves this crate.
+//! The type configuration for openraft. None of these types is exposed outside this crate.
 //!
-//! An entry's payload is a batch of commands as bytes. The leader encodes it once when it proposes the entry,
-//! and each replica decodes it once when it applies the entry. The log, the network and openraft only move
-//! the bytes.
+//! An entry's payload is an encoded batch of commands. The leader encodes it once when it proposes the entry,
+//! and each replica decodes it once when it applies the entry. The log, the network and openraft treat it as
+//! opaque bytes.
 use std::fmt;
 use std::net::SocketAddr;
 

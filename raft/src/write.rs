@@ -1,8 +1,8 @@
-//! Gets a write done on this node or, in one hop, at the leader. If the outcome is unknown, it tries again
-//! with the same request id.
+//! The write path: executes a write on this node, or forwards it to the leader in one hop. If the outcome is
+//! unknown, it retries with the same request id.
 //!
-//! A retry is safe because the state machine remembers request ids. The caller gets "not applied" only if no
-//! attempt can have reached the log.
+//! Retries are safe because the state machine deduplicates by request id. The caller gets "not applied" only if
+//! no attempt can have reached the log.
 pub(crate) mod batcher;
 pub(crate) mod origins;
 pub(crate) mod proposer;

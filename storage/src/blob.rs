@@ -1,21 +1,21 @@
 //! Stores video blobs in an S3-compatible bucket.
 //!
-//! The invariant: after [`Writer::finish`] or [`Blobs::put`] succeeds, the blob is complete and safe in
-//! the bucket. If the bucket fails, the caller gets an error within a limited time.
+//! Invariant: once [`Writer::finish`] or [`Blobs::put`] succeeds, the blob is complete and durable in the
+//! bucket. If the bucket fails, the caller gets an error within a bounded time.
 //!
-//! [`S3Bucket`](bucket::S3Bucket) is the real one, built on object_store.
-//! [`MemoryBlobs`](memory::MemoryBlobs) is for tests and can simulate faults. Both follow the same
-//! rules for ranges and errors. Tests in the crate `s3`, which has a server, compare them.
+//! [`S3Bucket`](bucket::S3Bucket) is the production implementation, built on object_store.
+//! [`MemoryBlobs`](memory::MemoryBlobs) is for tests and can inject faults. Both follow the same rules for
+//! ranges and errors; the tests of the embedded S3 server compare them.
 //!
 //! A request to the real bucket takes these steps:
-//! 1. `bucket` checks the key.
-//! 2. The [breaker](crate::breaker) lets the request pass, or refuses it at once after too many slow ones.
+//! 1. `bucket` validates the key.
+//! 2. The [circuit breaker](crate::breaker) admits the request, or rejects it after too many slow ones.
 //! 3. The whole request has a deadline. Each attempt has a shorter one, in `transport`.
-//! 4. `transport` tells a refusal (403, no such bucket) from a failure (5xx, no connection).
-//! 5. object_store repeats a failed attempt up to three times.
+//! 4. `transport` distinguishes a rejection (403, no such bucket) from a failure (5xx, no connection).
+//! 5. object_store retries a failed attempt up to three times.
 //!
-//! The process must install a TLS provider (`rustls` with ring) before it creates the first `S3Bucket`,
-//! also for plain HTTP. The reasons for these choices are in `storage/decisions`, 0018 to 0021.
+//! The process must install a TLS provider (`rustls` with ring) before it creates the first `S3Bucket`, even
+//! for plain HTTP. `storage/decisions` gives the rationale for these choices.
 pub mod bucket;
 mod check;
 pub mod config;

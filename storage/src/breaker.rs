@@ -1,14 +1,14 @@
-//! A circuit breaker: while a service is too slow, requests to it fail at once. So callers do not wait, and
-//! the service is not overloaded when it comes back.
+//! A circuit breaker: while a service is too slow, requests to it fail immediately. Callers do not wait, and
+//! the service is not overloaded when it recovers.
 //!
-//! The bucket has one, and so have the requests of clients for which a node asks the leader. An example with
-//! the usual rules for the bucket:
+//! One breaker guards the bucket, and another guards client requests that need the leader. An example with the
+//! default rules for the bucket:
 //!
 //! ```text
-//! 0 s    the bucket hangs, and 8 callers want to read
-//! 3 s    no answer has begun, so 8 of 8 calls are slow: the breaker opens, and further calls fail at once
-//! 6 s    it is half-open: the next call tries the bucket, and the others still fail at once
-//! 7 s    the call was answered after 1 s: the breaker closes, and all calls pass again
+//! 0 s    the bucket hangs, and 8 callers start reads
+//! 3 s    no response has started, so 8 of 8 calls are slow: the breaker opens, and further calls fail
+//! 6 s    it is half-open: the next call is a trial, and the others still fail immediately
+//! 7 s    the trial succeeded after 1 s: the breaker closes, and all calls are allowed again
 //! ```
 use std::collections::VecDeque;
 use std::sync::Arc;

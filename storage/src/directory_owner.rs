@@ -1,4 +1,4 @@
-//! Names the node that owns a log or a state. It is written into both and checked at each opening.
+//! Identifies the node that owns a log or a state. It is stored in both, and checked whenever they are opened.
 use std::fmt;
 
 use serde::{Deserialize, Serialize};

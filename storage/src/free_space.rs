@@ -1,7 +1,7 @@
-//! Measures the free space of the disk.
+//! Measures free disk space.
 //!
-//! A full disk stops the log for good, since a failed write is never retried. So the node refuses
-//! writes earlier, while some reserve is left. It accepts writes again when space returns.
+//! A full disk stops the log permanently, because a failed write is never retried. The node therefore rejects
+//! writes earlier, while a reserve remains, and accepts them again once space is freed.
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};

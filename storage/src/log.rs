@@ -1,4 +1,4 @@
-//! The trait of the Raft log. Entries, vote and markers are on disk before they are acknowledged.
+//! The interface of the Raft log. Entries, votes and markers are durable before they are acknowledged.
 use std::io;
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! The trait of the state: read views, atomic commits and snapshots.
+//! The interface of the state store: read views, atomic commits and snapshots.
 use std::sync::Arc;
 
 use bytes::Bytes;

@@ -1,8 +1,8 @@
-//! Hands leadership over when this node should not lead, although a majority would elect it: its disk is
-//! nearly full, or it has no vote any more. Also checks this node's disk and all other members regularly.
+//! Periodically checks this node's disk and all other members. Transfers leadership if this node is unfit to
+//! lead: its disk is nearly full, or it is no longer a voter.
 //!
-//! Raft itself does not need this, but a leader that cannot write stops all writes. A wrong wall clock is no
-//! reason: a leader does not rely on it (see [`crate::time::stamp`]).
+//! Raft's safety does not require this, but a leader that cannot write blocks all writes. A wrong wall clock
+//! does not cause a transfer, because the leader does not rely on it (see [`crate::time::stamp`]).
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

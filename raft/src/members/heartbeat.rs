@@ -1,13 +1,13 @@
-//! Heartbeats: the leader's pace, and answers that do not wait for a slow disk.
+//! Sends the leader's heartbeats, and responds to heartbeats without waiting for a slow disk.
 //!
-//! openraft's own heartbeats have two limits, which both end in an election without need:
+//! openraft's own heartbeats have two limitations, both of which cause unnecessary elections:
 //!
-//! - A heartbeat gets as much time as there is between two of them. With 100 ms, a leader that is 180 ms away
-//!   never sees an answer, and believes that it has lost its quorum. So openraft gets a long interval
-//!   ([`crate::config`]), and the leader's pace comes from here.
-//! - A follower answers once its disk has synced all entries that came before. If the disks of a majority
-//!   stand still for a second, the leader stops sending heartbeats. So a follower answers for itself when its
-//!   disk is late.
+//! - The timeout of a heartbeat equals the heartbeat interval. With an interval of 100 ms and a round trip of
+//!   180 ms, the leader never receives a response and concludes that it has lost its quorum. So openraft is
+//!   configured with a long interval ([`crate::config`]), and this module triggers the heartbeats.
+//! - A follower responds only after it has synced all preceding entries. If the disks of a majority stall for a
+//!   second, the leader stops sending heartbeats. So a follower bypasses openraft and responds directly when
+//!   its disk is slow.
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;

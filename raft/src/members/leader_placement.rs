@@ -1,16 +1,16 @@
-//! Decides when leadership should move to the zone where most writes enter. It has no clock: each node calls
-//! it once a second.
+//! Decides when leadership should move to the zone that receives most writes. It uses no clock: each node calls
+//! it once per second.
 //!
-//! A write takes a round trip from the node where it enters to the leader, and one from the leader to a
-//! majority of the voters. Example: eu and us are 80 ms apart, the leader is in eu, and most likes come from
-//! us. Each of these takes 160 ms, but with a leader in us only 80 ms.
+//! A write needs one round trip from the receiving node to the leader, and one from the leader to a majority of
+//! the voters. For example, eu and us are 80 ms apart, the leader is in eu, and most likes arrive in us. Each
+//! of them takes 160 ms, but would take only 80 ms with a leader in us.
 //!
-//! If over two thirds of the writes enter in one zone, only those count. Otherwise a zone between this one and
-//! the others would often have the best mean, and most clients would still have a long way to the leader.
-//! Leadership stays in a zone while over half of the writes enter there.
+//! If one zone receives more than two thirds of the writes, only those writes are considered. Otherwise a zone
+//! between it and the others would often have the lowest mean latency, while most clients remained far from the
+//! leader. Leadership stays in a zone as long as that zone receives more than half of the writes.
 //!
-//! A zone counts as one place. So leadership never moves for this reason inside a zone, or between zones that
-//! are near each other: there, load changes the round trips more than the distance does.
+//! A zone is treated as a single location. Leadership therefore never moves within a zone or between nearby
+//! zones for this reason: at such distances, load affects latency more than distance does.
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

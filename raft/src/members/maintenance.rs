@@ -1,7 +1,7 @@
-//! The leader's tasks for the whole cluster. It raises the feature level when the build of every member knows
-//! a higher one. And it moves log time after the cluster was off for long.
+//! Cluster-wide maintenance on the leader. It raises the feature level once every member's build supports a
+//! higher one, and advances log time after a long downtime of the cluster.
 //!
-//! Both are commands of the leader itself, which go ahead of waiting writes. The model knows what they do.
+//! Both are commands that the leader proposes ahead of queued writes. The model defines their effects.
 use model::command::{Operation, Reply};
 use model::level;
 use model::time::{self, Timestamp};

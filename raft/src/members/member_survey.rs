@@ -1,8 +1,7 @@
-//! Asks all members how they are: how far their clocks are from this node's, which feature level their builds
-//! know, whether their disks have room.
+//! Polls all members for their clock offset, supported feature level and disk space status.
 //!
-//! Every node does so every two seconds (`Timing::watch_ms`). The leader acts on the answers
-//! ([`crate::members::health`], [`crate::members::maintenance`]); every node shows them to operators.
+//! Every node polls every two seconds (`Timing::watch_ms`) and shows the results to operators. The leader also
+//! acts on them ([`crate::members::health`], [`crate::members::maintenance`]).
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

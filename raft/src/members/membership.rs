@@ -1,6 +1,6 @@
-//! Changes of the members and of the leader. The leader makes them; other nodes ask it to.
+//! Membership changes and leadership transfers. The leader performs them; other nodes forward requests to it.
 //!
-//! Each change names the wanted result, so a node may safely ask again after a lost answer.
+//! Each request specifies the desired result, so it can safely be retried after a lost response.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;

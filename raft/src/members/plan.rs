@@ -1,8 +1,8 @@
-//! The membership plan: a pure function from the state of the cluster to the one next step.
+//! The membership plan: a pure function from the cluster's state to the next step.
 //!
-//! Only the leader acts on it. A silent node loses its vote only when a live learner takes its place, or when
-//! the node is certainly gone: an operator retired it, or another node has its address or name. How votes are
-//! spread over zones is in [`crate::members::zone_spread`].
+//! Only the leader acts on it. An unreachable voter is demoted only if a live learner replaces it, or if it is
+//! definitely gone: an operator retired it, or another node has its address or name.
+//! [`crate::members::zone_spread`] distributes the voters across zones.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 

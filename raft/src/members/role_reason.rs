@@ -1,4 +1,4 @@
-//! Says why a node votes, or why not, for `yin status`. The rules are in [`crate::members::plan`].
+//! Explains why a node is a voter or a learner, for `yin status`. The rules are in [`crate::plan`].
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::id::NodeId;

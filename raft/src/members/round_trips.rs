@@ -1,4 +1,4 @@
-//! Round-trip times between nodes, as the nodes measured them.
+//! Measured round-trip times between nodes.
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
-//! Only voters may lead. A certificate proves which node is speaking, but not that the node is a voter. So
-//! when a node asks for votes or sends entries as a leader, this node looks it up in the membership.
+//! Ensures that only voters become leaders. A certificate proves a node's identity, but not that it is a voter.
+//! So when a node requests votes or sends entries as a leader, this node looks it up in the membership.
 //!
-//! This node's membership may be old, because the node was away. So before it refuses, it asks the voters
-//! that it knows for a newer one. It refuses once a majority has answered and none knows the other node as a
-//! voter: a change that made it one would be in the log of one of them. If too few answer, it accepts the
-//! other node, because a new leader may need this node's vote.
+//! The local membership may be outdated if this node was offline. Before it rejects a request, it therefore
+//! queries the voters that it knows for a newer membership. It rejects the request once a majority has
+//! responded and none of them lists the sender as a voter: a change that promoted the sender would be in one of
+//! their logs. If too few respond, it accepts the request, because a new leader may need this node's vote.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! Finds the best voters: enough of them, and spread over the zones. A part of the membership plan.
+//! Selects the best set of voters: enough of them, spread across zones. This is part of the membership plan.
 //!
-//! Example: nodes 1 and 2 are in zone eu, node 3 is in us, node 4 in asia. Nodes 1, 2 and 3 vote, because
-//! they came first. If eu is lost, no majority is left. So the vote of node 2 moves to node 4, and any zone
-//! may be lost.
+//! For example, nodes 1 and 2 are in zone eu, node 3 is in us, and node 4 is in asia. Nodes 1, 2 and 3 are
+//! voters because they joined first, so losing eu would lose the majority. Node 4 therefore replaces node 2 as
+//! a voter, after which the cluster survives the loss of any one zone.
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

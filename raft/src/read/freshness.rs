@@ -1,16 +1,16 @@
-//! How old this node's state can be at most, without comparing clocks.
+//! Bounds the staleness of this node's state without comparing clocks.
 //!
-//! This node asks the leader for a read index, and notes when it sent the question. The index covers
-//! everything that was committed before that. So once this node has applied the log up to there, its state is
-//! complete up to the moment of the question, by its own clock:
+//! This node requests a read index from the leader, and records when it sent the request. The index covers
+//! everything committed before that time. Once this node has applied the log up to the index, its state is
+//! therefore complete up to the time of the request, by its own clock:
 //!
 //! ```text
 //! node 2's clock
-//! 12.000 s        asks the leader: "how far is the log committed?"
-//! 12.080 s        gets the answer: 700
+//! 12.000 s        requests the commit index from the leader
+//! 12.080 s        receives the response: 700
 //! 12.090 s        has applied entry 700: its state is complete up to 12.000 s
-//! 12.300 s        answers a client: "this is at most 300 ms old"
-//! 17.000 s        cut off since then: "this is at most 5000 ms old"
+//! 12.300 s        responds to a client: "at most 300 ms stale"
+//! 17.000 s        partitioned since then: "at most 5000 ms stale"
 //! ```
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,16 +1,16 @@
-//! Decides when the next question to the leader leaves. All reads that wait then share it.
+//! Decides when to send the next read request to the leader. All pending reads share that request.
 //!
-//! A read needs a question that leaves after the read arrived: the answer to an earlier one may lack what was
-//! committed in between. If the leader is near, the next question waits for the answer to the last one. So
-//! each is about many reads, which is cheap. If the leader is far away, questions overlap. Otherwise a read
-//! would wait for the answer to other reads before its own question even leaves. An example with 200 ms:
+//! A read needs a request that is sent after the read arrived, because the response to an earlier request may
+//! miss entries committed in between. If the leader is near, the next request waits for the previous response,
+//! so that each request covers many reads. If the leader is far away, requests overlap; otherwise a read would
+//! wait up to a full round trip before its own request was even sent. For example, with a round trip of 200 ms:
 //!
 //! ```text
-//! 0 ms      read A arrives, question 1 leaves
+//! 0 ms      read A arrives, request 1 is sent
 //! 3 ms      read B arrives
-//! 16 ms     question 2 leaves
-//! 200 ms    the answer for A
-//! 216 ms    the answer for B
+//! 16 ms     request 2 is sent
+//! 200 ms    response for A
+//! 216 ms    response for B
 //! ```
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Session positions: how far in the log a client has seen.
+//! Session positions: the highest log index that a client has observed.
 //!
-//! A position travels through clients, so it is authenticated. With a forged one, a node would wait
-//! for an index that never comes. One from before a restore would promise data that is gone.
+//! Clients hold positions, so positions are authenticated. A forged position would make a node wait for an
+//! index that may never exist. A position from before a restore would refer to data that has been lost.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

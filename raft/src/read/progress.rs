@@ -1,6 +1,6 @@
-//! How far this replica has applied the log, and the callers that wait for a later index.
+//! Tracks this replica's applied index, and the callers that wait for a later one.
 //!
-//! A new index wakes only the callers that need no later one. A plain watch would wake all of them.
+//! A new index wakes only the callers that it satisfies. A plain watch channel would wake all of them.
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 

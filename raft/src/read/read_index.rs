@@ -1,24 +1,22 @@
-//! Read indexes: finds the log index that a read has to wait for, so that it sees everything that
-//! was committed before it began.
+//! Obtains read indexes. A read index is the log index that a read must wait for in order to see everything
+//! committed before the read began.
 //!
-//! Reads share rounds. In each round this node asks the leader once, for all reads that wait. A
-//! read that arrives during a round takes part in the next one, because the leader may have chosen
-//! its index before that read began. Rounds only overlap if the leader is far away
-//! ([`crate::read::pacer`]). An example with two readers on node 2:
+//! Reads are batched into rounds, with one request to the leader per round. A read that arrives during a round
+//! joins the next one, because the leader may have chosen the index before that read began. Rounds overlap only
+//! if the leader is far away ([`crate::read::pacer`]). An example with two readers on node 2:
 //!
 //! ```text
 //! node 1 (leader)                       node 2
 //! entry 40 is committed
-//!                                       reader A arrives: round 1 asks node 1
-//! node 1 notes index 40 for round 1
+//!                                       reader A arrives: round 1 queries node 1
+//! node 1 records index 40 for round 1
 //! entry 41 is committed                 reader B arrives: it waits for round 2
-//! a quorum confirms node 1 as leader    round 1 gives 40: A reads once node 2 has applied 40
-//!                                       round 2 asks node 1
-//! node 1 notes 41, a quorum confirms    round 2 gives 41: B reads once node 2 has applied 41
+//! a quorum confirms node 1 as leader    round 1 returns 40: A reads once node 2 has applied 40
+//!                                       round 2 queries node 1
+//! node 1 records 41, a quorum confirms  round 2 returns 41: B reads once node 2 has applied 41
 //! ```
 //!
-//! A sees entry 40. It may see entry 41 too, if node 2 has applied that already. B always sees
-//! entry 41.
+//! A sees entry 40, and may also see entry 41 if node 2 has already applied it. B always sees entry 41.
 use std::sync::Arc;
 use std::time::Duration;
 

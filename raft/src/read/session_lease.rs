@@ -1,24 +1,26 @@
-//! Session leases: a client that stays at one node reads its own writes there, and no request asks another
-//! node for that.
+//! Session leases let a client that stays on one node read its own writes there, without requests to other
+//! nodes.
 //!
-//! The leader keeps in memory which node *holds* the session of each token. The holder reads in that session
-//! without asking. If the client moves, its next read asks the leader, which first has the old holder give up
-//! the session. An example with node 1 as leader, and a client that moves from node 2 to node 3:
+//! The leader tracks in memory which node *holds* each token's session. The holder serves reads in that session
+//! locally. If the client moves to another node, its next read there queries the leader, which first revokes
+//! the session from the old holder. In this example, node 1 is the leader, and a client moves from node 2 to
+//! node 3:
 //!
 //! ```text
 //! client                leader                              nodes
-//! reads at node 2       node 2 holds the session            node 2 asks once
-//! reads at node 2                                           node 2 answers alone
-//! writes at node 3      commits; node 2 must give it up     node 2 confirms; the write is acknowledged
-//! reads at node 3       node 3 holds the session            node 3 asks once, and reads its write
+//! reads on node 2       grants the session to node 2        node 2 queries the leader once
+//! reads on node 2                                           node 2 responds locally
+//! writes on node 3      commits; revokes from node 2        node 2 confirms; the write is acknowledged
+//! reads on node 3       grants the session to node 3        node 3 queries once, and reads the write
 //! ```
 //!
-//! All sessions of a node hang on one lease, which the node renews while they are in use. A node that cannot
-//! be reached keeps a session from moving only until its lease is over. `decisions/0027-session-leases.md`
-//! has the whole protocol and why it is correct.
+//! All sessions of a node depend on one lease, which the node renews while they are in use. An unreachable node
+//! blocks a session from moving only until its lease expires. `decisions/0027-session-leases.md` describes the
+//! full protocol and why it is correct.
 //!
-//! - [`table`], [`holder`] and [`opening`] decide; they are pure, so a test explores how they play together.
-//! - [`leader`] and [`member`] ask, answer and wait.
+//! - [`table`], [`holder`] and [`opening`] make the decisions. They are pure, so a test can explore their
+//!   interleavings.
+//! - [`leader`] and [`member`] send requests, respond and wait.
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;

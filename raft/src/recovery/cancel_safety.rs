@@ -1,10 +1,9 @@
-//! Finishes calls to openraft that were given up while openraft's core was dying.
+//! Makes calls to openraft safe to cancel while openraft's core is failing.
 //!
-//! After the core has died, every caller without an answer waits for the end of the core's task, to
-//! learn the reason. If the first of them gives up, openraft panics in all others and in every
-//! later caller. Callers do give up: their time is over, their connection is gone, another node
-//! leads. So a call that is dropped while the core dies is finished by a task. At any other time it
-//! is dropped as usual.
+//! After the core has failed, every pending caller awaits the core's task to learn the cause. If the first of
+//! them is cancelled, openraft panics in all the others and in every later caller. Cancellation is common: a
+//! deadline passes, a connection closes, or the leader changes. So a call that is dropped while the core is
+//! failing is driven to completion by a background task. At any other time it is dropped normally.
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -1,8 +1,8 @@
-//! Detects a leader that lacks entries which this node has applied. Under Raft's rules, this happens only if
-//! a majority of the voters that had these entries has forgotten them.
+//! Detects a leader that lacks entries which this node has applied. In Raft, this happens only if a majority of
+//! the voters that stored these entries has lost them.
 //!
-//! openraft would panic on such a leader. Instead, this node comes back as a new learner, and its data with
-//! those entries is kept.
+//! openraft would panic on such a leader. Instead, this node rejoins as a new learner, and its old data,
+//! including those entries, is preserved.
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,7 +1,7 @@
-//! Continues the cluster from one node when a majority of the voters is gone for good.
+//! Recovers the cluster from a single node after a majority of the voters is permanently lost.
 //!
-//! Raft's rules forbid that, because no majority can agree to it. So an operator decides, and the node gets
-//! an entry that no leader sent: from there on it is the only voter.
+//! Raft does not allow this, because no majority can agree to it. An operator makes the decision instead, and
+//! the node appends an entry that no leader sent, which makes it the only voter.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
-//! Founds a new cluster from a copy of another cluster's state, for `yin restore`. Before that, kept entries of
-//! the old log can be applied to the copy, up to a chosen one.
+//! Creates a new cluster from a copy of another cluster's state, for `yin restore`. For point-in-time recovery,
+//! archived log entries can first be replayed on the copy, up to a chosen target.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,5 +1,5 @@
-//! Closes openraft's stores safely: signals the shutdown to all parts that use them, and waits until the
-//! last one is done. Each time the supervisor opens openraft, it makes a new pair of the two types here.
+//! Closes openraft's stores safely: signals shutdown to all their users, and waits until the last one has
+//! finished. The supervisor creates a new pair of this module's types each time it opens openraft.
 use std::convert::Infallible;
 
 use tokio::sync::{mpsc, watch};

@@ -1,23 +1,23 @@
-//! Recognises a node that was started from an older copy of its own directory, before it votes on entries
-//! that the copy lacks.
+//! Detects a node that was started from an older copy of its data directory, before it votes without the
+//! entries that the copy lacks.
 //!
-//! Each start of a node gets the next number and a random name, which are on the disk before anything else
-//! happens. The node tells them to every voter, and each voter remembers the last start that it heard of. An
-//! older copy does not know that start:
+//! Each start of a node gets a sequence number and a random name, which are persisted before anything else
+//! happens. The node announces them to every voter, and each voter records the latest start. An older copy does
+//! not contain that start:
 //!
 //! ```text
-//! node 3 starts: number 7, name "a"    node 1 remembers (7, "a")
+//! node 3 starts: number 7, name "a"    node 1 records (7, "a")
 //! an operator copies its directory
-//! node 3 starts: number 8, name "b"    node 1 remembers (8, "b")
+//! node 3 starts: number 8, name "b"    node 1 records (8, "b")
 //! an operator restores the copy
-//! node 3 starts: number 8, name "c"    node 1 knows (8, "b"): this is an older copy
+//! node 3 starts: number 8, name "c"    node 1 has (8, "b"): this is an older copy
 //! ```
 //!
-//! A leader also knows how far the log of each follower went. That reveals a copy that lacks entries but no
+//! The leader also knows how far each follower's log extended. This reveals a copy that lacks entries but no
 //! start.
 //!
-//! A copy that is recognised counts as damaged, and comes back as a new learner. If no living voter can
-//! recognise it, it is accepted; `docs/concepts/corruption.md` lists these cases.
+//! A detected copy is treated as corrupt, and the node rejoins as a new learner. A copy that no live voter can
+//! detect is accepted; `docs/concepts/corruption.md` lists these cases.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,7 +1,7 @@
-//! Keeps openraft running: opens it on the stores, publishes its status, and reopens it when it
-//! dies of something that a fresh start may cure.
+//! Keeps openraft running: opens it on the stores, publishes its status, and restarts it after a failure that
+//! may be transient.
 //!
-//! A replica that keeps dying stays stopped and says why. Endless restarts would hide a broken
+//! A replica that fails repeatedly stays stopped and reports the cause. Unlimited restarts would hide a failing
 //! disk.
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

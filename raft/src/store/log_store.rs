@@ -1,4 +1,4 @@
-//! Implements openraft's log storage on top of our `LogStore` trait.
+//! Implements openraft's log storage on the `LogStore` trait.
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};

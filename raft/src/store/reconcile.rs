@@ -1,10 +1,10 @@
-//! Prepares the stores before openraft starts: has the disk confirm the log, and reconciles log and state.
+//! Prepares the stores before openraft starts: syncs the log, and reconciles it with the state.
 //!
-//! The state can be ahead of the log. An entry is applied as soon as a quorum has synced it, and this node's
-//! own log may not be part of that quorum. If the process is then killed, the state keeps the entry, but the
-//! log loses what was waiting to be written. openraft treats such a state as an installed snapshot. It
-//! requires that the log has no different entry at that index, purges the log up to there, and needs a
-//! snapshot that reaches as far. So this file cuts off different entries, and takes the snapshot.
+//! The state can be ahead of the log. An entry is applied as soon as a quorum has synced it, and this node may
+//! not be part of that quorum. If the process is then killed, the state retains the entry, but the log loses
+//! its unwritten tail. openraft treats such a state as an installed snapshot: it requires that the log has no
+//! conflicting entry at that index, purges the log up to that index, and needs a snapshot that covers it. This
+//! module therefore truncates conflicting entries and builds that snapshot.
 use std::io;
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Snapshots: what has to be durable before the log is purged, and which snapshots stay.
+//! Builds snapshots, decides which to retain, and ensures that the state is durable before the log is purged.
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,5 +1,5 @@
-//! Decides when a snapshot is due: after so many entries or bytes were applied since the last one, or for a
-//! peer that would otherwise have too much to apply. While a peer still gets the last one, the next one is late.
+//! Decides when to build a snapshot: after a given number of entries or bytes, or when a peer would otherwise
+//! have too much log to replay. The next snapshot is deferred while a peer is still receiving the previous one.
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

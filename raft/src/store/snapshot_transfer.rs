@@ -1,12 +1,12 @@
 //! Sends snapshots to other nodes, and receives them.
 //!
-//! A transfer that broke off continues where it ended. Otherwise a large snapshot would never arrive over a
-//! line that fails every few minutes:
+//! An interrupted transfer resumes where it stopped. Otherwise a large snapshot would never complete over a
+//! link that fails every few minutes:
 //!
 //! ```text
 //! leader                                            node 4
 //! how much do you have of snapshot "a"?             nothing
-//! snapshot "a" from byte 0 …                        keeps 300 MB when the line breaks
+//! snapshot "a" from byte 0 …                        keeps 300 MB when the link fails
 //! how much do you have of snapshot "a"?             300 MB
 //! snapshot "a" from byte 300 M …                    complete
 //! ```

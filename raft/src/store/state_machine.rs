@@ -1,8 +1,8 @@
-//! The replicated state machine on our `StateStore` trait. It applies committed entries in rounds, each in
-//! one atomic commit.
+//! The replicated state machine, built on the `StateStore` trait. It applies committed entries in rounds, each
+//! in one atomic commit.
 //!
-//! It knows that an entry carries commands, but not what they do. Replies and events are sent only after the
-//! commit, so that a client which hears of a change can read it.
+//! It knows that entries contain commands, but does not interpret them. Replies and events are sent only after
+//! the commit, so a client that is notified of a change can read it.
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

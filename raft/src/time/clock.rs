@@ -1,4 +1,4 @@
-//! The clocks of this machine, behind a trait for the tests.
+//! This machine's clocks, behind a trait so that tests can replace them.
 use std::time::Duration;
 
 use model::time::Timestamp;

@@ -1,8 +1,8 @@
-//! When this node logged and applied the last entries, for traces of requests.
+//! Records when this node appended and applied recent entries, for request traces.
 //!
-//! A trace does not travel with its write: many writes share an entry, and the format of entries is fixed. So
-//! each node notes the times of all entries, and tells them later to the node that has a slow or sampled
-//! request. That costs some atomic stores for each entry, and nothing for a request.
+//! A trace context does not travel with its write, because many writes share an entry and the entry format is
+//! fixed. Instead, each node records the times of all entries, and later reports them to the node that handled
+//! a slow or sampled request. This costs a few atomic stores per entry, and nothing per request.
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,22 +1,22 @@
-//! Computes the time that this leader stamps on commands.
+//! Computes the timestamps that the leader assigns to commands.
 //!
-//! Tokens expire by the leader's stamps, so a leader does not trust its own wall clock. It starts from log
-//! time and counts on with its boot clock, which never jumps. Every two seconds it asks for the wall clocks
-//! of all voters, and moves its time into the range that a majority confirms:
+//! Tokens expire according to these timestamps, so the leader does not trust its own wall clock. It starts from
+//! log time and advances it with its boot clock, which is monotonic. Every two seconds it polls the wall clocks
+//! of all voters, and clamps its time to the range that a majority confirms:
 //!
 //! ```text
-//! clocks of three voters   a majority has    a majority has     time of the stamps
+//! clocks of three voters   a majority has    a majority has     timestamp
 //!                          reached at least  not passed
 //! 12:00  12:01  20:00      12:01             12:01              12:00 becomes 12:01
-//! 12:00  20:00  (silent)   12:00             20:00              12:05 stays 12:05
+//! 12:00  20:00  (no reply) 12:00             20:00              12:05 stays 12:05
 //! ```
 //!
-//! In the first line, two voters outvote the clock that is 8 hours fast. In the second, either clock may be
-//! right, so neither moves the stamps.
+//! In the first row, two voters outvote the clock that is 8 hours fast. In the second, either clock may be
+//! correct, so neither affects the timestamps.
 //!
-//! While a node leads, its stamps gain at most 30 minutes on its boot clock. When it begins to lead, the
-//! clocks may be further ahead, for example after a weekend without power. Then log time jumps, by a command
-//! that goes before all writes: see [`crate::members::maintenance`].
+//! During a term, timestamps gain at most 30 minutes on the leader's boot clock. At the start of a term the
+//! clocks may be further ahead, for example after a weekend without power. Log time is then advanced by a
+//! command that precedes all writes: see [`crate::members::maintenance`].
 use std::time::Duration;
 
 use model::time::Timestamp;

@@ -1,5 +1,5 @@
-//! Reports when a clock is wrong, this node's or the cluster's. That does no harm here, but certificates, the
-//! bucket and people rely on it.
+//! Warns when this node's clock or cluster time is wrong. Replication is unaffected, but certificates, the
+//! bucket and users depend on correct time.
 use model::id::NodeId;
 
 use crate::core::Core;

@@ -1,5 +1,5 @@
-//! Sends the writes of this node's clients to the leader. All writes that wait when a request may
-//! start share it, as they share an entry at the leader. A single write is sent at once.
+//! Forwards this node's writes to the leader. All writes that are pending when a request can be sent share that
+//! request, just as they share an entry on the leader. A single write is sent immediately.
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;

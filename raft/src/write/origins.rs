@@ -1,5 +1,5 @@
-//! Counts the writes at the leader by the node that got them from a client. Leadership follows them: see
-//! [`crate::members::leader_placement`].
+//! Counts writes on the leader by the node that received them from a client, as input for
+//! [`crate::leader_placement`].
 use std::collections::BTreeMap;
 
 use model::id::NodeId;

@@ -1,8 +1,8 @@
-//! Turns the writes that wait at the leader into log entries.
+//! Batches the writes queued on the leader into log entries.
 //!
-//! When the log is ready for another entry, all waiting writes go into it. So under load an entry carries
-//! many commands, and a single write is proposed at once. A few entries are under way at the same time: the
-//! next batch need not wait for the last one's sync.
+//! When the log can accept another entry, all queued writes go into it. Under load an entry therefore carries
+//! many commands, while a single write is proposed immediately. A few entries are in flight concurrently, so a
+//! batch need not wait for the previous one's sync.
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

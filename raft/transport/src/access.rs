@@ -1,19 +1,18 @@
-//! Which nodes and certificates this node still accepts. The CA's signature proves which node a
-//! peer is. The cluster's log says whether that node was retired, and which certificate is its
-//! newest.
+//! Decides which nodes and certificates this node accepts. The CA's signature proves a peer's identity. The
+//! cluster's log records whether that node was retired, and which certificate is its newest.
 //!
-//! An example. This is node 1. In its log, node 4 renewed its certificate three times, and node 5
-//! was retired:
+//! In this example, this node is node 1. According to its log, node 4 has renewed its certificate three times,
+//! and node 5 was retired:
 //!
-//! | a peer shows | this node |
+//! | The peer presents | This node |
 //! |---|---|
-//! | no certificate, or one of another CA | refuses the connection ([`crate::tls`]) |
-//! | node 1 | refuses it: that is its own id |
+//! | no certificate, or one from another CA | rejects the connection ([`crate::tls`]) |
+//! | node 1 | rejects it: that is its own id |
 //! | node 4, 3 renewals | accepts it: that is the newest |
-//! | node 4, 2 renewals | accepts it: node 4 may not have the newest yet |
-//! | node 4, 1 renewal | refuses it, and closes connections that are open |
-//! | node 4, 3 renewals, expired | accepts it: clocks do not decide |
-//! | node 5 | accepts it, but refuses requests, except to [`Access::open`] services |
+//! | node 4, 2 renewals | accepts it: node 4 may not have received the newest yet |
+//! | node 4, 1 renewal | rejects it, and closes open connections |
+//! | node 4, 3 renewals, expired | accepts it: the decision does not depend on clocks |
+//! | node 5 | accepts it, but rejects requests, except to [`Access::open`] services |
 use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::sync::watch;

@@ -1,4 +1,4 @@
-//! Why a connection or stream was closed, as numbers that the other end sees. They never change.
+//! The codes that tell a peer why a connection or stream was closed. They must never change.
 use quinn::VarInt;
 
 /// The node stops or no longer needs the connection.

@@ -1,14 +1,14 @@
-//! Congestion control for lines that lose packets.
+//! Congestion control for lossy links.
 //!
-//! quinn's default, Cubic, takes each lost packet for a full line, and slows down. On a long line it recovers
-//! slowly. In a model of a line with 10 MB/s, a round trip of 180 ms and 1 % loss, it reaches 0.1 MB/s. Then a
-//! learner on another continent falls behind.
+//! Cubic, quinn's default, treats every lost packet as congestion and slows down. On a high-latency link it
+//! recovers slowly. On a simulated link with 10 MB/s, a round trip of 180 ms and 1 % loss, it reaches 0.1 MB/s,
+//! so a learner on another continent falls behind.
 //!
-//! So a loss only counts if the line seems to be full: more than 2 % of the packets get lost, or they take
-//! longer than on an empty line. Without the other losses, Cubic reaches 9 MB/s in the same model.
+//! Here a loss counts only if the link appears congested: more than 2 % of packets are lost, or latency is
+//! higher than on the idle link. With the other losses ignored, Cubic reaches 9 MB/s in the same simulation.
 //!
-//! quinn's BBR has the same aim. But its window grows without limit on a connection that is mostly idle, as
-//! ours are: a snapshot would then begin with a flood.
+//! quinn's BBR has the same goal, but its window grows without limit on a mostly idle connection such as ours.
+//! A snapshot transfer would then start with a large burst.
 use std::any::Any;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

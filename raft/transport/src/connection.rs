@@ -1,4 +1,4 @@
-//! One connection that this node dialled, and the requests that it sends over it.
+//! An outgoing connection, and the requests sent over it.
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The addresses of peers and one connection to each. It is dialled on demand, one dial at a time.
+//! Peer addresses, and one connection per peer. Connections are opened on demand, one attempt at a time.
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

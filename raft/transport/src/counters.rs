@@ -1,7 +1,7 @@
-//! Metrics for the operator, and the count of requests that this node sent to its peers.
+//! Transport metrics, and the count of requests that this node sent to its peers.
 //!
-//! Each endpoint creates its metrics once. So install a recorder before [`Endpoint::bind`]; without
-//! one the metrics are lost.
+//! Each endpoint registers its metrics once. Install a recorder before [`Endpoint::bind`], or the metrics are
+//! lost.
 //!
 //! [`Endpoint::bind`]: crate::endpoint::Endpoint::bind
 use std::sync::atomic::{AtomicU64, Ordering};

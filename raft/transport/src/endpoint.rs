@@ -1,9 +1,8 @@
-//! The [`Network`] over quinn. Each node has one UDP port, and every connection checks both
-//! identities by TLS 1.3.
+//! Implements [`Network`] with quinn. Each node has one UDP port, and every connection uses mutual TLS 1.3.
 //!
-//! A node sends requests over connections that it dialled ([`crate::connection_pool`],
-//! [`crate::connection`]). It answers on connections that it accepted ([`crate::serve`]). So two
-//! nodes that ask each other have two connections, and need no rule about which of them dials.
+//! A node sends requests over outgoing connections ([`crate::connection_pool`], [`crate::connection`]), and
+//! responds on incoming ones ([`crate::serve`]). Two nodes that send each other requests therefore have two
+//! connections, and need no rule about which of them connects.
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;

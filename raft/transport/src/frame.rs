@@ -1,14 +1,14 @@
-//! The layout of requests, answers and chunks on a stream.
+//! The wire format of requests, responses and chunks.
 //!
 //! A bidirectional stream begins with one byte, its [`StreamKind`]. Big-endian frames follow:
 //!
 //! | bytes | field |
 //! |---|---|
 //! | 4 | length of the rest of the frame, header included |
-//! | 1 | version of this layout, [`VERSION`] |
+//! | 1 | format version, [`VERSION`] |
 //! | 1 | code: a service number, an [`AnswerCode`] or a [`TransferPart`] |
-//! | 8 | request number, repeated in its answer |
-//! | 4 | how many ms the sender still waits; 0 in answers |
+//! | 8 | request number, repeated in the response |
+//! | 4 | the sender's remaining timeout in ms; 0 in responses |
 //! | … | body |
 //!
 //! Each message has its own unidirectional stream: the version byte, then the body.

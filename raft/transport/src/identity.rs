@@ -1,7 +1,7 @@
 //! The cluster's CA and the certificates of its nodes.
 //!
-//! A node's id is in its certificate and nowhere else. A machine that has the certificate's key is that node,
-//! and only the [`Authority`] issues certificates.
+//! A node's certificate is the only source of its id. Whoever holds the certificate's key is that node, and
+//! only the [`Authority`] issues certificates.
 use std::fmt;
 use std::time::{Duration, SystemTime};
 

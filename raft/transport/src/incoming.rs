@@ -1,4 +1,4 @@
-//! A stream that a peer opened: its requests, or its transfer, and the answers.
+//! Serves a stream that a peer opened: reads its requests or its transfer, and writes the responses.
 use std::sync::Arc;
 
 use futures_util::StreamExt as _;

@@ -1,8 +1,8 @@
-//! The join protocol, the only one for a peer without a certificate.
+//! The join protocol, which is the only protocol available to a peer without a certificate.
 //!
-//! It uses one connection and one stream. The request is the version byte and a [`JoinRequest`];
-//! the answer is the version byte, a code and a body. The new node trusts only the CA with the
-//! digest in its token. The cluster recognises the new node by the token's secret.
+//! It uses one connection and one stream. The request is the version byte and a [`JoinRequest`]; the response
+//! is the version byte, a code and a body. The new node trusts only the CA whose digest is in its token. The
+//! cluster authenticates the new node by the token's secret.
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The answering side of the join protocol. Any machine that reaches the port may ask. So this file limits
-//! the number of joins, the size of a request and its time.
+//! The server side of the join protocol. Any machine that can reach the port may send a request, so this module
+//! limits the number of concurrent joins, and the size and duration of each.
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;

@@ -1,9 +1,9 @@
-//! The QUIC endpoint of a node: it knows which node a peer is, and carries bytes between nodes. It knows
-//! nothing of Raft, gossip or commands.
+//! A node's QUIC endpoint: it authenticates peers and carries bytes between nodes. It is independent of Raft,
+//! gossip and commands.
 //!
-//! Read [`network`] first: the other packages use this trait, in simulations too. Then [`identity`]
-//! (certificates), [`access`] (which are still accepted), [`endpoint`] (the network over quinn), [`join`]
-//! (the only protocol for peers without a certificate), [`memory`] (a network without sockets).
+//! Read [`network`] first: other crates use this trait, also in simulations. Then read [`identity`]
+//! (certificates), [`access`] (which certificates are accepted), [`endpoint`] (the implementation with quinn),
+//! [`join`] (the protocol for peers without a certificate) and [`memory`] (the in-memory implementation).
 pub mod access;
 pub mod endpoint;
 pub mod frame;

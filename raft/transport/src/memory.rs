@@ -1,8 +1,8 @@
-//! A [`Network`] in memory, for tests and simulations: without sockets, certificates or lost
-//! packets. With tokio's paused clock it takes no real time.
+//! An in-memory [`Network`] for tests and simulations, without sockets, certificates or packet loss. With
+//! tokio's paused clock it takes no real time.
 //!
-//! A [`Hub`] connects the nodes. Each direction between two nodes has a [`Link`], which a test can
-//! slow down or cut at any time.
+//! A [`Hub`] connects the nodes. Each direction between two nodes has a [`Link`], which a test can delay or cut
+//! at any time.
 use std::collections::HashMap;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;

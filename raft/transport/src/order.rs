@@ -1,4 +1,4 @@
-//! Starts futures in order, so that they can then run in parallel.
+//! Starts futures in order, and then lets them run concurrently.
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;

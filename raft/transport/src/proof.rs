@@ -1,5 +1,5 @@
-//! How a node proves that it holds its newest key when it asks for its next certificate. The old certificate
-//! proves nothing, because every peer sees it. An older key may have been stolen.
+//! Proof of possession for certificate renewal: a node shows that it holds its newest key. The old certificate
+//! is no proof, because every peer sees it, and an older key may have been stolen.
 use ring::rand::SystemRandom;
 use ring::signature::{
     ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair as _,

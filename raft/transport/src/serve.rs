@@ -1,4 +1,4 @@
-//! The answering side: which connections are accepted, and which handlers answer there.
+//! The server side: accepts connections and dispatches their requests to handlers.
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

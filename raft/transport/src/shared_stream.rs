@@ -1,8 +1,8 @@
-//! A long-lived stream that many requests share, on the side that asks.
+//! The client side of a long-lived stream that multiplexes many requests.
 //!
-//! One task owns the stream. It writes the waiting requests and matches answers to callers by
-//! request number. When the stream breaks, each caller learns whether its request was written. Only
-//! a written request may have reached the peer.
+//! One task owns the stream. It writes queued requests and matches responses to callers by request number. If
+//! the stream fails, each caller learns whether its request was written. Only a written request may have
+//! reached the peer.
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,7 +1,7 @@
-//! The TLS and QUIC settings of a node.
+//! A node's TLS and QUIC configuration.
 //!
-//! Only TLS 1.3 and only ring. There are no session tickets, so every connection shows its
-//! certificates again.
+//! Only TLS 1.3 with the ring provider is used. Session tickets are disabled, so both sides present their
+//! certificates on every connection.
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,4 @@
-//! The join token. It gives a new node the right to join, and tells it which cluster to trust.
+//! The join token. It authorises a new node to join, and identifies the cluster that the node should trust.
 use std::fmt;
 use std::str::FromStr;
 

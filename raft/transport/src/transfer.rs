@@ -1,5 +1,4 @@
-//! Transfers: long bodies, each on its own stream with the lowest priority. Both sides can cancel
-//! them.
+//! Transfers: large bodies, each on its own stream with the lowest priority. Either side can cancel one.
 use std::sync::Arc;
 use std::time::Duration;
 

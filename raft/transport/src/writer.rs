@@ -1,4 +1,4 @@
-//! Writes frames to a stream, many in one write.
+//! Writes frames to a stream, coalescing many into one write.
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};

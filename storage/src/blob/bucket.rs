@@ -1,4 +1,4 @@
-//! Connects to a real bucket with object_store's S3 client, and adds our time limits.
+//! Accesses a real bucket with object_store's S3 client, and adds timeouts.
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;

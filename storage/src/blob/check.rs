@@ -1,13 +1,13 @@
-//! Checks that this node has all rights it needs in the bucket, before the first upload.
+//! Verifies, before the first upload, that this node has all the bucket permissions it needs.
 //!
-//! It does so in this order: list, delete, write, read (all and a part), upload in parts, abort an
-//! upload, delete again. Listing comes first, since some stores (SeaweedFS) create a missing bucket at
-//! the first write. That would hide a wrong bucket name.
+//! It tests them in this order: list, delete, write, read (whole and range), multipart upload, abort an upload,
+//! and delete again. Listing comes first because some stores (SeaweedFS) create a missing bucket on the first
+//! write, which would hide a wrong bucket name.
 //!
-//! The check uses one small blob, named `yin-check-…`, and deletes it at the end. A killed process may
-//! leave one. The next check that finds it after an hour deletes it.
+//! The check uses one small blob, named `yin-check-…`, and deletes it at the end. If a killed process leaves
+//! one behind, a later check deletes it once it is an hour old.
 //!
-//! Other questions about the bucket (for example, its owner) belong here too, after the rights.
+//! Other checks of the bucket, such as its owner, also belong here, after the permissions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Holds the settings of a bucket and checks them.
+//! Bucket settings and their validation.
 
 use std::fmt;
 use std::time::Duration;

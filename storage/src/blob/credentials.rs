@@ -1,7 +1,7 @@
-//! Provides the keys that sign the requests to the bucket.
+//! Provides the credentials that sign requests to the bucket.
 //!
-//! Temporary keys expire. So they come from a source that is asked again: files that another program
-//! rewrites, or AWS's own services (a web identity, the role of a container or of a machine).
+//! Temporary credentials expire, so they are reloaded from their source: files that another program rewrites,
+//! or an AWS service (web identity, container role or instance role).
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Tells from an error of object_store whether the store is down, refuses, or lacks a blob.
+//! Classifies an object_store error: the store is unavailable, it rejected the request, or the blob is missing.
 
 use std::error::Error as StdError;
 

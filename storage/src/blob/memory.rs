@@ -1,4 +1,4 @@
-//! A bucket in memory, for tests and simulations, with faults on demand.
+//! An in-memory bucket with fault injection, for tests and simulations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! Takes the asked range from an answer that has more bytes, or status 200 instead of 206.
+//! Extracts the requested range from a response that has extra bytes, or status 200 instead of 206.
 //!
-//! A server may ignore a range. rclone sends the right bytes, but calls them the whole blob. Some caches send all
-//! bytes, and s3rver 3.7.1 calls them a part when the first byte alone is asked for. object_store refuses all three.
+//! A server may ignore a range. rclone sends the correct bytes, but labels them as the whole blob. Some caches
+//! send the whole blob, and s3rver 3.7.1 labels it as partial when only the first byte is requested.
+//! object_store rejects all three.
 
 use std::ops::Range;
 use std::pin::Pin;

@@ -1,7 +1,7 @@
-//! Explains which setting is wrong when a [check](super::bucket::S3Bucket::check) of the bucket fails.
+//! Diagnoses which setting is wrong when a [check](super::bucket::S3Bucket::check) of the bucket fails.
 //!
-//! For example, `403 SignatureDoesNotMatch` means that the secret key is wrong. A refused connection
-//! proves nothing yet: the store may still be starting.
+//! For example, `403 SignatureDoesNotMatch` means that the secret key is wrong. A refused connection is
+//! inconclusive, because the store may still be starting.
 
 use std::collections::BTreeSet;
 use std::io;

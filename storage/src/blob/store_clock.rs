@@ -1,10 +1,10 @@
-//! Tracks the difference between the blob store's clock and this machine's clock.
+//! Tracks the offset between the blob store's clock and this machine's.
 //!
-//! A store refuses requests that were signed more than 15 minutes before or after its own time. It also
-//! dates blobs by its own time. With a clock that is hours wrong, a node could neither store nor show
-//! videos. Its sweep would also treat the blobs of running uploads as old ones. Each answer contains
-//! the store's time (`Date`). If the clocks differ, requests are signed again with that time, and the
-//! age of blobs is computed with it.
+//! A store rejects requests whose signing time differs from its own time by more than 15 minutes, and it
+//! timestamps blobs with its own clock. A node whose clock is off by hours could neither store nor serve
+//! videos, and its sweep would mistake the blobs of uploads in progress for old ones. Each response contains
+//! the store's time (`Date`). If the clocks differ, requests are signed again with that time, and the age of
+//! blobs is computed from it.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 

@@ -1,5 +1,5 @@
-//! Tells the bucket to which trace a request belongs, in W3C's header `traceparent`. Stores that write traces
-//! continue it, and others ignore it.
+//! Propagates the trace context to the bucket in the W3C `traceparent` header. Stores that support tracing
+//! continue the trace; others ignore the header.
 use http::HeaderValue;
 use object_store::client::HttpRequest;
 

@@ -1,9 +1,9 @@
-//! Runs one attempt of a request, with its own time limit, and tells refusals from failures.
+//! Runs one attempt of a request with its own timeout, and distinguishes rejections from failures.
 //!
-//! object_store repeats failed attempts. From its final error, neither the HTTP status nor S3's error
-//! code can be read. So this layer turns error answers into a [`StoreRefusal`], which callers find in the
-//! chain of causes. If a repetition cannot help, the refusal ends the request at once. Only the answer
-//! for a missing blob stays as it is.
+//! object_store retries failed attempts, but its final error exposes neither the HTTP status nor the S3 error
+//! code. This layer therefore converts error responses into a [`StoreRefusal`], which callers find in the
+//! error's source chain. If a retry cannot succeed, the request fails immediately. Only the response for a
+//! missing blob is passed through unchanged.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Replaces a bucket with wrong settings: it refuses every request and says why.
+//! A placeholder for a misconfigured bucket: it rejects every request with the reason.
 
 use async_trait::async_trait;
 use bytes::Bytes;

@@ -1,12 +1,12 @@
-//! Defines the format of one record of the log, and how it is told from garbage.
+//! The format of a log record, and its validation.
 //!
 //! ```text
 //! crc32c u32 | payload bytes u32 | kind u8 | flags u8 | 0 u16 | batch u32 | index u64 | payload | 0 … (to 8)
 //! ```
-//! The checksum also covers the segment's sequence number and the frame's offset. So old data in a
-//! reused file, or data at a wrong place, never has a right checksum. Frames that are synced together
-//! form a batch and share its number, counted from 1 in each segment. The last frame of a batch has a
-//! flag. Without it the whole batch is ignored.
+//! The checksum also covers the segment's sequence number and the frame's offset, so stale data in a reused
+//! file and misplaced data fail validation. Frames that are synced together form a batch and share its number,
+//! counted from 1 in each segment. The last frame of a batch has a flag; without it, the whole batch is
+//! ignored.
 
 /// Size of the frame's header.
 pub(super) const FRAME_HEADER_BYTES: usize = 24;

@@ -1,4 +1,4 @@
-//! The index of the log in memory: the place of each entry, and the newest entries themselves.
+//! The log's in-memory index: the location of each entry, and a cache of the newest entries.
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;

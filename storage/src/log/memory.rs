@@ -1,8 +1,8 @@
-//! The log in memory, for tests and simulation.
+//! An in-memory log for tests and simulations.
 //!
-//! Like a disk, it knows what was written and what was synced. [`MemoryLog::kill`] returns the log that
-//! a process finds after it was killed and started again. [`MemoryLog::power_cut`] returns what is left
-//! after a power cut.
+//! Like a disk, it distinguishes written data from synced data. [`MemoryLog::kill`] returns the log as a
+//! process finds it after being killed and restarted. [`MemoryLog::power_cut`] returns what remains after a
+//! power failure.
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;

@@ -1,14 +1,14 @@
-//! Reads the segments of a log at its start and decides whether the log is damaged.
+//! Reads the log's segments at startup, and determines whether the log is corrupt.
 //!
-//! A power cut and damage look alike: a frame with a wrong checksum. So recovery looks for a proof that
-//! this place had been synced:
+//! A torn write and corruption both appear as a frame with a wrong checksum. Recovery therefore looks for
+//! evidence that the frame had been synced:
 //! - the recorded position (`synced`),
 //! - a later batch in the same segment,
-//! - a later segment: its header says where the previous one ended,
-//! - the summary at the start of the last segment, which says which segments are needed.
+//! - a later segment, whose header records where the previous one ended,
+//! - the summary at the start of the last segment, which lists the required segments.
 //!
-//! With a proof, the log is damaged and the node must not vote. Without one, it is a torn write that
-//! was never acknowledged, and recovery cuts it off.
+//! With such evidence, the log is corrupt and the node must not vote. Without it, the frame is a torn write
+//! that was never acknowledged, and recovery truncates it.
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io;

@@ -1,8 +1,8 @@
-//! Prepares the next segment files on a separate thread, so that the writer need not wait.
+//! Preallocates segment files on a separate thread, so that the writer need not wait.
 //!
-//! Purged segments are reused. If there are none, a new file is filled with zeros, step by step as the
-//! current segment fills. Without these steps, all nodes of a cluster would write whole files at the
-//! same moment, since they have the same log. Every sync would wait for that.
+//! Purged segments are reused. If there are none, a new file is filled with zeros incrementally as the current
+//! segment fills. Otherwise all nodes would write whole files at the same moment, since they have the same log,
+//! and every sync would be delayed.
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! The data that the callers and the writer thread of a log share: the index, the queue, and the final
-//! error.
+//! State shared between a log's callers and its writer thread: the index, the queue and the fatal error, if
+//! any.
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;

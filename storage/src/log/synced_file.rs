@@ -1,8 +1,9 @@
-//! Records up to which position the log was synced. Written after each sync, but not synced itself.
+//! Records the position up to which the log has been synced. The file is written after each sync, but is not
+//! itself synced.
 //!
-//! After a `kill -9` the position is exact. After a power cut it may be too old, so it is a lower
-//! bound. Missing log bytes before it are damage; after it, they may be a torn write. Two slots are
-//! written in turn, so that a torn write leaves one of them intact.
+//! After `kill -9` the position is exact. After a power failure it may be outdated, so it is a lower bound. Log
+//! data missing before it is corruption; after it, it may be a torn write. Two slots are written alternately,
+//! so that a torn write leaves one intact.
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;

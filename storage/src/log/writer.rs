@@ -1,4 +1,4 @@
-//! Runs the one thread that writes the log. Everything in the queue becomes one write and one sync.
+//! The log's writer thread. It drains the queue with one write and one sync per batch.
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;

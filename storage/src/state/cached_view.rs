@@ -1,4 +1,4 @@
-//! A read view that asks the value cache before the memtables and the database.
+//! A read view that consults the value cache before the memtables and the database.
 use std::sync::Arc;
 
 use model::adjacency::Adjacency;

@@ -1,5 +1,4 @@
-//! Helpers that most files of the state need. This file imports none of them, so that no circle of
-//! imports begins here.
+//! Helpers shared by the state's modules. This module imports none of them, to avoid import cycles.
 use std::fmt::Display;
 
 use model::error::Fault;

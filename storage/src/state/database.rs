@@ -1,11 +1,11 @@
-//! Opens the RocksDB under the state and remembers whether it is damaged.
+//! Opens the state's RocksDB database, and records whether it is corrupt.
 //!
-//! Damage means a wrong checksum or a missing file. Other files that cannot be read may be undamaged
-//! (permissions, too many open files, a disk that does not answer). Those are errors, and the node
-//! keeps its vote.
+//! Corruption means a wrong checksum or a missing file. A file that is unreadable for another reason
+//! (permissions, too many open files, an unresponsive disk) may be intact. That is an ordinary error, and the
+//! node remains a voter.
 //!
-//! RocksDB reads few blocks when it opens. So damage usually shows later, in a read or a compaction. It
-//! is then written to the file `damaged` beside the database, and the next opening fails.
+//! RocksDB reads few blocks when it opens, so corruption usually appears later, in a read or a compaction. It
+//! is then recorded in the file `damaged` next to the database, and the next open fails.
 use std::fs;
 use std::io;
 use std::ops::Deref;

@@ -1,9 +1,8 @@
-//! Records which commits were made durable, and checks that at each opening.
+//! Records which commits were made durable, and verifies them whenever the state is opened.
 //!
-//! After damage RocksDB may open with an older state and report no error, for example when its MANIFEST
-//! file has lost its end. So each commit has a number. When commits are made durable, the last number
-//! is written to the file `durable`. Numbers are comparable only within one lineage: each snapshot
-//! begins a new one.
+//! A corrupt RocksDB may open with an older state and report no error, for example if its MANIFEST file is
+//! truncated. Each commit therefore has a number, and the last durable one is written to the file `durable`.
+//! Numbers are comparable only within a lineage; each snapshot starts a new lineage.
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

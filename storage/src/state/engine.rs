@@ -1,5 +1,4 @@
-//! Runs the state on disk: commits, shared read views, flushes and compactions. `rocks` is its public
-//! handle.
+//! The on-disk state engine: commits, shared read views, flushes and compactions. `rocks` is its public handle.
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;

@@ -1,4 +1,4 @@
-//! Writes small files durably, and tells a missing file from an unreadable one.
+//! Writes small files durably, and distinguishes a missing file from an unreadable one.
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;

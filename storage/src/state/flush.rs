@@ -1,11 +1,10 @@
-//! Flushes a full memtable to the database: it becomes one sorted file (SST), which RocksDB ingests in
-//! one atomic step.
+//! Flushes a full memtable to one sorted file (SST), which RocksDB ingests atomically.
 //!
-//! For example, a memtable reaches 64 MiB and becomes immutable. A background thread writes its newest
-//! values to `changes.sst`, together with the record of the last commit in it. Then RocksDB takes the
-//! file over. If the disk is full, the memtable stays in memory, and the thread tries again after 0.1 s,
-//! 0.2 s, … 5 s. A crash before the ingestion loses the memtable. Its commits are still in the Raft log,
-//! and the next start applies them again. How views of older commits stay correct is in `lsm_tree`.
+//! For example, a memtable reaches 64 MiB and becomes immutable. A background thread writes its newest values
+//! to `changes.sst`, together with the record of its last commit, and RocksDB ingests the file. If the disk is
+//! full, the memtable stays in memory, and the thread retries after 0.1 s, 0.2 s, … 5 s. A crash before
+//! ingestion loses the memtable, but its commits are still in the Raft log and are replayed at the next start.
+//! `lsm_tree` explains how views of older commits remain correct.
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};

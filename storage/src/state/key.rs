@@ -1,4 +1,4 @@
-//! The model's keys begin with 0x01 to 0xfe. Others belong to this store.
+//! The model's keys begin with 0x01 to 0xfe. All other keys are reserved for this store.
 use model::error::Fault;
 use model::overlay::Changes;
 

@@ -14,7 +14,7 @@
 //!                      reader R2 starts at version 6: it looks into B, then A, then the database
 //! A is flushed         R1 is older than the last commit in A, so R1 needs the old database:
 //!                      a RocksDB snapshot is taken for it first. Then the database has x = 2, y = 1
-//! R1 reads x           A has no x for version 5, so the snapshot answers: 1
+//! R1 reads x           A has no x for version 5, so the snapshot returns 1
 //! R2 reads x           A has it: 2
 //! ```
 //!

@@ -1,8 +1,7 @@
-//! Remembers the greatest key of each kind in the database, so that reads of greater keys need no
-//! search there.
+//! Tracks the greatest key of each kind in the database, so that reads of greater keys can skip the lookup.
 //!
-//! Each like first checks whether its request was applied before. That key begins with the time of the
-//! request, so it is nearly always greater than all in the database.
+//! For example, each like first looks up its deduplication record. That key begins with the time of the
+//! request, so it is almost always greater than all such keys in the database.
 use model::error::Fault;
 
 use super::key;

@@ -1,9 +1,8 @@
-//! The state in memory, for tests and simulation.
+//! An in-memory state for tests and simulations.
 //!
-//! Like the real state, it knows which commits are durable. [`MemoryState::reopen`] returns the state
-//! after a normal close. [`MemoryState::crash`] returns the least that can be left after a kill or a
-//! power cut. Its snapshots have a format of their own: the real state cannot read them, and it cannot
-//! read those of the real state.
+//! Like the real state, it tracks which commits are durable. [`MemoryState::reopen`] returns the state after a
+//! clean shutdown. [`MemoryState::crash`] returns the minimum that survives a kill or a power failure. Its
+//! snapshot format is incompatible with that of the real state.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! The memtable: changes that are committed, but not in the database yet.
 //!
-//! A key is split after 9 bytes: its prefix (a tag and one id) and its rest. A hash table finds the
+//! A key is split after 9 bytes: a prefix (a tag and one id) and a suffix. A hash table finds the
 //! prefix. Under it are the few keys that share it, in order. RocksDB's own memtable keeps all keys in
-//! one order. Each search in it waited for memory a dozen times, which was a fifth of the cost of a
-//! like.
+//! one order. Each lookup in it caused a dozen CPU cache misses, which was a fifth of the cost of
+//! a like.
 //!
 //! Each commit has a version, and a read view sees one version. A new value hides the old one. The old
 //! one is kept while some view still needs it:

@@ -1,4 +1,4 @@
-//! Sets the options of RocksDB and explains them.
+//! The RocksDB options, with the reason for each.
 use model::error::Fault;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, LogLevel, LruCacheOptions,

@@ -1,7 +1,7 @@
-//! Replaces the whole state by a snapshot in one atomic step.
+//! Atomically replaces the whole state with a snapshot.
 //!
-//! After a crash before the ingestion, the state is the old one; after it, the new one. The file
-//! `durable` accepts both while the installation runs.
+//! A crash before ingestion leaves the old state, and a crash after it leaves the new one. During installation,
+//! the file `durable` accepts both.
 use std::fs::{self, File};
 
 use bytes::Bytes;

@@ -1,5 +1,4 @@
-//! Receives the stream of a snapshot. Checks each file while it arrives, and syncs while more data
-//! arrives.
+//! Receives a snapshot stream. It verifies each file as it arrives, and syncs concurrently with receiving.
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::thread::{self, JoinHandle};

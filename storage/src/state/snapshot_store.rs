@@ -1,4 +1,4 @@
-//! The snapshots on this disk: the complete ones, and dropped ones that are still read.
+//! The snapshots on this disk: complete ones, and dropped ones that are still being read.
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;

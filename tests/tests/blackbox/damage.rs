@@ -299,7 +299,10 @@ async fn a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
         let log = cluster.nodes[2].log()[before..].to_owned();
         let name = file.file_name().expect("a name").to_string_lossy();
         assert!(log.contains(&*name), "{kind} is not named: {log}");
-        assert!(!log.contains("damaged"), "{kind}: {log}");
+        assert!(
+            !log.contains("damaged") && !log.contains("corrupt"),
+            "{kind}: {log}"
+        );
         permit(0o600);
     }
     assert!(!data.join("damaged-1").exists(), "nothing was set aside");

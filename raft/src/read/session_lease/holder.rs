@@ -1,8 +1,8 @@
-//! A node's part: the sessions that it holds. Pure: it has no clock and sends nothing.
+//! The sessions that this node holds. Pure: it reads no clock and sends nothing.
 //!
-//! All times are readings of this node's boot clock, which counts while the machine sleeps. A permission
-//! lasts from the moment when its question was *sent*. So the leader's table, which counts from the moment
-//! when the question arrived, always takes it to last longer.
+//! All times are readings of this node's boot clock, which also advances during suspend. A grant is valid from
+//! the time its request was *sent*. The leader's table counts from the time the request arrived, so the grant
+//! always expires later there.
 use std::collections::BTreeMap;
 use std::time::Duration;
 

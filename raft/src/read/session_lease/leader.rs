@@ -1,5 +1,5 @@
-//! The leader's part of session leases: answers the nodes' questions, takes sessions back before a write is
-//! acknowledged, and waits at the start of a term until the leases of earlier leaders are over.
+//! The leader's side of session leases. It responds to lease requests, revokes sessions before a write is
+//! acknowledged, and waits at the start of a term until the leases of earlier leaders have expired.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,7 +1,7 @@
-//! Each node's part of session leases: asks the leader for the sessions that its clients read in, renews its
-//! lease while they do, and gives sessions up.
+//! Each node's side of session leases. It requests the sessions that its clients read in, renews its lease
+//! while they are in use, and releases revoked sessions.
 //!
-//! Reads that have to ask at the same time share a question.
+//! Concurrent reads share one request to the leader.
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

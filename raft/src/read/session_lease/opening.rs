@@ -1,16 +1,18 @@
-//! Tells when a new leader may acknowledge writes: when no node can use what an earlier leader granted. Pure.
+//! Determines when a new leader may acknowledge writes: once no node can use a lease from an earlier leader.
+//! Pure.
 //!
-//! An earlier leader confirmed with a quorum that it led, after it had taken a question and before it
-//! answered. So some voter that the new leader asks has heard of the earlier leader after the question was
-//! sent. The leader needs the shortest of three ways:
+//! An earlier leader confirmed its leadership with a quorum between receiving a lease request and responding to
+//! it. So any majority that the new leader queries includes a voter that heard from the earlier leader after
+//! the request was sent. The new leader waits until the first of these conditions holds:
 //!
-//! - Every member has given up what earlier leaders granted. Nothing is left to wait for.
-//! - The leader of the term before was asked too, and has named the nodes that it answered lately. If only
-//!   those have given up their leases, that is enough. So a planned hand-over does not wait for dead nodes.
-//! - A majority of voters has said how long ago it last heard of an earlier leader. After a crash that is
-//!   longer than a lease lasts, because voters wait that long before they elect another leader.
+//! - Every member has released the leases of earlier leaders.
+//! - The leader of the previous term has listed the nodes that it recently responded to, and all of those have
+//!   released their leases. A planned leadership transfer therefore does not wait for dead nodes.
+//! - A majority of the voters has reported when it last heard from an earlier leader, and a lease duration has
+//!   passed since then. After a crash this is already so, because voters wait longer than that before an
+//!   election.
 //!
-//! Otherwise the new leader waits for as long as a lease lasts.
+//! Otherwise the new leader waits for a full lease duration.
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
-//! The leader's table: which node holds each session. Pure: it has no clock and sends nothing.
+//! The leader's table of which node holds each session. Pure: it reads no clock and sends nothing.
 //!
-//! All times are readings of the leader's boot clock. Whatever a node may do because of an answer, it may do
-//! for less than [`LeaseTable::wait`] after the leader took the question. So the table can tell when a silent
-//! node has certainly stopped.
+//! All times are readings of the leader's boot clock. Any grant expires less than [`LeaseTable::wait`] after
+//! the leader received the request. The table can therefore tell when an unreachable node has definitely
+//! stopped using it.
 //!
-//! Every decision gets a number. A node's lease begins with a number, and sessions with a lower one are void:
-//! the node lost them with its last lease.
+//! Every decision has a sequence number. A node's lease starts at such a number, and sessions with lower
+//! numbers are invalid: they expired with the node's previous lease.
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
