@@ -51,13 +51,13 @@ pub(crate) mod service {
 
 /// Asks for a vote or, in a pre-vote, whether there would be one.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VoteRequest {
+pub(crate) struct WireVoteRequest {
     pub(crate) vote: WireVote,
     last: Option<WireLogId>,
     is_transfer: bool,
 }
 
-impl From<VoteRequest<Types>> for VoteRequest {
+impl From<VoteRequest<Types>> for WireVoteRequest {
     fn from(request: VoteRequest<Types>) -> Self {
         Self {
             vote: request.vote.into(),
@@ -67,8 +67,8 @@ impl From<VoteRequest<Types>> for VoteRequest {
     }
 }
 
-impl From<VoteRequest> for VoteRequest<Types> {
-    fn from(ask: VoteRequest) -> Self {
+impl From<WireVoteRequest> for VoteRequest<Types> {
+    fn from(ask: WireVoteRequest) -> Self {
         let mut request = Self::new(ask.vote.into(), ask.last.map(LogId::from));
         request.leadership_transfer = ask.is_transfer;
         request
@@ -76,13 +76,13 @@ impl From<VoteRequest> for VoteRequest<Types> {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VoteResponse {
+pub(crate) struct WireVoteResponse {
     vote: WireVote,
     last: Option<WireLogId>,
     is_granted: bool,
 }
 
-impl From<VoteResponse<Types>> for VoteResponse {
+impl From<VoteResponse<Types>> for WireVoteResponse {
     fn from(response: VoteResponse<Types>) -> Self {
         Self {
             vote: response.vote.into(),
@@ -92,8 +92,8 @@ impl From<VoteResponse<Types>> for VoteResponse {
     }
 }
 
-impl From<VoteResponse> for VoteResponse<Types> {
-    fn from(give: VoteResponse) -> Self {
+impl From<WireVoteResponse> for VoteResponse<Types> {
+    fn from(give: WireVoteResponse) -> Self {
         Self::new(
             Vote::from(give.vote),
             give.last.map(LogId::from),

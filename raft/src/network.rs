@@ -24,8 +24,8 @@ use transport::network::{Error, Network, PeerId, Service};
 use crate::codec::{self, Raw};
 use crate::core::Core;
 use crate::message::{
-    Appended, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred, VoteRequest,
-    VoteResponse, encode_append, service,
+    Appended, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred, WireVoteRequest,
+    WireVoteResponse, encode_append, service,
 };
 use crate::recovery::stale_copy;
 use crate::store::snapshot::{SnapshotData, SnapshotOf};
@@ -37,7 +37,7 @@ use crate::types::{LogId, Member, Payload, Types, Vote, index_of};
 const APPEND_BYTES_IN_FLIGHT: usize = 2 << 20;
 /// Appends get more time for each byte under way, so that a follower behind a line as slow as this, in bytes
 /// per second, still catches up. A follower that is gone is noticed by its connection.
-const SLOWEST_LINE: usize = 16 << 10;
+const SLOWEST_LINK: usize = 16 << 10;
 /// Chunks of a snapshot that are read ahead.
 const CHUNKS_AHEAD: usize = 4;
 
@@ -141,8 +141,8 @@ impl Peer {
             let may_ask = stale_copy::before_voting(&core, self.peer).await;
             may_ask.map_err(|refusal| RPCError::Unreachable(Unreachable::new(&refusal)))?;
         }
-        let body = codec::encode(&VoteRequest::from(rpc));
-        let give: VoteResponse = self.ask(service, body, within).await?;
+        let body = codec::encode(&WireVoteRequest::from(rpc));
+        let give: WireVoteResponse = self.ask(service, body, within).await?;
         Ok(give.into())
     }
 
@@ -155,7 +155,7 @@ impl Peer {
         // The semaphore is never closed.
         let place = self.room.acquire_many(bytes).await.ok();
         let under_way = APPEND_BYTES_IN_FLIGHT - self.room.available_permits();
-        let time = under_way * 1_000 / SLOWEST_LINE;
+        let time = under_way * 1_000 / SLOWEST_LINK;
         (place, Duration::from_millis(time as u64))
     }
 
@@ -181,7 +181,7 @@ impl Peer {
         let appended: Appended = self.ask(service, body, within).await?;
         if appended == Appended::Conflict && previous.is_none() {
             let why = format!(
-                "node {} reported a conflict before the first entry",
+                "node {} reports a conflict before the first entry",
                 self.peer
             );
             return Err(RPCError::Network(NetworkError::from_string(why)));

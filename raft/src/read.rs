@@ -14,7 +14,6 @@ use crate::core::Core;
 use crate::interface::{Consistency, Error, Reading};
 use crate::leader_breaker::{self, RequestOrigin};
 use crate::read::position::Position;
-use crate::read::read_index;
 use crate::read::session_lease::member;
 
 /// Most answers are sent within this time after the view was taken.

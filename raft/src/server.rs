@@ -20,8 +20,8 @@ use crate::members::membership;
 use crate::members::voter_check::{self, Voters};
 use crate::message::{
     Admin, Appended, NodeInfo, Revocation, SnapshotHead, SnapshotRest, SnapshotTaken,
-    StartAnnouncement, Transfer, Transferred, VoteRequest, VoteResponse, Write, decode_append,
-    service,
+    StartAnnouncement, Transfer, Transferred, WireVoteRequest, WireVoteResponse, Write,
+    decode_append, service,
 };
 use crate::read::read_index;
 use crate::read::session_lease::{self, SessionKey};
@@ -170,7 +170,7 @@ impl ServiceHandler {
         from: PeerId,
         body: &[u8],
     ) -> Result<Bytes, HandlerError> {
-        let ask: VoteRequest = codec::decode(self.service.name, body)?;
+        let ask: WireVoteRequest = codec::decode(self.service.name, body)?;
         in_own_name(from, ask.vote.node())?;
         let raft = running(core)?;
         voter_check::check(core, &raft, from).await?;
@@ -185,7 +185,7 @@ impl ServiceHandler {
         };
         let given = uncancelled(&raft, asking).await;
         let given = given.map_err(|fatal| HandlerError(fatal.to_string()))?;
-        Ok(codec::encode(&VoteResponse::from(given)))
+        Ok(codec::encode(&WireVoteResponse::from(given)))
     }
 
     async fn append(

@@ -20,8 +20,6 @@ use crate::core::{Core, Leadership, leader_replaced};
 use crate::interface::{Error, Proposal, Written};
 use crate::message::{Write, WriteOutcome};
 use crate::read::position::Position;
-use crate::write::batcher;
-use crate::write::proposer;
 
 /// The first pause between two attempts; it doubles up to the heartbeat interval.
 const PAUSE_MIN: Duration = Duration::from_millis(5);

@@ -7,7 +7,7 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use transport::network::{Error, Network as _, PeerId, Service};
 
 use crate::codec;
-use crate::message::{VoteRequest, encode_append, service};
+use crate::message::{WireVoteRequest, encode_append, service};
 use crate::tests::support::cluster::{Cluster, WITHIN};
 use crate::tests::support::wait::until;
 use crate::types::{Vote, log_id};
@@ -15,7 +15,7 @@ use crate::types::{Vote, log_id};
 /// Returns the requests with which `node` could claim to lead in a later term.
 fn claims(node: u64, term: u64) -> [(Service, Bytes); 4] {
     let ask = |vote| {
-        codec::encode(&VoteRequest::from(VoteRequest::new(
+        codec::encode(&WireVoteRequest::from(VoteRequest::new(
             vote,
             Some(log_id(term, 9_999)),
         )))

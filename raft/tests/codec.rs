@@ -16,8 +16,8 @@ use crate::codec::{self, Malformed, SequenceBuilder};
 use crate::message::{
     Admin, AdminOutcome, Appended, Heard, LegacyNodeInfo, NodeInfo, ReadIndex, Revocation, Revoked,
     SessionGrant, SessionResponse, SnapshotHead, SnapshotRest, SnapshotTaken, StartAnnouncement,
-    Transfer, Transferred, VoteRequest, VoteResponse, Write, WriteOutcome, Yielded, decode_append,
-    encode_append,
+    Transfer, Transferred, WireVoteRequest, WireVoteResponse, Write, WriteOutcome, Yielded,
+    decode_append, encode_append,
 };
 use crate::read::session_lease::SessionKey;
 use crate::types::{
@@ -124,11 +124,11 @@ fn votes_and_appends_keep_their_bytes() {
     let vote = Vote::new_committed(2, 3);
     let held = [
         (
-            codec::encode(&VoteRequest::from(ask)),
+            codec::encode(&WireVoteRequest::from(ask)),
             "0102030001010901".to_owned(),
         ),
         (
-            codec::encode(&VoteResponse::from(give)),
+            codec::encode(&WireVoteResponse::from(give)),
             "0102030001010901".to_owned(),
         ),
         (

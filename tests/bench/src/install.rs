@@ -337,7 +337,7 @@ impl Watch {
         let seen = std::mem::take(&mut *self.watched.seen.lock());
         Ok(Sight {
             rate: self.rate,
-            seen: seen.ok().context("the load broke down")?,
+            seen,
         })
     }
 }
