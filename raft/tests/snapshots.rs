@@ -88,7 +88,7 @@ async fn a_snapshot_that_was_long_under_way_does_not_take_the_place_of_a_newer_o
     assert_eq!(state.snapshots().unwrap().len(), 1, "it goes at once");
     apply(&*state, log_id(5, 102));
     snapshot::finish_interrupted(&disk).await.unwrap();
-    assert_eq!(state.read().marker, marker(log_id(5, 102)));
+    assert_eq!(state.read().unwrap().marker, marker(log_id(5, 102)));
 }
 
 #[tokio::test]
@@ -103,7 +103,7 @@ async fn a_snapshot_that_is_coming_in_outlives_one_that_is_built_behind_it() {
     disk.ensure(90).await.unwrap();
     assert_eq!(state.snapshots().unwrap(), [coming]);
     snapshot::finish_interrupted(&disk).await.unwrap();
-    assert_eq!(state.read().marker, marker(log_id(2, 90)));
+    assert_eq!(state.read().unwrap().marker, marker(log_id(2, 90)));
 }
 
 /// For example, the first sender's vote was refused. The second snapshot does not reach as far, and

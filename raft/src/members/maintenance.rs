@@ -40,7 +40,7 @@ pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
                 reply: Reply::Rejected(why),
                 ..
             } => {
-                tracing::error!(%why, "log time was not advanced to match the clocks; writes continue")
+                tracing::error!(%why, "log time was not advanced to match the clocks; writes continue");
             }
             WriteOutcome::Done { .. } => {}
             other => {

@@ -3,11 +3,11 @@
 //! of `select!` would differ between runs.
 //!
 //! Active only during a run. The parent of many runs uses real time.
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use harness::rng::Rng;
 use libc::{c_int, c_long, c_uint, c_void, clockid_t, size_t, ssize_t, timespec};
-use parking_lot::Mutex;
 use sim::clock;
 
 static IS_ON: AtomicBool = AtomicBool::new(false);
