@@ -201,7 +201,7 @@ fn each_role_has_its_reason() {
             "learner: configured never to vote",
             "learner: 12,000 entries behind",
             "learner: it drains",
-            "learner: silent",
+            "learner: unreachable",
         ]
     );
     assert_eq!(
