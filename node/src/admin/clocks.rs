@@ -1,4 +1,4 @@
-//! The members' clocks for operators: shows their errors, and accepts them as right.
+//! The handlers for `yin clock`, and the clock warnings of `yin status`.
 use std::time::Duration;
 
 use anyhow::Result;
@@ -11,24 +11,21 @@ use raft::options::Timing;
 use raft::wrong_clock::LAG_MS_MAX;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::client;
 use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
-use crate::config::cli::ClockArgs;
 
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// The clocks as the asked node measured them, at most a few seconds ago.
+/// The clock offsets that the queried node measured, at most a few seconds ago.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ClocksShape {
-    pub(crate) members: Vec<ClockShape>,
-    /// How far the clocks of a majority are ahead of the cluster's own time, by which tokens expire. `None`
-    /// when too few members answered.
+pub(crate) struct ClocksResponse {
+    pub(crate) members: Vec<ClockOffset>,
+    /// How far the majority's clocks are ahead of cluster time. `None` if too few members responded.
     pub(crate) ahead_of_cluster_time_ms: Option<i64>,
 }
 
 /// One member's clock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ClockShape {
+pub(crate) struct ClockOffset {
     pub(crate) node: u64,
     /// How far it is ahead of the majority; negative if it is behind.
     pub(crate) off_ms: i64,
@@ -36,34 +33,34 @@ pub(crate) struct ClockShape {
 
 /// What `yin clock --accept` did.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct AcceptedShape {
-    /// How far the cluster's time jumped.
+pub(crate) struct AcceptedClocks {
+    /// How far cluster time jumped.
     pub(crate) leapt_ms: u64,
 }
 
-pub(crate) async fn show(ReadyNode(admin): ReadyNode) -> Json<ClocksShape> {
+pub(crate) async fn show(ReadyNode(admin): ReadyNode) -> Json<ClocksResponse> {
     let survey = admin.replica.survey();
-    let members = survey.members.iter().map(|(node, member)| ClockShape {
+    let members = survey.members.iter().map(|(node, member)| ClockOffset {
         node: node.0,
         off_ms: member.off_ms,
     });
-    Json(ClocksShape {
+    Json(ClocksResponse {
         members: members.collect(),
         ahead_of_cluster_time_ms: survey.ahead_of_log_ms,
     })
 }
 
-pub(crate) async fn accept(ReadyNode(admin): ReadyNode) -> Result<Json<AcceptedShape>, Response> {
+pub(crate) async fn accept(ReadyNode(admin): ReadyNode) -> Result<Json<AcceptedClocks>, Response> {
     check(&admin.replica.survey()).map_err(|why| failure(StatusCode::CONFLICT, why))?;
     let before = log_time_ms(&admin, Consistency::Local).await?;
     admin.replica.accept_clocks().await.map_err(unavailable)?;
     let after = log_time_ms(&admin, Consistency::Linearizable).await?;
-    Ok(Json(AcceptedShape {
+    Ok(Json(AcceptedClocks {
         leapt_ms: after.saturating_sub(before),
     }))
 }
 
-/// Checks that accepting the clocks can help. The cluster's time never moves back, so a wrong jump is permanent.
+/// Checks that accepting the clocks is safe. Cluster time never decreases, so a wrong jump is permanent.
 fn check(survey: &Survey) -> Result<(), String> {
     let ahead_ms = survey.ahead_of_log_ms.unwrap_or_default();
     if ahead_ms.unsigned_abs() <= LAG_MS_MAX {
@@ -71,18 +68,18 @@ fn check(survey: &Survey) -> Result<(), String> {
     }
     if ahead_ms < 0 {
         return Err(format!(
-            "the clocks are {} the cluster's own time, which cannot move back: correct them if they are \
-             wrong. Otherwise it waits for them, and until then no login expires",
+            "the clocks are {} cluster time, which cannot move back: correct them if they are wrong. Otherwise \
+             cluster time pauses until they catch up, and no login expires until then",
             beside(ahead_ms)
         ));
     }
-    // This member's clock would be far behind the cluster's time afterwards, and it may be the right one.
+    // This member's clock would be far behind cluster time afterwards, and it may be the correct one.
     let is_behind = |it: &MemberReport| it.off_ms < 0 && it.off_ms.unsigned_abs() > LAG_MS_MAX;
     match survey.members.iter().find(|(_, it)| is_behind(it)) {
         None => Ok(()),
         Some((node, member)) => Err(format!(
-            "the clocks disagree: that of node {node} is {} the others. A jump of {} cannot be undone, and \
-             expires logins and join tokens: set all clocks right first",
+            "the clocks disagree: the clock of node {node} is {} the others. A jump of {} cannot be undone, and \
+             expires logins and join tokens: correct all clocks first",
             beside(member.off_ms),
             span(ahead_ms.unsigned_abs())
         )),
@@ -104,8 +101,8 @@ pub(crate) fn warnings(survey: &Survey) -> Vec<String> {
     let mut warnings: Vec<String> = wrong
         .map(|(node, member)| {
             format!(
-                "the clock of node {node} is {} the other voters'. `sudo timedatectl set-ntp true` there sets \
-                 it right",
+                "the clock of node {node} is {} the other voters' clocks: run `sudo timedatectl set-ntp true` on \
+                 that node",
                 beside(member.off_ms)
             )
         })
@@ -113,73 +110,25 @@ pub(crate) fn warnings(survey: &Survey) -> Vec<String> {
     let far = survey.ahead_of_log_ms;
     if let Some(far) = far.filter(|far| far.unsigned_abs() > LAG_MS_MAX) {
         let remedy = if far > 0 {
-            "set them right; if they are right, run `yin clock --accept`"
+            "correct them or, if they are correct, run `yin clock --accept`"
         } else {
-            "it waits for them, and until then no login expires"
+            "cluster time pauses until they catch up, and no login expires until then"
         };
         warnings.push(format!(
-            "the clocks of a majority are {} the cluster's own time: {remedy}",
+            "the majority's clocks are {} cluster time: {remedy}",
             beside(far)
         ));
     }
     warnings
 }
 
-/// Runs `yin clock`.
-///
-/// # Errors
-/// When the node does not answer, or cannot accept the clocks.
-pub(crate) async fn run(flags: &ClockArgs) -> Result<()> {
-    let data = &flags.admin.data;
-    if flags.accept {
-        let accepted = client::request(data, "/clock", Some(&())).await?;
-        return crate::print(&flags.admin, &accepted, accepted_text);
-    }
-    let clocks: ClocksShape = client::request(data, "/clock", None::<&()>).await?;
-    crate::print(&flags.admin, &clocks, table)
-}
-
-fn table(clocks: &ClocksShape) -> String {
-    let mut lines: Vec<String> = clocks
-        .members
-        .iter()
-        .map(|clock| {
-            format!(
-                "node {}: {} the majority's clocks",
-                clock.node,
-                beside(clock.off_ms)
-            )
-        })
-        .collect();
-    lines.push(match clocks.ahead_of_cluster_time_ms {
-        None => {
-            "too few voters answered to compare their clocks with the cluster's time".to_owned()
-        }
-        Some(far) if far.unsigned_abs() <= LAG_MS_MAX => {
-            "the cluster's own time, by which logins expire, follows them".to_owned()
-        }
-        Some(far) => format!(
-            "they are {} the cluster's own time, by which logins expire",
-            beside(far)
-        ),
-    });
-    lines.join("\n")
-}
-
-fn accepted_text(accepted: &AcceptedShape) -> String {
-    format!(
-        "the cluster's own time leapt by {} and follows the clocks again",
-        span(accepted.leapt_ms)
-    )
-}
-
-fn beside(ahead_ms: i64) -> String {
+pub(crate) fn beside(ahead_ms: i64) -> String {
     let side = if ahead_ms < 0 { "behind" } else { "ahead of" };
     format!("{} {side}", span(ahead_ms.unsigned_abs()))
 }
 
 /// Formats a duration with its two largest units.
-fn span(ms: u64) -> String {
+pub(crate) fn span(ms: u64) -> String {
     let (seconds, minutes, hours) = (ms / 1_000, ms / 60_000, ms / 3_600_000);
     let days = hours / 24;
     if days > 0 {
@@ -217,14 +166,11 @@ mod tests {
     fn a_wrong_clock_is_named_with_what_to_do() {
         assert_eq!(warnings(&survey(&[0, 40, -4_900], 30_000)), [""; 0]);
         let wrong = warnings(&survey(&[0, 0, -28_800_000], 0));
-        let node_3 = "the clock of node 3 is 8 h 0 min behind the other voters'. \
-                      `sudo timedatectl set-ntp true` there sets it right";
+        let node_3 = "the clock of node 3 is 8 h 0 min behind the other voters' clocks: \
+                      run `sudo timedatectl set-ntp true` on that node";
         assert_eq!(wrong, [node_3]);
         let far = warnings(&survey(&[0], 2_600_000_000));
-        assert!(
-            far[0].contains("30 d 2 h ahead of the cluster's own time"),
-            "{far:?}"
-        );
+        assert!(far[0].contains("30 d 2 h ahead of cluster time"), "{far:?}");
         assert!(far[0].contains("yin clock --accept"), "{far:?}");
     }
 

@@ -1,36 +1,36 @@
-//! Certificates: which ones of other nodes are accepted, and when this node renews its own.
+//! Decides which peer certificates are accepted, and renews this node's own.
 //!
-//! No clock decides this. The log says which nodes were retired and how often each certificate was renewed.
-//! Log time ([`model::time::log_time`]) says when a renewal is due.
+//! Neither depends on a wall clock. The log records retired nodes and the renewals of each certificate, and log
+//! time ([`model::time::log_time`]) determines when a renewal is due.
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
+use async_trait::async_trait;
 use bytes::Bytes;
+use jobs::{Job, Progress, Spec};
 use model::cluster::{RenewNode, Renewal};
-use model::command::{Operation, Reply, RequestId};
+use model::command::{Operation, Reply};
 use model::error::Fault;
 use model::event::Event;
 use model::id::NodeId;
 use model::level;
 use model::time::Timestamp;
 use model::view::View;
-use raft::interface::{Applied, Consistency, Proposal};
+use raft::interface::Consistency;
+use raft::replica::Replica;
+use raft::subscriber::{Subscriber, Update};
 use serde::{Deserialize, Serialize};
-use tokio::sync::broadcast::error::RecvError;
 use transport::access::Access;
 use transport::endpoint::Endpoint;
 use transport::identity::{self, Authority, CertificateRequest};
 use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 use transport::proof::{self, Proof};
 
-use crate::data::directory::{Base64, StoredIdentity};
-use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, refuse};
-use crate::random;
-use crate::serve::background::BackgroundTasks;
+use crate::data::directory::{Base64, PendingRenewal, StoredIdentity};
+use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, reject};
 
 /// Asks a voter for this node's next certificate.
 pub(crate) const RENEW: Service = Service {
@@ -56,19 +56,12 @@ struct RenewalRequest {
     proof: Proof,
 }
 
-/// A renewal that has begun. It is stored, so that the key is not lost before the answer arrives.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct PendingRenewal {
-    key: Base64,
-    csr: Base64,
-}
-
 /// Converts log time to the time type of certificates.
 pub(crate) fn date(time: Timestamp) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(time.0)
 }
 
-/// Answers [`RENEW`].
+/// Handles [`RENEW`].
 pub(crate) struct RenewalHandler(pub(crate) ClusterAdmission);
 
 /// Checks that the sender of `request` may get a certificate. `newest` is its node's last renewal in the log.
@@ -80,7 +73,7 @@ fn check(
 ) -> Result<(), HandlerError> {
     let count = newest.map_or(0, |newest| newest.count);
     let is_right = match newest {
-        // The last answer was lost. The same key gets its certificate again.
+        // The last response was lost. The same key receives its certificate again.
         Some(newest) if request.renewals == count => newest.key == *key,
         Some(newest) => request.proof.is_of(&newest.key, &request.csr),
         None => true,
@@ -91,9 +84,9 @@ fn check(
     {
         return Ok(());
     }
-    Err(refuse(format!(
-        "the certificate of node {node} was renewed {count} times, for another key than this node has. If this \
-         is not an older copy of its data directory, that key is in other hands: run `yin revoke {node}`"
+    Err(reject(format!(
+        "the certificate of node {node} was renewed {count} times, for a key that this node does not have. Unless \
+         this is an old copy of its data directory, the key is compromised: run `yin revoke {node}`"
     )))
 }
 
@@ -106,44 +99,42 @@ impl RenewalHandler {
             directory,
             ..
         } = &self.0;
-        let seal = directory.seal_key().map_err(refuse)?;
-        let seal =
-            seal.ok_or_else(|| refuse("this node does not vote and cannot sign: ask a voter"))?;
+        let seal = directory.seal_key().map_err(reject)?;
+        let seal = seal.ok_or_else(|| {
+            reject("this node is not a voter and cannot sign certificates: contact a voter")
+        })?;
         let reading = replica.read(Consistency::Linearizable, WITHIN).await;
-        let view = reading.map_err(refuse)?.view;
-        let identity = model::cluster::identity(&view).map_err(refuse)?;
-        let identity = identity.ok_or_else(|| refuse("the cluster is not founded yet"))?;
+        let view = reading.map_err(reject)?.view;
+        let identity = model::cluster::identity(&view).map_err(reject)?;
+        let identity = identity.ok_or_else(|| reject("the cluster is not initialised yet"))?;
         let authority = Authority::unseal(
             cluster_id,
             &identity.ca_certificate,
             &identity.sealed_ca_key,
             &seal,
         )
-        .map_err(refuse)?;
+        .map_err(reject)?;
         let renewal = Renewal {
             count: request.renewals,
-            key: proof::key_digest(&request.csr).map_err(refuse)?,
+            key: proof::key_digest(&request.csr).map_err(reject)?,
         };
-        let newest = model::cluster::renewals(&view).map_err(refuse)?;
+        let newest = model::cluster::renewals(&view).map_err(reject)?;
         check(node, request, &renewal.key, newest.get(&node))?;
-        let now = date(model::time::log_time(&view).map_err(refuse)?);
+        let now = date(model::time::log_time(&view).map_err(reject)?);
         let certificate = authority.renew(&request.csr, PeerId(node.0), request.renewals, now);
-        let certificate = certificate.map_err(refuse)?;
-        let proposal = Proposal {
-            request: RequestId(random::bytes()),
-            issued: None,
-            actor: None,
-            operation: Operation::RenewNode(RenewNode { node, renewal }),
-        };
-        let written = replica.write(proposal, WITHIN).await.map_err(refuse)?;
-        if let Reply::Rejected(rejection) = written.reply {
-            return Err(refuse(rejection));
+        let certificate = certificate.map_err(reject)?;
+        let operation = Operation::RenewNode(RenewNode { node, renewal });
+        let reply = replica.propose(operation, WITHIN).await.map_err(reject)?;
+        if let Reply::Rejected(rejection) = reply {
+            return Err(reject(rejection));
         }
-        // Two requests with different keys may have come at once. The log contains only one of them.
+        // Two requests with different keys may have been concurrent. The log contains only one of them.
         let reading = replica.read(Consistency::Local, WITHIN).await;
-        let newest = model::cluster::renewals(&reading.map_err(refuse)?.view).map_err(refuse)?;
+        let newest = model::cluster::renewals(&reading.map_err(reject)?.view).map_err(reject)?;
         if newest.get(&node) != Some(&renewal) {
-            return Err(refuse("another key of this node was faster"));
+            return Err(reject(
+                "a concurrent renewal with another key of this node was committed first",
+            ));
         }
         Ok(certificate)
     }
@@ -152,7 +143,7 @@ impl RenewalHandler {
 impl Handler for RenewalHandler {
     fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
-            let request: RenewalRequest = postcard::from_bytes(&body).map_err(refuse)?;
+            let request: RenewalRequest = postcard::from_bytes(&body).map_err(reject)?;
             self.renew(NodeId(from.0), &request).await.map(Bytes::from)
         })
     }
@@ -172,87 +163,101 @@ pub(crate) fn access(
     let renewals = model::cluster::renewals(view)?.into_iter();
     Ok(Access {
         barred: barred.map(|(id, _)| PeerId(id.0)).collect(),
-        // These services tell a node that it was retired, and repeat a lost answer.
+        // These services tell a node that it was retired, and repeat a lost response.
         open: [HELLO.number, ADMIT.number].into(),
         renewals: renewals.map(|(id, it)| (PeerId(id.0), it.count)).collect(),
     })
 }
 
-/// Returns whether these entries may have changed which nodes are accepted.
-fn concerns_nodes(applied: &Applied) -> bool {
-    let mut events = applied.events.iter();
-    applied.is_replaced || events.any(|it| matches!(it, Event::NodeRetired | Event::NodeRenewed))
+/// Returns whether the event may change which nodes are accepted.
+fn concerns_nodes(event: &Event) -> bool {
+    matches!(event, Event::NodeRetired | Event::NodeRenewed)
 }
 
-impl BackgroundTasks {
-    /// Refuses retired nodes and replaced certificates as soon as the log entry is applied.
-    pub(crate) async fn keep_access_current(self, endpoint: Arc<Endpoint>) {
-        let mut events = self.replica.events();
-        let mut status = self.replica.watch();
-        loop {
-            let members = status.borrow_and_update().addresses.clone();
-            let reading = self.replica.read(Consistency::Local, WITHIN).await;
-            let is_read = match reading.map_err(anyhow::Error::from).and_then(|reading| {
-                endpoint.set_access(access(&reading.view, &members)?);
-                Ok(())
-            }) {
-                Ok(()) => true,
-                Err(error) => {
-                    let error = format!("{error:#}");
-                    tracing::warn!(error, "reading which nodes were retired; trying again");
-                    false
-                }
-            };
-            let mut again = pin!(tokio::time::sleep(READ_AGAIN));
+/// Rejects retired nodes and replaced certificates as soon as the log entry is applied.
+pub(crate) struct UpdateAccess {
+    replica: Replica,
+    endpoint: Arc<Endpoint>,
+    updates: Subscriber,
+    /// The membership at the start of the latest run.
+    members: BTreeMap<NodeId, SocketAddr>,
+}
+
+impl UpdateAccess {
+    pub(crate) fn job(replica: Replica, endpoint: Arc<Endpoint>) -> Box<dyn Job> {
+        Box::new(Self {
+            updates: replica.subscribe(),
+            replica,
+            endpoint,
+            members: BTreeMap::new(),
+        })
+    }
+}
+
+#[async_trait]
+impl Job for UpdateAccess {
+    fn spec(&self) -> Spec {
+        Spec::every_node("update-peer-access")
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        self.members = self.replica.status().addresses;
+        let view = self.replica.read(Consistency::Local, WITHIN).await?.view;
+        self.endpoint.set_access(access(&view, &self.members)?);
+        Ok(Progress::Done)
+    }
+
+    async fn wait(&mut self) {
+        let nodes_changed = async {
             loop {
-                tokio::select! {
-                    () = self.stop.cancelled() => return,
-                    applied = events.recv() => match applied {
-                        Ok(applied) if !concerns_nodes(&applied) => continue,
-                        Ok(_) | Err(RecvError::Lagged(_)) => {}
-                        Err(RecvError::Closed) => return,
-                    },
-                    changed = status.changed() => {
-                        if changed.is_err() {
-                            return;
-                        }
-                        if !is_read || status.borrow_and_update().addresses == members {
-                            continue;
-                        }
-                    }
-                    () = &mut again, if !is_read => {}
+                match self.updates.next().await {
+                    Ok(Update::Events(events)) if !events.iter().any(concerns_nodes) => {}
+                    Ok(_) => return,
+                    // The next run reports why the state is unreadable.
+                    Err(_) => break,
                 }
-                break;
             }
+            tokio::time::sleep(READ_AGAIN).await;
+        };
+        let mut status = self.replica.watch();
+        tokio::select! {
+            () = nodes_changed => {}
+            Ok(_) = status.wait_for(|it| it.addresses != self.members) => {}
         }
     }
+}
 
-    /// Renews this node's certificate long before it ends.
-    pub(crate) async fn keep_certificate_current(
-        self,
-        endpoint: Arc<Endpoint>,
-        admission: ClusterAdmission,
-    ) {
-        let renewals = Arc::new(RenewalHandler(admission));
-        let what = "renewing this node's certificate";
-        self.every(CHECK_EVERY, what, move |node| {
-            let (endpoint, renewals) = (endpoint.clone(), renewals.clone());
-            async move { node.renew_if_due(&endpoint, &renewals).await }
-        })
-        .await;
+/// Renews this node's certificate long before it expires.
+pub(crate) struct RenewCertificate {
+    pub(crate) node: ClusterAdmission,
+    pub(crate) endpoint: Arc<Endpoint>,
+}
+
+#[async_trait]
+impl Job for RenewCertificate {
+    fn spec(&self) -> Spec {
+        // No feature level: the expiry metric is needed at all levels.
+        Spec::every_node("renew-certificate").every(CHECK_EVERY)
     }
 
-    async fn renew_if_due(&self, endpoint: &Endpoint, renewals: &RenewalHandler) -> Result<()> {
+    async fn work(&mut self) -> Result<Progress> {
+        self.renew_if_due().await.map(|()| Progress::Done)
+    }
+}
+
+impl RenewCertificate {
+    async fn renew_if_due(&self) -> Result<()> {
         let identity = self
+            .node
             .directory
             .identity()?
             .context("this node has no identity")?;
         let ends = transport::tls::valid_until(&identity.certificate.0)?;
         let ends = ends.duration_since(SystemTime::UNIX_EPOCH);
         metrics::gauge!("yin_certificate_expires_seconds").set(ends.unwrap_or_default());
-        // The local log time of a node that was away may be old. So the second round reads the present time.
+        // The local log time of a node that was away may be old. So the second round reads the current time.
         for consistency in [Consistency::Local, Consistency::Linearizable] {
-            let view = self.replica.read(consistency, WITHIN).await?.view;
+            let view = self.node.replica.read(consistency, WITHIN).await?.view;
             let now = date(model::time::log_time(&view)?);
             let is_due = identity::is_renewal_due(&identity.certificate.0, now)?;
             if !is_due || level::of(&view)? < level::RENEWALS {
@@ -265,8 +270,12 @@ impl BackgroundTasks {
             renewals: identity::renewals_of(&identity.certificate.0)? + 1,
             proof: Proof::new(&identity.key.0, &pending.csr.0)?,
         };
-        let certificate = match self.directory.seal_key()? {
-            Some(_) => renewals.renew(self.me, &request).await?,
+        let certificate = match self.node.directory.seal_key()? {
+            Some(_) => {
+                RenewalHandler(self.node.clone())
+                    .renew(NodeId(identity.node), &request)
+                    .await?
+            }
             None => self.request_certificate(&request).await?,
         };
         if !identity::is_for_request(&certificate, &request.csr) {
@@ -280,9 +289,9 @@ impl BackgroundTasks {
         let mut next = identity;
         renew(&mut next);
         transport::tls::rustls_configs(&next.for_transport()).map_err(anyhow::Error::msg)?;
-        let identity = self.directory.change_identity(renew)?;
-        self.directory.remove("renewing.json")?;
-        endpoint
+        let identity = self.node.directory.change_identity(renew)?;
+        self.node.directory.remove("renewing.json")?;
+        self.endpoint
             .renew(&identity.for_transport())
             .map_err(anyhow::Error::msg)?;
         tracing::info!(
@@ -294,24 +303,25 @@ impl BackgroundTasks {
 
     /// Returns the unfinished renewal, or starts a new one.
     fn pending_renewal(&self, identity: &StoredIdentity) -> Result<PendingRenewal> {
-        let begun = self.directory.pending_renewal()?;
+        let begun = self.node.directory.pending_renewal()?;
         if let Some(begun) = begun.filter(|it| it.key != identity.key) {
             return Ok(begun);
         }
-        let node = CertificateRequest::generate().context("making the node's new key")?;
+        let node = CertificateRequest::generate().context("generating the node's new key")?;
         let pending = PendingRenewal {
             key: Base64(node.key),
             csr: Base64(node.csr),
         };
-        self.directory.save_pending_renewal(&pending)?;
+        self.node.directory.save_pending_renewal(&pending)?;
         Ok(pending)
     }
 
     async fn request_certificate(&self, request: &RenewalRequest) -> Result<Vec<u8>> {
         let body = Bytes::from(postcard::to_stdvec(request)?);
         let mut last = anyhow::anyhow!("no voter is known yet");
-        for voter in self.replica.status().voters {
+        for voter in self.node.replica.status().voters {
             let asked = self
+                .node
                 .network
                 .request(PeerId(voter.0), RENEW, body.clone(), WITHIN);
             match asked.await {

@@ -1,16 +1,15 @@
-//! `yin serve`: starts the parts of a node, runs them, and stops them. Begin with [`node`].
-pub(crate) mod background;
+//! `yin serve`: startup, wiring and shutdown of a node. Start reading at [`node`].
 pub(crate) mod edge;
 pub(crate) mod gossip_reporter;
 pub(crate) mod http_api;
 pub(crate) mod leadership;
 pub(crate) mod logins;
+pub(crate) mod membership_jobs;
 pub(crate) mod node;
-pub(crate) mod open_files;
+pub(crate) mod operator_ports;
 pub(crate) mod peers;
 pub(crate) mod prepare;
 pub(crate) mod run_count;
 pub(crate) mod services;
-pub(crate) mod settings;
 pub(crate) mod signals;
 pub(crate) mod startup;

@@ -1,4 +1,4 @@
-//! `yin serve`: starts and stops the parts of a node in order.
+//! `yin serve`: starts and stops the components of a node in order.
 mod wiring;
 
 use std::net::SocketAddr;
@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use api::Https;
 use api::sweeper::Sweeper;
 use gossip::Gossip;
+use jobs::Runner;
 use model::id::NodeId;
 use raft::clock::{Clock, SystemClock};
 use raft::options::Parts as ReplicaParts;
@@ -23,28 +24,29 @@ use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
 use transport::network::{Handler, Network, Service};
 
-use crate::admin::page::part;
+use crate::admin::page::report;
 use crate::admin::server::AdminState;
 use crate::admin::{checkup, drain};
 use crate::backup::job::Backups;
 use crate::backup::peer;
 use crate::backup::store::BackupAccess;
-use crate::config::cli::ServeArgs;
+use crate::config::flags::ServeArgs;
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::disk_space;
 use crate::data::log_and_state::LogAndState;
+use crate::data::open_files::OpenFiles;
 use crate::membership::admission::ClusterAdmission;
 use crate::membership::observer::Observer;
 use crate::membership::{bootstrap, recover};
-use crate::serve::open_files::OpenFiles;
-use crate::serve::peers::{open_endpoint, replica_options, start_gossip};
+use crate::random;
+use crate::serve::peers::{self, open_endpoint, replica_options, start_gossip};
 use crate::serve::run_count::RunCount;
 use crate::serve::services::ClusterServices;
 use crate::serve::startup::Startup;
-use crate::serve::{http_api, leadership, peers, prepare, signals};
-use crate::{admin, log_writer, random, telemetry};
+use crate::serve::{http_api, leadership, operator_ports, prepare, signals};
+use crate::telemetry::{self, log_writer};
 
 /// How long a stopping node waits for running requests.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
@@ -67,7 +69,7 @@ pub(crate) enum ExitReason {
 /// # Errors
 /// When it cannot start, or a part of it fails.
 pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
-    signals::outlive_hangups()?;
+    signals::ignore_reload_signals()?;
     let config = Config::load(flags)?;
     let metrics = telemetry::metrics()?;
     let operator_ports = [config.admin.port(), config.pprof.port()];
@@ -87,10 +89,14 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
         ..NodeTasks::default()
     };
     let NodeTasks { tracker, stop, .. } = &tasks;
-    let admin_state = admin::open(&config, &directory, &startup, metrics, tracker, stop).await;
-    tasks.for_admin = vec![part::service(&admin_state), checkup::service(&admin_state)];
+    let admin_state =
+        operator_ports::open(&config, &directory, &startup, metrics, tracker, stop).await;
+    tasks.for_admin = vec![
+        report::service(&admin_state),
+        checkup::service(&admin_state),
+    ];
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
-    startup.report("taking its place in the cluster");
+    startup.report("starting replication");
     let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());
     let running = async {
         let node = RunningNode::start(&config, directory, bucket, identity, stores, tasks).await?;
@@ -113,7 +119,7 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
         Err(error) if own_stores.damage().is_some() => {
             tracing::error!(
                 error = format!("{error:#}"),
-                "starting anew, to come back as a learner"
+                "local data is corrupt; restarting to rejoin as a learner"
             );
             Ok(ExitReason::Damaged)
         }
@@ -157,6 +163,7 @@ struct RunningNode {
     directory: Arc<DataDirectory>,
     bucket: MonitoredBucket,
     sweeper: Sweeper,
+    runner: Runner,
     stores: LogAndState,
     reserve: Arc<Reserve>,
     endpoint: Arc<Endpoint>,
@@ -208,10 +215,8 @@ impl RunningNode {
             directory: directory.clone(),
         };
         let services = ClusterServices::add(&mut handlers, config, &bucket, admission, &endpoint)?;
-        let access = &tasks.backups.access;
-        handlers
-            .requests
-            .extend(peer::services(&stores, &identity.cluster_id, access));
+        let for_backups = peer::services(&stores, &identity.cluster_id, &tasks.backups.access);
+        handlers.requests.extend(for_backups);
         handlers.requests.extend(tasks.for_admin.clone());
         peers::set_first_access(&endpoint, &stores)?;
         network.serve(handlers);
@@ -228,6 +233,7 @@ impl RunningNode {
             directory,
             bucket,
             sweeper,
+            runner: Runner::new(replica.clone(), clock.clone()),
             stores,
             reserve,
             endpoint,
@@ -248,7 +254,7 @@ impl RunningNode {
     async fn serve(&self, config: &Config, http: HttpServer) -> Result<ExitReason> {
         let http_address = http.listener.local_addr().context("the HTTP listener")?;
         let http_api = http_api::build(self.api_dependencies(config))?;
-        self.spawn_background(config, http_address, &http_api);
+        self.spawn_jobs(config, http_address, &http_api);
         let http_stop = CancellationToken::new();
         let mut serving = self.tasks.tracker.spawn(api::serve(
             http.listener,
@@ -271,7 +277,7 @@ impl RunningNode {
         });
         let ended = tokio::select! {
             () = self.tasks.signalled.cancelled() => Ok(ExitReason::Stopped),
-            end = self.until_it_must_leave() => Ok(end),
+            end = self.wait_for_exit_reason() => Ok(end),
             ended = &mut serving => ended
                 .context("the HTTP server")
                 .and_then(|served| served.context("serving HTTP"))
@@ -313,7 +319,7 @@ impl RunningNode {
         if !self.draining.send_replace(true) && !notice.is_zero() {
             tracing::info!(
                 wait_s = notice.as_secs(),
-                "this node is not ready any more, and serves on until load balancers have noticed"
+                "reporting not ready; still serving requests until load balancers notice"
             );
             tokio::time::sleep(notice).await;
         }
@@ -322,7 +328,7 @@ impl RunningNode {
         if !serving.is_finished()
             && let Ok(Err(error)) = serving.await
         {
-            tracing::warn!(%error, "the HTTP server ended badly");
+            tracing::warn!(%error, "the HTTP server failed");
         }
         self.tasks.backups.finish(&self.backup_job()).await;
         let departure = *self.tasks.leave.borrow();
@@ -331,20 +337,24 @@ impl RunningNode {
 
     /// Waits until this node has to leave: an operator drained it and load balancers had time to notice, it
     /// was retired, or its name leads to another address.
-    async fn until_it_must_leave(&self) -> ExitReason {
+    async fn wait_for_exit_reason(&self) -> ExitReason {
         let mut leave = self.tasks.leave.subscribe();
         tokio::select! {
             _ = leave.wait_for(Option::is_some) => {}
             () = self.tasks.moved.cancelled() => return ExitReason::Moved,
             () = self.tasks.retired.cancelled() => {
                 tracing::warn!(
-                    "this node was retired and ends: empty its data directory to join again as a new one"
+                    "this node was retired and is shutting down: empty its data directory to join again as \
+                     a new node"
                 );
                 return ExitReason::Stopped;
             }
         }
         let wait = leave.borrow().unwrap_or_default().wait;
-        tracing::info!(wait_s = wait.as_secs(), "an operator drains this node");
+        tracing::info!(
+            wait_s = wait.as_secs(),
+            "draining this node at an operator's request"
+        );
         self.draining.send_replace(true);
         tokio::time::sleep(wait).await;
         ExitReason::Stopped
@@ -354,7 +364,7 @@ impl RunningNode {
         let mut status = self.replica.watch();
         match status.wait_for(|status| status.stopped.is_some()).await {
             Ok(status) => status.stopped.clone().unwrap_or_default(),
-            Err(_) => "its status is gone".to_owned(),
+            Err(_) => "its status channel is closed".to_owned(),
         }
     }
 

@@ -215,7 +215,7 @@ async fn close(raft: Raft, shutdown: Shutdown) -> (String, bool) {
     let running = raft.metrics().borrow_watched().running_state.clone();
     let why = match running {
         Err(fatal) => fatal.to_string(),
-        Ok(()) => "it exited without an error, which indicates a panic".to_owned(),
+        Ok(()) => "it exited without an error, so it must have panicked".to_owned(),
     };
     if let Err(error) = raft.shutdown().await {
         tracing::warn!(%error, "openraft did not shut down cleanly");

@@ -2,9 +2,9 @@
 //!
 //! Every command takes the same steps:
 //! 1. A repeat of a request gets the remembered reply.
-//! 2. A request that is older than this memory is refused.
-//! 3. The rule of the command's noun makes all its checks, and only then its writes. The changes of
-//!    a refused command are dropped.
+//! 2. A request that is too old to be deduplicated is rejected.
+//! 3. The operation's rule makes all its checks, and only then its writes. The changes of
+//!    a rejected command are dropped.
 //! 4. The reply is remembered.
 //!
 //! [`mod@crate::idempotency`] recognises repeats that come as new requests.
@@ -15,7 +15,7 @@ use crate::key;
 use crate::overlay::{Changes, Overlay};
 use crate::read::Read;
 use crate::time::Timestamp;
-use crate::transaction::{Answer, Transaction};
+use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// How long a reply is remembered after its request was issued, by request time, in milliseconds.
@@ -45,7 +45,7 @@ pub struct Batch {
 /// rejected command stores only its own reply.
 ///
 /// # Errors
-/// [`Fault`] when this machine cannot read its state; the replica must stop.
+/// [`Fault`] when the state cannot be read; the replica must stop.
 pub fn apply(view: &impl View, command: Command) -> Result<Outcome, Fault> {
     let mut events = Vec::new();
     let (db, reply) = apply_on(Overlay::new(view), command, &mut events)?;
@@ -59,7 +59,7 @@ pub fn apply(view: &impl View, command: Command) -> Result<Outcome, Fault> {
 /// Applies `commands` one after the other, as one batch.
 ///
 /// # Errors
-/// [`Fault`] when this machine cannot read its state. Then the whole batch is void.
+/// [`Fault`] when the state cannot be read. Then the whole batch is discarded.
 pub fn apply_all(
     view: &impl View,
     commands: impl IntoIterator<Item = Command>,
@@ -89,13 +89,13 @@ fn apply_on<'a, V: View>(
         operation,
     } = command;
     let memory = key::Request { issued, request };
-    // Repeats are rare, so the engine need not cache this answer.
+    // Repeats are rare, so the engine need not cache this read.
     if let Some(reply) = db.read_once(&memory)? {
-        return Ok((db, reply.into_answer()));
+        return Ok((db, reply.into_client_reply()));
     }
     let totals = db.read(&key::Watermarks {})?.unwrap_or_default();
     if is_forgotten(issued, totals.request_time) {
-        // Not remembered: request time does not run back, so every repeat is refused here again.
+        // Not remembered: request time never decreases, so every repeat is rejected here again.
         return Ok((db, Reply::Rejected(Rejection::RequestExpired)));
     }
     let mut transaction = Transaction::new(db, totals, stamp, actor);
@@ -105,7 +105,7 @@ fn apply_on<'a, V: View>(
         Err(Error::Fault(fault)) => return Err(fault),
     };
     db.put(&memory, &reply);
-    Ok((db, reply.into_answer()))
+    Ok((db, reply.into_client_reply()))
 }
 
 /// Returns whether a request issued at `issued` is forgotten at the request time `now`.
@@ -113,51 +113,16 @@ pub(crate) fn is_forgotten(issued: Timestamp, now: Timestamp) -> bool {
     issued.0.saturating_add(REPEAT_HORIZON_MS) < now.0
 }
 
-fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operation) -> Answer {
+fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operation) -> RuleResult {
     let needed = operation.level();
     if at.totals.level < needed {
         return Err(Rejection::LevelTooLow { needed }.into());
     }
     let now = at.request_time;
-    // A request from far in the future would be remembered for ever, so it is refused too. From
+    // A request from far in the future would be remembered for ever, so it is rejected too. From
     // level 1 on no entry node makes such requests.
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }
-    dispatch(at, operation)
-}
-
-pub(crate) fn dispatch(at: &mut Transaction<'_, impl View>, operation: Operation) -> Answer {
-    match operation {
-        Operation::Register(it) => it.apply(at),
-        Operation::Login(it) => it.apply(at),
-        Operation::Logout(it) => it.apply(at),
-        Operation::Publish(it) => it.apply(at),
-        Operation::Like(it) => it.apply(at),
-        Operation::Unlike(it) => it.apply(at),
-        Operation::AddComment(it) => it.apply(at),
-        Operation::DeleteComment(it) => it.apply(at),
-        Operation::Follow(it) => it.apply(at),
-        Operation::Unfollow(it) => it.apply(at),
-        Operation::SendMessage(it) => it.apply(at),
-        Operation::RetireBlob(it) => it.apply(at),
-        Operation::Sweep(it) => it.apply(at),
-        Operation::Found(it) => it.apply(at),
-        Operation::CreateJoinToken(it) => it.apply(at),
-        Operation::AdmitNode(it) => it.apply(at),
-        Operation::RetireNode(it) => it.apply(at),
-        Operation::Configure(it) => it.apply(at),
-        Operation::RaiseLevel(it) => it.apply(at),
-        Operation::AdvanceClock(it) => it.apply(at),
-        Operation::MarkBucket(it) => it.apply(at),
-        Operation::ClaimBucket(it) => it.apply(at),
-        Operation::RenewNode(it) => it.apply(at),
-        Operation::WithdrawJoinToken(it) => it.apply(at),
-        Operation::Idempotent(it) => it.apply(at),
-        Operation::ReportTraffic(it) => it.apply(at),
-        Operation::ChangeSettings(it) => it.apply(at),
-        Operation::Import(it) => it.apply(at),
-        Operation::StartTimeline(it) => it.apply(at),
-        Operation::ReportBackup(it) => it.apply(at),
-    }
+    operation.dispatch(at)
 }

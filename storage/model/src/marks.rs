@@ -6,13 +6,13 @@ use crate::read::{Read, decode};
 use crate::record::Record;
 use crate::view::View;
 
-/// From this many questions on, the viewer's whole list is read instead of single keys.
+/// For this many ids or more, the viewer's whole list is read instead of single keys.
 const LIST_FROM: usize = 8;
 
 /// Returns for each of `videos`, in the same order, whether `viewer` likes it.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn likes(view: &impl View, viewer: UserId, videos: &[VideoId]) -> Result<Vec<bool>, Fault> {
     among::<key::FavoriteBy, _, _>(view, viewer, videos, |video| key::Favorite {
         video,
@@ -23,7 +23,7 @@ pub fn likes(view: &impl View, viewer: UserId, videos: &[VideoId]) -> Result<Vec
 /// Returns for each of `users`, in the same order, whether `viewer` follows them.
 ///
 /// # Errors
-/// [`Fault`] when this machine could not read its state.
+/// [`Fault`] when the state cannot be read.
 pub fn follows(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<bool>, Fault> {
     // Most requests are for the viewer's own profile, and users cannot follow themselves.
     if users == [viewer] {
@@ -39,7 +39,7 @@ pub fn follows(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec
 fn among<L, E, T>(
     view: &impl View,
     viewer: UserId,
-    asked: &[T],
+    ids: &[T],
     edge: impl Fn(T) -> E,
 ) -> Result<Vec<bool>, Fault>
 where
@@ -47,15 +47,15 @@ where
     E: Key,
     T: Record + Copy + Ord,
 {
-    if asked.len() >= LIST_FROM
+    if ids.len() >= LIST_FROM
         && let Some(list) = view.adjacency(&L::prefix(viewer))?
     {
-        let tied = list.values().map(decode::<L>);
-        let mut tied = tied.collect::<Result<Vec<_>, _>>()?;
-        tied.sort_unstable();
-        let is_tied = |one| tied.binary_search(one).is_ok();
-        return Ok(asked.iter().map(is_tied).collect());
+        let listed = list.values().map(decode::<L>);
+        let mut listed = listed.collect::<Result<Vec<_>, _>>()?;
+        listed.sort_unstable();
+        let is_listed = |one| listed.binary_search(one).is_ok();
+        return Ok(ids.iter().map(is_listed).collect());
     }
-    let edges = view.read_many(asked.iter().map(|&one| edge(one)))?;
+    let edges = view.read_many(ids.iter().map(|&one| edge(one)))?;
     Ok(edges.iter().map(Option::is_some).collect())
 }

@@ -161,7 +161,7 @@ async fn a_recovery_fetches_what_the_backup_and_a_learner_have() {
     let again = run(&["recover", "--data", &data])
         .await
         .expect_err("it would ignore running nodes");
-    assert!(again.contains("recovered already"), "{again}");
+    assert!(again.contains("already recovered"), "{again}");
     cluster.run(2);
     cluster.nodes[2].ready().await;
     let client = cluster.nodes[2].client();

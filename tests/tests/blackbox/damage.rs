@@ -195,7 +195,7 @@ async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
     cluster.nodes[victim].ready().await;
     load.end().await;
 
-    cluster.nodes[victim].says("damaged").await;
+    cluster.nodes[victim].says("data is corrupt").await;
     let new = cluster.nodes[victim].ask("status").expect("status")["node"].clone();
     assert_ne!(old, new, "it must not vote under its old id");
     wait::until("the old id to be gone", PATIENCE, || async {
@@ -329,7 +329,7 @@ async fn a_full_disk_at_the_start_is_waited_for() {
     cluster.run(0);
     let node = &cluster.nodes[0];
     wait::until("a line about the disk", PATIENCE, || async {
-        node.log().contains("make room").then_some(())
+        node.log().contains("free up disk space").then_some(())
     })
     .await;
     let answer = reqwest::get(format!("{}/readyz", node.url())).await;

@@ -192,7 +192,7 @@ async fn operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
         panic!("three nodes");
     };
     let is_missed = |output: &str, errors: &str| {
-        output.contains(" node 1 ") && errors.contains("the log of node 3 is missing here")
+        output.contains(" node 1 ") && errors.contains("the log of node 3 is unavailable")
     };
     logged(first, &[], is_missed).await;
     let (own, errors) = told(third, "logs", &["--since", "1d"]).expect("its own lines");

@@ -33,7 +33,7 @@ async fn the_exit_code_of_status_says_whether_all_is_well() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.nodes[0].client();
     let author = client.register("author").await;
-    status_becomes(&cluster.nodes[0], &[], 0, "all is well\n").await;
+    status_becomes(&cluster.nodes[0], &[], 0, "healthy: no warnings\n").await;
     status_becomes(&cluster.nodes[0], &["--ready"], 0, "ready\n").await;
 
     cluster.s3.kill();
@@ -79,7 +79,7 @@ async fn a_dead_member_is_named_even_if_gossip_does_not_know_it() {
     let node = &cluster.nodes[0];
     wait::until("the dead node to be named", PATIENCE, || async {
         let (code, text) = status(node, &[]);
-        (code == 3 && text.contains("node 2 is not alive")).then_some(())
+        (code == 3 && text.contains("node 2 is down")).then_some(())
     })
     .await;
     let members = node.ask("members").expect("members answers");
