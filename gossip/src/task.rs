@@ -1,18 +1,18 @@
-//! The task that keeps chitchat running and updates the members from its state.
+//! The task that keeps chitchat running and updates the member list from its state.
 //!
-//! This task decides whether a node is alive, not chitchat's own detector. That one counts reports.
-//! In a larger cluster a node gets more reports per round, so the detector allows shorter gaps.
-//! Here a node is dead when its heartbeat has not grown for [`ROUNDS_MISSED`] rounds, with 3 nodes
-//! as with 50.
+//! This task determines liveness instead of chitchat's failure detector. That detector counts reports, and a
+//! node in a larger cluster receives more reports per round, so it tolerates ever shorter gaps. Here a node is
+//! dead once its heartbeat counter has not increased for [`ROUNDS_MISSED`] rounds, regardless of cluster size.
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chitchat::{
     Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, Heartbeat,
     NodeState, spawn_chitchat,
 };
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use transport::network::{Network, PeerId};
@@ -132,7 +132,7 @@ impl GossipTask {
             match end {
                 EndReason::Stopped => return,
                 EndReason::Broken(_) if self.transport.is_closed() => return,
-                EndReason::Broken(why) => tracing::error!(why, "gossip broke, starting it again"),
+                EndReason::Broken(why) => tracing::error!(why, "gossip failed; restarting it"),
             }
             // The other nodes already know the versions of this generation.
             self.options.generation += 1;
@@ -143,7 +143,7 @@ impl GossipTask {
             chitchat = match self.start_chitchat().await {
                 Ok(chitchat) => chitchat,
                 Err(error) => {
-                    tracing::error!(%error, "gossip cannot start again");
+                    tracing::error!(%error, "could not restart gossip");
                     return;
                 }
             };
@@ -171,7 +171,7 @@ impl GossipTask {
                 () = stopped(stop) => return EndReason::Stopped,
                 ended = &mut ended => {
                     return match ended {
-                        Ok(()) => EndReason::Broken("its task ended".into()),
+                        Ok(()) => EndReason::Broken("the gossip task exited".into()),
                         Err(error) => EndReason::Broken(error.to_string()),
                     };
                 }
@@ -198,7 +198,7 @@ impl GossipTask {
             *seed == own || living.any(|member| member.address == *seed)
         };
         let unknown: Vec<SocketAddr> = {
-            let seeds = self.seeds.lock().unwrap_or_else(PoisonError::into_inner);
+            let seeds = self.seeds.lock();
             seeds.iter().copied().filter(|seed| !is_met(seed)).collect()
         };
         if unknown.is_empty() {
@@ -206,7 +206,7 @@ impl GossipTask {
         }
         observations.next_seed = (observations.next_seed + 1) % unknown.len();
         if let Err(error) = chitchat.gossip(unknown[observations.next_seed]) {
-            tracing::debug!(%error, "no gossip with a seed");
+            tracing::debug!(%error, "could not gossip with a seed");
         }
     }
 
@@ -219,7 +219,7 @@ impl GossipTask {
             && !std::mem::replace(&mut observations.has_warned_of_duplicate, true)
         {
             let node = self.network.me();
-            tracing::error!(peer = %node, %address, "another process gossips as this node; was its data directory copied?");
+            tracing::error!(peer = %node, %address, "another process is gossiping with this node's id; was the data directory copied?");
         }
         let me = self.network.me();
         let now = Instant::now();
@@ -273,7 +273,7 @@ impl GossipTask {
         observations.passed_on.insert(peer, generation);
         let address = state.id.gossip_advertise_addr;
         if self.network.address(peer) != Some(address) {
-            tracing::info!(%peer, %address, "gossip says where a node is");
+            tracing::info!(%peer, %address, "learned a node's address from gossip");
             self.network.set_address(peer, address);
         }
         // After a long separation both sides have forgotten each other. Then only seeds reunite

@@ -1,8 +1,8 @@
-//! The byte formats of entries, votes and markers, on disk and between peers.
+//! The on-disk and wire formats of entries, votes and markers.
 //!
-//! Each value starts with the version of its format, followed by postcard. The structs are our own,
-//! because openraft's serde derives are not a stable format. A test holds the bytes of each format,
-//! so that a change shows. A changed format gets a new version and can still read the old one.
+//! Each value is a format version followed by postcard data. The structs are defined here because openraft's
+//! serde derives are not a stable format. A test pins the bytes of each format. A changed format gets a new
+//! version, and the old version must remain readable.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -26,7 +26,10 @@ pub(crate) const VERSION: u8 = 1;
 /// Why bytes cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Malformed {
-    #[error("{what} has format {found}, this build reads up to {VERSION}: upgrade this node")]
+    #[error(
+        "{what} has format version {found}, but this build supports only up to {VERSION}: \
+         upgrade this node"
+    )]
     Version { what: &'static str, found: u8 },
     #[error("{what} is malformed: {why}")]
     Bytes { what: &'static str, why: String },
@@ -67,7 +70,7 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => Err(Malformed::Bytes {
             what,
-            why: format!("{} bytes too many", rest.len()),
+            why: format!("{} trailing bytes", rest.len()),
         }),
         Err(error) => Err(Malformed::Bytes {
             what,

@@ -1,13 +1,14 @@
-//! The handle on this node's replica: write, read, membership, status.
+//! The handle to this node's replica: writes, reads, membership and status.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use model::command::{Operation, Reply};
 use model::id::NodeId;
 use model::token::TokenHash;
+use parking_lot::Mutex;
 use storage::breaker::CircuitBreaker;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -17,7 +18,7 @@ use crate::core::{Core, Running};
 use crate::gauges;
 use crate::interface::{Consistency, Error, Proposal, Reading, Status, Written};
 use crate::leader_breaker;
-use crate::leader_breaker::Asker;
+use crate::leader_breaker::RequestOrigin;
 use crate::members::health;
 use crate::members::heartbeat;
 use crate::members::member_survey::Survey;
@@ -44,7 +45,7 @@ use crate::write::proposer;
 #[derive(Clone)]
 pub struct Replica {
     shared: Arc<SharedReplica>,
-    asker: Asker,
+    asker: RequestOrigin,
 }
 
 /// The replica and the tasks that run it.
@@ -77,7 +78,7 @@ impl Replica {
         let stopped = |why: String| Error::Stopped { why };
         if parts.network.me().0 != options.node.0 {
             let why = format!(
-                "this is node {}, but the network's certificate is node {}'s",
+                "this is node {}, but the network's certificate belongs to node {}",
                 options.node,
                 parts.network.me()
             );
@@ -88,7 +89,7 @@ impl Replica {
         let (reads, reading) = mpsc::channel(read_index::WAITING_MAX);
         let (sessions, asked) = mpsc::channel(session_lease::member::WAITING_MAX);
         let starts = Starts::begin(Arc::clone(&parts.metadata), parts.start)
-            .map_err(|fault| stopped(format!("this start cannot be noted: {fault}")))?;
+            .map_err(|fault| stopped(format!("could not record this start: {fault}")))?;
         let core = Core::new(options, parts, starts, proposals, outgoing, reads, sessions);
         let core = Arc::new(core);
         status::check_disk(&core);
@@ -111,7 +112,7 @@ impl Replica {
         ];
         let tasks = Mutex::new(tasks);
         let shared = Arc::new(SharedReplica { core, tasks });
-        let asker = Asker::Node;
+        let asker = RequestOrigin::Node;
         Ok((Self { shared, asker }, handlers))
     }
 
@@ -121,7 +122,7 @@ impl Replica {
     pub fn for_clients(&self) -> Self {
         Self {
             shared: Arc::clone(&self.shared),
-            asker: Asker::Client,
+            asker: RequestOrigin::Client,
         }
     }
 
@@ -131,7 +132,7 @@ impl Replica {
     pub fn for_node(&self) -> Self {
         Self {
             shared: Arc::clone(&self.shared),
-            asker: Asker::Node,
+            asker: RequestOrigin::Node,
         }
     }
 
@@ -218,7 +219,7 @@ impl Replica {
                 seal.map(|seal| self.shared.core.position_cache.encode(position, &seal.key))
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot read the key of session positions");
+                tracing::warn!(%error, "could not read the session position key");
                 None
             }
         }
@@ -237,7 +238,7 @@ impl Replica {
                 .decode(text, &seal.key, seal.epoch),
             Ok(None) => Err(Invalid::NotReady),
             Err(error) => {
-                tracing::warn!(%error, "cannot read the key of session positions");
+                tracing::warn!(%error, "could not read the session position key");
                 Err(Invalid::NotReady)
             }
         }
@@ -349,8 +350,7 @@ impl Replica {
 
     /// Returns the members' latest answers, which are a few seconds old at most.
     pub fn survey(&self) -> Arc<Survey> {
-        let survey = self.shared.core.survey.lock();
-        Arc::clone(&survey.unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.shared.core.survey.lock())
     }
 
     /// Returns when this node logged and applied the entry at `index`, if that was in the last seconds.
@@ -376,17 +376,10 @@ impl Replica {
     /// [`Replica::transfer_leader`] first to spare clients an election.
     pub async fn stop(&self) {
         self.shared.core.stopping.send_replace(true);
-        let tasks = {
-            let mut tasks = self
-                .shared
-                .tasks
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
-            std::mem::take(&mut *tasks)
-        };
+        let tasks = std::mem::take(&mut *self.shared.tasks.lock());
         for task in tasks {
             if let Err(error) = task.await {
-                tracing::error!(%error, "a task of the replica broke off");
+                tracing::error!(%error, "a replica task failed");
             }
         }
     }

@@ -197,11 +197,11 @@ fn each_role_has_its_reason() {
             "votes: one of 2 voters of zone us",
             "votes: one of 2 voters of zone us",
             "learner: zone us has 2 voters",
-            "learner: gets a vote once it was here for some minutes",
-            "learner: set never to vote",
+            "learner: will be promoted after it has been up for a few minutes",
+            "learner: configured never to vote",
             "learner: 12,000 entries behind",
             "learner: it drains",
-            "learner: silent",
+            "learner: unreachable",
         ]
     );
     assert_eq!(

@@ -1,19 +1,20 @@
-//! A circuit breaker: while a service is too slow, requests to it fail at once. So callers do not wait, and
-//! the service is not overloaded when it comes back.
+//! A circuit breaker: while a service is too slow, requests to it fail immediately. Callers do not wait, and
+//! the service is not overloaded when it recovers.
 //!
-//! The bucket has one, and so have the requests of clients for which a node asks the leader. An example with
-//! the usual rules for the bucket:
+//! One breaker guards the bucket, and another guards client requests that need the leader. An example with the
+//! default rules for the bucket:
 //!
 //! ```text
-//! 0 s    the bucket hangs, and 8 callers want to read
-//! 3 s    no answer has begun, so 8 of 8 calls are slow: the breaker opens, and further calls fail at once
-//! 6 s    it is half-open: the next call tries the bucket, and the others still fail at once
-//! 7 s    the call was answered after 1 s: the breaker closes, and all calls pass again
+//! 0 s    the bucket hangs, and 8 callers start reads
+//! 3 s    no response has started, so 8 of 8 calls are slow: the breaker opens, and further calls fail
+//! 6 s    it is half-open: the next call is a trial, and the others still fail immediately
+//! 7 s    the trial succeeded after 1 s: the breaker closes, and all calls are allowed again
 //! ```
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -224,9 +225,7 @@ impl CircuitBreaker {
     }
 
     fn lock(&self) -> MutexGuard<'_, BreakerState> {
-        // No panic leaves a half-done change here.
-        let state = self.shared.state.lock();
-        state.unwrap_or_else(PoisonError::into_inner)
+        self.shared.state.lock()
     }
 }
 
@@ -331,11 +330,15 @@ impl BreakerState {
             Gate::Closed(_) => BreakerStatus::Closed,
         };
         if to == BreakerStatus::Closed {
-            tracing::info!(breaker = self.name, "calls pass again");
+            tracing::info!(
+                breaker = self.name,
+                "circuit breaker closed; calls are allowed again"
+            );
         } else if matches!(self.gate, Gate::Closed(_)) {
             tracing::warn!(
                 breaker = self.name,
-                "too many calls were slow: further ones fail at once, until one that tries is answered"
+                "circuit breaker opened after too many slow calls; calls fail immediately until \
+                 a trial call succeeds"
             );
         }
         metrics::counter!("yin_breaker_changes_total", "breaker" => self.name, "to" => to.name())

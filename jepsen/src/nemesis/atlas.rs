@@ -4,7 +4,9 @@
 //! corrupts synced data also claims [`DATA`] until the cluster has recovered. At most one node at a time
 //! has therefore lost acknowledged data, and data synced by a quorum always survives.
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::Refusal;
 
@@ -33,7 +35,7 @@ impl Atlas {
     /// # Errors
     /// [`Refusal::Skip`] if a part of it is already claimed.
     pub(crate) fn claim<T: AsRef<str>>(&self, what: &[T]) -> Result<Claim, Refusal> {
-        let mut claimed = self.0.lock().expect("no holder panics");
+        let mut claimed = self.0.lock();
         let taken = what.iter().find(|one| claimed.contains(one.as_ref()));
         if let Some(taken) = taken {
             let taken = taken.as_ref();
@@ -50,7 +52,7 @@ impl Atlas {
     }
 
     pub(crate) fn is_quiet(&self) -> bool {
-        self.0.lock().expect("no holder panics").is_empty()
+        self.0.lock().is_empty()
     }
 }
 
@@ -63,7 +65,7 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        let mut claimed = self.atlas.0.lock().expect("no holder panics");
+        let mut claimed = self.atlas.0.lock();
         for what in &self.what {
             claimed.remove(what);
         }

@@ -1,11 +1,11 @@
-//! Hands leadership over when this node should not lead, although a majority would elect it: its disk is
-//! nearly full, or it has no vote any more. Also checks this node's disk and all other members regularly.
+//! Periodically checks this node's disk and all other members. Transfers leadership if this node is unfit to
+//! lead: its disk is nearly full, or it is no longer a voter.
 //!
-//! Raft itself does not need this, but a leader that cannot write stops all writes. A wrong wall clock is no
-//! reason: a leader does not rely on it (see [`crate::time::stamp`]).
+//! Raft's safety does not require this, but a leader that cannot write blocks all writes. A wrong wall clock
+//! does not cause a transfer, because the leader does not rely on it (see [`crate::time::stamp`]).
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use crate::core::{Core, Raft};
@@ -77,7 +77,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
     let surveyed = match survey_members(core, &members).await {
         Ok(surveyed) => surveyed,
         Err(error) => {
-            tracing::warn!(%error, "cannot look at the other members");
+            tracing::warn!(%error, "could not check the other members");
             return;
         }
     };
@@ -99,7 +99,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
 async fn survey_members(core: &Core, members: &Members) -> Result<SurveyResult, Error> {
     let (level, log_time) = (core.level()?, core.log_time()?);
     let surveyed = member_survey::take(core, members, level, log_time).await;
-    let mut known = core.survey.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = core.survey.lock();
     *known = Arc::new(surveyed.survey.clone());
     Ok(surveyed)
 }
@@ -110,7 +110,7 @@ fn check_quorum(core: &Core, members: &Members, survey: &Survey) {
     let low = voting.filter(|(_, it)| it.is_disk_low).count();
     let is_quorum_low = is_quorum_low(members.voters.len(), low);
     if core.is_quorum_low.swap(is_quorum_low, Ordering::Relaxed) != is_quorum_low {
-        tracing::warn!(is_quorum_low, "room on the voters' disks changed");
+        tracing::warn!(is_quorum_low, "the disk space status of the voters changed");
     }
 }
 
@@ -122,7 +122,7 @@ fn is_quorum_low(voters: usize, low: usize) -> bool {
 /// Returns why this leader should not lead, and which voters could lead instead.
 fn unfit(core: &Core, members: &Members, survey: &Survey) -> Option<(&'static str, BTreeSet<u64>)> {
     let why = if !members.voters.contains(&core.me()) {
-        "it has no vote any more"
+        "it is no longer a voter"
     } else if core.is_disk_low() {
         "its disk is nearly full"
     } else {
@@ -139,18 +139,18 @@ async fn hand_over(core: &Arc<Core>, raft: &Raft, why: &str, fit: &BTreeSet<u64>
     let Some(to) = membership::furthest(raft, fit) else {
         tracing::warn!(
             why,
-            "this node should not lead, but there is no one to hand over to"
+            "this node should step down, but no other voter can take over"
         );
         return;
     };
-    tracing::warn!(why, to, "this node should not lead");
+    tracing::warn!(why, to, "this node is stepping down as leader");
     let transfer = Admin::TransferLeader { to: Some(to) };
     match membership::change_as_leader(core, transfer, HAND_OVER_WITHIN).await {
         AdminOutcome::Done | AdminOutcome::NotLeader { .. } => {}
         AdminOutcome::Refused { why }
         | AdminOutcome::Later { why }
         | AdminOutcome::Unknown { why } => {
-            tracing::warn!(why, "leadership was not handed over");
+            tracing::warn!(why, "leadership transfer failed");
         }
     }
 }

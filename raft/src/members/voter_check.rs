@@ -1,16 +1,17 @@
-//! Only voters may lead. A certificate proves which node is speaking, but not that the node is a voter. So
-//! when a node asks for votes or sends entries as a leader, this node looks it up in the membership.
+//! Ensures that only voters become leaders. A certificate proves a node's identity, but not that it is a voter.
+//! So when a node requests votes or sends entries as a leader, this node looks it up in the membership.
 //!
-//! This node's membership may be old, because the node was away. So before it refuses, it asks the voters
-//! that it knows for a newer one. It refuses once a majority has answered and none knows the other node as a
-//! voter: a change that made it one would be in the log of one of them. If too few answer, it accepts the
-//! other node, because a new leader may need this node's vote.
+//! The local membership may be outdated if this node was offline. Before it rejects a request, it therefore
+//! queries the voters that it knows for a newer membership. It rejects the request once a majority has
+//! responded and none of them lists the sender as a voter: a change that promoted the sender would be in one of
+//! their logs. If too few respond, it accepts the request, because a new leader may need this node's vote.
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -40,7 +41,7 @@ impl Voters {
         let applied = match core.applied.durability.membership() {
             Ok(membership) => membership.voter_ids().collect(),
             Err(fault) => {
-                tracing::warn!(%fault, "reading which nodes vote");
+                tracing::warn!(%fault, "could not read the set of voters");
                 BTreeSet::new()
             }
         };
@@ -68,10 +69,10 @@ impl Voters {
 
 /// The verdict on the last node that was not known as a voter.
 #[derive(Default)]
-pub(crate) struct Candidates(Mutex<Option<Judged>>);
+pub(crate) struct VoterCheck(Mutex<Option<Verdict>>);
 
 #[derive(Clone)]
-struct Judged {
+struct Verdict {
     node: u64,
     /// Whether the node may lead; `None` until that is known.
     may_lead: watch::Receiver<Option<bool>>,
@@ -95,21 +96,20 @@ pub(crate) async fn check(core: &Arc<Core>, raft: &Raft, from: PeerId) -> Result
         return Ok(());
     }
     Err(HandlerError(format!(
-        "node {node} has no vote, so it cannot lead"
+        "node {node} is not a voter, so it cannot be the leader"
     )))
 }
 
 /// Finds out whether `node` may lead, or returns a recent verdict. It goes on when the waiting request is
 /// dropped, because the next one needs the verdict too.
 fn judge(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<bool>> {
-    let judged = core.candidates.0.lock();
-    let mut judged = judged.unwrap_or_else(PoisonError::into_inner);
+    let mut judged = core.candidates.0.lock();
     let last = judged.as_ref();
     if let Some(last) = last.filter(|it| it.node == node && Instant::now() < it.until) {
         return last.may_lead.clone();
     }
     let (tell, may_lead) = watch::channel(None);
-    *judged = Some(Judged {
+    *judged = Some(Verdict {
         node,
         may_lead: may_lead.clone(),
         until: Instant::now() + core.election(),
@@ -121,7 +121,7 @@ fn judge(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<boo
             _ = stopping.wait_for(|is_stopping| *is_stopping) => {}
             may_lead = may_lead_by_all(&core, &raft, node) => {
                 if !may_lead {
-                    tracing::warn!(peer = node, "a node that does not vote wants to lead: refused");
+                    tracing::warn!(peer = node, "rejected a vote or append request from a node that is not a voter");
                 }
                 tell.send_replace(Some(may_lead));
             }
@@ -173,7 +173,7 @@ async fn ask(core: &Core, node: u64) -> Option<(u64, Voters)> {
     match codec::decode("the voters", &answer) {
         Ok(voters) => Some((node, voters)),
         Err(error) => {
-            tracing::warn!(peer = node, %error, "an answer cannot be read");
+            tracing::warn!(peer = node, %error, "could not decode a response");
             None
         }
     }

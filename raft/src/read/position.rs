@@ -1,11 +1,11 @@
-//! Session positions: how far in the log a client has seen.
+//! Session positions: the highest log index that a client has observed.
 //!
-//! A position travels through clients, so it is authenticated. With a forged one, a node would wait
-//! for an index that never comes. One from before a restore would promise data that is gone.
-use std::sync::{Mutex, MutexGuard, PoisonError};
+//! Clients hold positions, so positions are authenticated. A forged position would make a node wait for an
+//! index that may never exist. A position from before a restore would refer to data that has been lost.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
 use ring::hmac;
 
 /// How far a client has seen: everything up to `index` of the log of `epoch`.
@@ -18,14 +18,17 @@ pub struct Position {
 /// Why a position that a client sent is not valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
-    #[error("the session position is not one of this cluster's: drop it and ask without")]
+    #[error("the session position does not belong to this cluster: retry without it")]
     Forged,
     #[error(
-        "the session position is of an earlier life of this cluster (it was restored from a backup): drop it and log in again"
+        "the session position predates the restore of this cluster from a backup: discard it and \
+         log in again"
     )]
     OldEpoch,
     /// This node does not have the cluster's identity yet, so it cannot check. Try another node.
-    #[error("this node has not yet joined far enough to check session positions: ask another node")]
+    #[error(
+        "this node is still joining and cannot validate session positions yet: use another node"
+    )]
     NotReady,
 }
 
@@ -37,7 +40,7 @@ pub(crate) struct PositionCache(Mutex<Option<(Position, String)>>);
 impl PositionCache {
     /// As [`Position::encode`].
     pub(crate) fn encode(&self, position: Position, key: &[u8; 32]) -> String {
-        let mut cache = self.lock();
+        let mut cache = self.0.lock();
         match &*cache {
             Some((last, text)) if *last == position => text.clone(),
             _ => {
@@ -55,7 +58,7 @@ impl PositionCache {
         key: &[u8; 32],
         epoch: u32,
     ) -> Result<Position, Invalid> {
-        let cache = self.lock();
+        let cache = self.0.lock();
         match &*cache {
             Some((last, known))
                 if last.epoch == epoch && is_same(known.as_bytes(), text.as_bytes()) =>
@@ -67,11 +70,6 @@ impl PositionCache {
                 Position::decode(text, key, epoch)
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<(Position, String)>> {
-        // Nothing under this lock can panic half way through a change.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,22 +1,23 @@
 //! Sends snapshots to other nodes, and receives them.
 //!
-//! A transfer that broke off continues where it ended. Otherwise a large snapshot would never arrive over a
-//! line that fails every few minutes:
+//! An interrupted transfer resumes where it stopped. Otherwise a large snapshot would never complete over a
+//! link that fails every few minutes:
 //!
 //! ```text
 //! leader                                            node 4
 //! how much do you have of snapshot "a"?             nothing
-//! snapshot "a" from byte 0 …                        keeps 300 MB when the line breaks
+//! snapshot "a" from byte 0 …                        keeps 300 MB when the link fails
 //! how much do you have of snapshot "a"?             300 MB
 //! snapshot "a" from byte 300 M …                    complete
 //! ```
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use model::id::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use storage::state::{SnapshotInfo, SnapshotSink};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
@@ -35,11 +36,11 @@ const KEPT_FOR: Duration = Duration::from_secs(600);
 pub(crate) struct IncomingSnapshots {
     /// One comes in at a time.
     pub(crate) places: Semaphore,
-    beginning: Mutex<Option<Beginning>>,
+    beginning: Mutex<Option<PartialSnapshot>>,
 }
 
 /// A snapshot whose transfer broke off.
-struct Beginning {
+struct PartialSnapshot {
     id: String,
     arrived: ArrivedPart,
     until: Instant,
@@ -92,7 +93,7 @@ impl IncomingSnapshots {
 
     /// Keeps the beginning of the snapshot `id`.
     pub(crate) fn keep(&self, id: String, arrived: ArrivedPart) {
-        let beginning = Beginning {
+        let beginning = PartialSnapshot {
             id,
             arrived,
             until: Instant::now() + KEPT_FOR,
@@ -108,11 +109,8 @@ impl IncomingSnapshots {
         drop(late);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Beginning>> {
-        // Every change is one step, so the data of a poisoned lock is intact.
-        self.beginning
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Option<PartialSnapshot>> {
+        self.beginning.lock()
     }
 }
 
@@ -174,8 +172,7 @@ impl OutgoingSnapshots {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerId, SnapshotTarget>> {
-        // Every change is one step, so the data of a poisoned lock is intact.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -256,7 +253,7 @@ pub(crate) async fn receive(
     let info = durability.work(finish).await?;
     if info.marker != marker || info.bytes != bytes {
         return Err(BrokenTransfer {
-            why: "what arrived is not the snapshot that was announced".to_owned(),
+            why: "the received snapshot does not match the announced one".to_owned(),
             arrived: None,
         });
     }

@@ -1,8 +1,8 @@
-//! The replicated state machine on our `StateStore` trait. It applies committed entries in rounds, each in
-//! one atomic commit.
+//! The replicated state machine, built on the `StateStore` trait. It applies committed entries in rounds, each
+//! in one atomic commit.
 //!
-//! It knows that an entry carries commands, but not what they do. Replies and events are sent only after the
-//! commit, so that a client which hears of a change can read it.
+//! It knows that entries contain commands, but does not interpret them. Replies and events are sent only after
+//! the commit, so a client that is notified of a change can read it.
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -184,7 +184,9 @@ impl RaftStateMachine<Types> for StateMachine {
         if installed != *meta {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("snapshot {id} holds {installed:?} and was said to hold {meta:?}"),
+                format!(
+                    "snapshot {id} contains {installed:?}, but its metadata specifies {meta:?}"
+                ),
             ));
         }
         self.meta = installed;
@@ -302,7 +304,7 @@ pub(crate) fn replay(state: &Arc<dyn StateStore>, entries: Vec<Entry>) -> Result
 fn share_out(replies: Vec<Reply>, counts: &[usize]) -> Result<Vec<Replies>, Fault> {
     if replies.len() != counts.iter().sum::<usize>() {
         return Err(Fault(
-            "the model did not answer every command exactly once".to_owned(),
+            "the model did not return exactly one reply per command".to_owned(),
         ));
     }
     let mut replies = replies.into_iter();

@@ -1,9 +1,10 @@
-//! The addresses of peers and one connection to each. It is dialled on demand, one dial at a time.
+//! Peer addresses, and one connection per peer. Connections are opened on demand, one attempt at a time.
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use quinn::{ClientConfig, Connection, ConnectionError};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -69,10 +70,10 @@ impl Dialler {
         let (connection, proven) = self.connect(address, expected).await?;
         let (peer, renewals) = proven;
         let objection = match expected {
-            Some(expected) if expected != peer => {
-                Some(format!("node {peer} lives there, not node {expected}"))
-            }
-            _ if peer == self.me => Some("this node itself lives there".to_owned()),
+            Some(expected) if expected != peer => Some(format!(
+                "the address belongs to node {peer}, not to node {expected}"
+            )),
+            _ if peer == self.me => Some("the address belongs to this node".to_owned()),
             _ => self.refusal(peer, renewals),
         };
         if let Some(why) = objection {
@@ -127,15 +128,14 @@ impl Dialler {
             Some(peer) => node_name(&self.cluster_id, peer),
             None => cluster_name(&self.cluster_id),
         };
-        let config = self.config.read();
-        let config = config.unwrap_or_else(PoisonError::into_inner).clone();
+        let config = self.config.read().clone();
         let connecting = self
             .endpoint
             .connect_with(config, address, &name)
             .map_err(|error| error.to_string())?;
         let connection = timeout(DIAL_TIME, connecting)
             .await
-            .map_err(|_| format!("{address} does not answer"))?
+            .map_err(|_| format!("{address} does not respond"))?
             .map_err(|error| DialFailure {
                 why: format!("{address}: {error}"),
                 // This side ended the handshake.
@@ -265,8 +265,7 @@ impl ConnectionPool {
     }
 
     fn entries(&self) -> MutexGuard<'_, PoolEntries> {
-        // Every change is one complete step, so the data of a poisoned lock is intact.
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 
@@ -363,7 +362,7 @@ impl PoolEntry {
         };
         match timeout_at(until, outcome.wait_for(Option::is_some)).await {
             Ok(Ok(outcome)) => outcome.clone().unwrap_or_else(|| Err("not dialled".into())),
-            Ok(Err(_closed)) => Err("the dial was given up".into()),
+            Ok(Err(_closed)) => Err("the connection attempt was cancelled".into()),
             Err(_elapsed) => Err("still dialling".into()),
         }
     }
@@ -391,7 +390,7 @@ impl PoolEntry {
     ) -> Result<Arc<PeerConnection>, String> {
         let mut state = self.state();
         if state.moves != moves {
-            return Err("the peer moved meanwhile".into());
+            return Err("the peer's address changed while connecting".into());
         }
         state.has_met_stranger = dialled.as_ref().is_err_and(|failure| failure.is_stranger);
         let dialled = dialled.map_err(|failure| failure.why);
@@ -416,7 +415,9 @@ impl PoolEntry {
             state.failures = 0;
             state.has_met_stranger = false;
             if let Phase::Up(connection) = std::mem::replace(&mut state.phase, Phase::Idle) {
-                connection.quic.close(close_codes::MOVED, b"the peer moved");
+                connection
+                    .quic
+                    .close(close_codes::MOVED, b"the peer's address changed");
             }
         }
     }
@@ -445,7 +446,6 @@ impl PoolEntry {
     }
 
     fn state(&self) -> MutexGuard<'_, EntryState> {
-        // Every change is one complete step, so the data of a poisoned lock is intact.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -1,4 +1,4 @@
-//! The answering side: which connections are accepted, and which handlers answer there.
+//! The server side: accepts connections and dispatches their requests to handlers.
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,14 +26,14 @@ const UNPROVEN_HANDSHAKES: usize = 64;
 const MESSAGE_TIME: Duration = Duration::from_secs(5);
 /// Parallel forwarded requests per connection. At this limit the node reads no further, so the
 /// sender's stream fills up and its callers wait.
-pub const FORWARD_AT_ONCE: usize = 1024;
+pub(crate) const FORWARD_AT_ONCE: usize = 1024;
 /// Parallel log requests per stream.
-pub const LOG_AT_ONCE: usize = 64;
+pub(crate) const LOG_AT_ONCE: usize = 64;
 /// Answers that may wait to be written to one stream.
-pub const ANSWERS_WAITING: usize = 1024;
+pub(crate) const ANSWERS_WAITING: usize = 1024;
 
 /// The handlers of this node, by service number.
-pub struct HandlerTable {
+pub(crate) struct HandlerTable {
     requests: HashMap<u8, (Service, Arc<dyn Handler>)>,
     pub(crate) transfers: HashMap<u8, (Service, Arc<dyn Receiver>)>,
 }
@@ -52,7 +52,7 @@ impl From<Handlers> for HandlerTable {
 
 /// Whether this node has handlers.
 #[derive(Clone)]
-pub enum Serving {
+pub(crate) enum Serving {
     /// Not yet, so requests wait.
     Later,
     Now(Arc<HandlerTable>),
@@ -62,7 +62,7 @@ pub enum Serving {
 
 impl Serving {
     /// Waits for the handlers; `None` once the endpoint is closed.
-    pub async fn table(mut serving: watch::Receiver<Serving>) -> Option<Arc<HandlerTable>> {
+    pub(crate) async fn table(mut serving: watch::Receiver<Serving>) -> Option<Arc<HandlerTable>> {
         let serving = serving
             .wait_for(|serving| !matches!(serving, Serving::Later))
             .await;
@@ -104,7 +104,7 @@ async fn shake_hands(incoming: Incoming) -> Option<(Connection, Vec<u8>)> {
             return None;
         }
         Err(_elapsed) => {
-            tracing::debug!(%address, "handshake took too long");
+            tracing::debug!(%address, "handshake timed out");
             return None;
         }
     };
@@ -123,7 +123,9 @@ async fn admit(shared: Arc<EndpointState>, connection: Connection, protocol: &[u
     }
     let dialler = shared.dialler();
     let peer = match dialler.proven_peer(&connection) {
-        Ok((peer, _)) if peer == dialler.me => Err("that is this node's own id".to_owned()),
+        Ok((peer, _)) if peer == dialler.me => {
+            Err("the peer presented this node's own id".to_owned())
+        }
         proven => proven,
     };
     match peer {
@@ -134,7 +136,7 @@ async fn admit(shared: Arc<EndpointState>, connection: Connection, protocol: &[u
                 () = serve(shared.clone(), connection.clone(), peer) => {}
                 why = access::refused(access, peer, renewals) => {
                     // The node has a newer certificate and dials again with that.
-                    tracing::info!(%peer, "closing a connection with a replaced certificate");
+                    tracing::info!(%peer, "closing a connection that uses a superseded certificate");
                     connection.close(close_codes::BAD_CERTIFICATE, why.as_bytes());
                 }
             }
@@ -182,7 +184,7 @@ async fn receive_message(
     let bytes = match timeout(MESSAGE_TIME, stream.read_to_end(MESSAGE_BYTES_MAX + 1)).await {
         Ok(Ok(bytes)) => Bytes::from(bytes),
         Ok(Err(quinn::ReadToEndError::TooLong)) => {
-            let why = format!("a message has at most {MESSAGE_BYTES_MAX} bytes");
+            let why = format!("a message may have at most {MESSAGE_BYTES_MAX} bytes");
             connection.close(close_codes::MALFORMED, why.as_bytes());
             return;
         }
@@ -190,7 +192,7 @@ async fn receive_message(
         Ok(Err(quinn::ReadToEndError::Read(_))) | Err(_) => return,
     };
     if bytes.first() != Some(&VERSION) {
-        connection.close(close_codes::MALFORMED, b"message version is not known here");
+        connection.close(close_codes::MALFORMED, b"unsupported message version");
         return;
     }
     if shared.dialler().access.borrow().barred.contains(&peer) {
@@ -213,7 +215,7 @@ async fn receive_message(
 }
 
 /// A request and the time at which its sender stops waiting.
-pub struct IncomingRequest {
+pub(crate) struct IncomingRequest {
     pub(crate) frame: RpcFrame,
     deadline: Instant,
 }
@@ -231,7 +233,7 @@ impl From<RpcFrame> for IncomingRequest {
 
 impl HandlerTable {
     /// Lets the handler answer while the sender waits.
-    pub async fn answer(&self, from: PeerId, request: IncomingRequest) -> OutgoingFrame {
+    pub(crate) async fn answer(&self, from: PeerId, request: IncomingRequest) -> OutgoingFrame {
         let IncomingRequest { frame, deadline } = request;
         let Some((service, handler)) = self.requests.get(&frame.code) else {
             return answer_frame(frame.number, Err(unknown_service(frame.code)));
@@ -240,7 +242,7 @@ impl HandlerTable {
         match timeout(left, handler.handle(from, frame.body, left)).await {
             Ok(answer) => answer_frame(frame.number, answer),
             Err(_elapsed) => {
-                tracing::debug!(%from, service = service.name, ?left, "handler was late");
+                tracing::debug!(%from, service = service.name, ?left, "the handler missed its deadline");
                 OutgoingFrame {
                     code: AnswerCode::Late as u8,
                     number: frame.number,
@@ -255,7 +257,7 @@ impl HandlerTable {
 /// Refuses a request for a service that is not in the table.
 pub(crate) fn unknown_service(number: u8) -> HandlerError {
     HandlerError(format!(
-        "service {number} is not known here; is one of the nodes of another release?"
+        "unknown service {number}; do the nodes run different releases?"
     ))
 }
 
@@ -263,7 +265,7 @@ pub(crate) fn unknown_service(number: u8) -> HandlerError {
 pub(crate) fn answer_frame(number: u64, answer: Result<Bytes, HandlerError>) -> OutgoingFrame {
     let answer = match answer {
         Ok(body) if body.len() > BODY_BYTES_MAX => Err(HandlerError(format!(
-            "the answer has {} bytes, more than the {BODY_BYTES_MAX} of a frame",
+            "the response has {} bytes, which exceeds the frame limit of {BODY_BYTES_MAX}",
             body.len()
         ))),
         answer => answer,

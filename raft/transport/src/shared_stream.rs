@@ -1,13 +1,14 @@
-//! A long-lived stream that many requests share, on the side that asks.
+//! The client side of a long-lived stream that multiplexes many requests.
 //!
-//! One task owns the stream. It writes the waiting requests and matches answers to callers by
-//! request number. When the stream breaks, each caller learns whether its request was written. Only
-//! a written request may have reached the peer.
+//! One task owns the stream. It writes queued requests and matches responses to callers by request number. If
+//! the stream fails, each caller learns whether its request was written. Only a written request may have
+//! reached the peer.
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quinn::{Connection, RecvStream, SendStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -27,7 +28,7 @@ const IN_FLIGHT_MAX: usize = 4096;
 
 /// Why a request has no answer, as its stream knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StreamError {
+pub(crate) enum StreamError {
     /// Certainly not written to the stream.
     Unsent(String),
     /// Written to the stream, which then broke.
@@ -40,13 +41,13 @@ pub enum StreamError {
 
 impl StreamError {
     /// Returns the error for the caller that asked `peer`.
-    pub fn at(self, peer: PeerId) -> Error {
+    pub(crate) fn at(self, peer: PeerId) -> Error {
         match self {
             StreamError::Unsent(why) => Error::Unreachable { peer, why },
             StreamError::Lost(why) => Error::NoAnswer { peer, why },
             StreamError::TimedOut => Error::NoAnswer {
                 peer,
-                why: "the time was up".into(),
+                why: "timed out".into(),
             },
             StreamError::Refused(why) => Error::Refused { peer, why },
         }
@@ -57,18 +58,19 @@ impl StreamError {
 ///
 /// # Errors
 /// [`StreamError::Refused`] when it is too long.
-pub fn check_body_length(body: &Bytes) -> Result<(), StreamError> {
+pub(crate) fn check_body_length(body: &Bytes) -> Result<(), StreamError> {
     if body.len() <= BODY_BYTES_MAX {
         return Ok(());
     }
     Err(StreamError::Refused(format!(
-        "the request has {} bytes, more than the {BODY_BYTES_MAX} of a frame; send it as a transfer",
+        "the request has {} bytes, which exceeds the frame limit of {BODY_BYTES_MAX}; send it as \
+         a transfer",
         body.len()
     )))
 }
 
 /// One shared stream.
-pub struct SharedStream {
+pub(crate) struct SharedStream {
     queue: mpsc::Sender<OutgoingFrame>,
     pending: Arc<PendingRequests>,
     in_flight: Semaphore,
@@ -104,7 +106,7 @@ impl SharedStream {
 
     /// Returns a stream and the frames that its task must write. [`SharedStream::pending`]
     /// has their callers.
-    pub fn new() -> (SharedStream, mpsc::Receiver<OutgoingFrame>) {
+    pub(crate) fn new() -> (SharedStream, mpsc::Receiver<OutgoingFrame>) {
         let (queue, frames) = mpsc::channel(QUEUE_FRAMES);
         let stream = SharedStream {
             queue,
@@ -116,26 +118,22 @@ impl SharedStream {
     }
 
     /// Returns the callers that wait for answers.
-    pub fn pending(&self) -> Arc<PendingRequests> {
+    pub(crate) fn pending(&self) -> Arc<PendingRequests> {
         self.pending.clone()
-    }
-
-    /// Returns `false` once the task has ended.
-    pub fn is_open(&self) -> bool {
-        !self.queue.is_closed()
     }
 
     /// Sends a request and waits for its answer.
     ///
     /// # Errors
     /// See [`StreamError`].
-    pub async fn request(
+    pub(crate) async fn request(
         &self,
         service: u8,
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, StreamError> {
-        let crowded = |_| StreamError::Unsent("its time was up behind other requests".into());
+        let crowded =
+            |_| StreamError::Unsent("timed out while queued behind other requests".into());
         let _permit = timeout_at(deadline, self.in_flight.acquire())
             .await
             .map_err(crowded)?
@@ -151,7 +149,7 @@ impl SharedStream {
         };
         match timeout_at(deadline, self.queue.send(frame)).await {
             Ok(Ok(())) => {}
-            Ok(Err(_closed)) => return Err(StreamError::Unsent("the connection broke".into())),
+            Ok(Err(_closed)) => return Err(StreamError::Unsent("the connection was lost".into())),
             Err(elapsed) => return Err(crowded(elapsed)),
         }
         match timeout_at(deadline, answer).await {
@@ -198,7 +196,7 @@ impl SharedStreamTask {
                 counters.bytes_received.increment(bytes as u64);
                 self.pending.answer(frame)?;
             }
-            Err(FrameError::Lost("the peer ended the stream".into()))
+            Err(FrameError::Lost("the peer closed the stream".into()))
         };
         let (code, why) = tokio::select! {
             written = write => match written {
@@ -218,7 +216,7 @@ impl SharedStreamTask {
 }
 
 /// The requests that have no answer yet, by number; `None` once the stream is broken.
-pub struct PendingRequests(Mutex<Option<HashMap<u64, PendingRequest>>>);
+pub(crate) struct PendingRequests(Mutex<Option<HashMap<u64, PendingRequest>>>);
 
 struct PendingRequest {
     answer: oneshot::Sender<Result<Bytes, StreamError>>,
@@ -231,8 +229,7 @@ impl PendingRequests {
     }
 
     fn with<T>(&self, act: impl FnOnce(&mut Option<HashMap<u64, PendingRequest>>) -> T) -> T {
-        // No panic can happen during a change, so the map of a poisoned lock is intact.
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.0.lock())
     }
 
     fn add(
@@ -249,7 +246,7 @@ impl PendingRequests {
                 requests.insert(number, request);
                 Ok(waiter)
             }
-            None => Err(StreamError::Unsent("the connection broke".into())),
+            None => Err(StreamError::Unsent("the connection was lost".into())),
         })
     }
 
@@ -258,7 +255,7 @@ impl PendingRequests {
     }
 
     /// Notes that a request may reach the peer from now on. Returns `false` if its caller has gone.
-    pub fn is_about_to_be_written(&self, number: u64) -> bool {
+    pub(crate) fn is_about_to_be_written(&self, number: u64) -> bool {
         self.with(
             |requests| match requests.as_mut().and_then(|all| all.get_mut(&number)) {
                 Some(request) => {
@@ -274,7 +271,7 @@ impl PendingRequests {
     ///
     /// # Errors
     /// [`FrameError::Malformed`] when the frame is no valid answer.
-    pub fn answer(&self, frame: RpcFrame) -> Result<(), FrameError> {
+    pub(crate) fn answer(&self, frame: RpcFrame) -> Result<(), FrameError> {
         let answer = read_answer_frame(&frame)?;
         // If the request is no longer there, the answer came too late, which is no error.
         if let Some(request) = self.remove(frame.number) {
@@ -284,7 +281,7 @@ impl PendingRequests {
     }
 
     /// Gives an error to every caller, now and later: the stream is broken.
-    pub fn fail_all(&self, why: &str) {
+    pub(crate) fn fail_all(&self, why: &str) {
         let requests = self.with(Option::take).unwrap_or_default();
         for request in requests.into_values() {
             let error = if request.is_written {
@@ -319,7 +316,7 @@ pub(crate) fn read_answer_frame(
         }
         code if code == AnswerCode::Late as u8 => Ok(Err(StreamError::TimedOut)),
         code => Err(FrameError::Malformed(format!(
-            "outcome {code} is not known here"
+            "unknown response code {code}"
         ))),
     }
 }

@@ -1,13 +1,14 @@
-//! A bucket in memory, for tests and simulations, with faults on demand.
+//! An in-memory bucket with fault injection, for tests and simulations.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::bucket::path;
@@ -107,8 +108,7 @@ impl MemoryBlobs {
     }
 
     fn lock(&self) -> MutexGuard<'_, MemoryBlobsInner> {
-        // No half-changed states, so a panic does no harm.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Applies the simulated faults. Every request calls this first.
@@ -123,7 +123,7 @@ impl MemoryBlobs {
         }
         if inner.failures > 0 {
             inner.failures -= 1;
-            return Err(Error::unavailable("it broke (500)"));
+            return Err(Error::unavailable("internal server error (500)"));
         }
         if inner.is_refusing {
             return Err(Error::Refused {

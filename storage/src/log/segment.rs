@@ -6,12 +6,13 @@ use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::frame::PAYLOAD_BYTES_MAX;
@@ -79,14 +80,14 @@ impl SegmentLog {
         fs::create_dir_all(dir)?;
         let lock = DirectoryLock::take(dir)?;
         if !segment_file::list_segments(dir)?.is_empty() {
-            let what = format!("there is a log in {}", dir.display());
+            let what = format!("a log already exists in {}", dir.display());
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, what).into());
         }
         if let Some(synced) = SyncedFile::read(dir)?
             && synced.segment > 0
         {
             return Err(LogOpenError::Damaged {
-                what: format!("there was one up to segment {}", synced.segment),
+                what: format!("its segments up to {} are missing", synced.segment),
             });
         }
         segment_file::remove_prepared(dir)?;
@@ -129,7 +130,7 @@ impl SegmentLog {
         let lock = DirectoryLock::take(dir)?;
         if !SyncedFile::is_in(dir)? {
             return Err(LogOpenError::Damaged {
-                what: "the note of what was synced is gone".to_owned(),
+                what: "the record of the synced position is missing".to_owned(),
             });
         }
         let (synced_file, synced) = SyncedFile::open(dir)?;
@@ -346,7 +347,7 @@ fn check_follow(index: &LogIndex, entries: &[(u64, Bytes)]) -> io::Result<()> {
         None => Ok(()),
         Some((_, (index, _))) => Err(io::Error::new(
             io::ErrorKind::InvalidInput,
-            format!("entry {index} does not follow the one before it"),
+            format!("entry {index} does not follow the previous entry"),
         )),
     }
 }
@@ -358,7 +359,7 @@ fn check_payloads<'a>(payloads: impl IntoIterator<Item = &'a Bytes>) -> io::Resu
     }
     Err(io::Error::new(
         io::ErrorKind::InvalidInput,
-        format!("{largest} bytes are too many for one record of the log"),
+        format!("{largest} bytes exceed the size limit of a log record"),
     ))
 }
 
@@ -465,24 +466,20 @@ impl SegmentLogInner {
     fn spawn(&self, name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
         let thread = std::thread::Builder::new().name(name.to_owned());
         let thread = thread.spawn(work)?;
-        self.threads().push(thread);
+        self.threads.lock().push(thread);
         Ok(())
-    }
-
-    fn threads(&self) -> std::sync::MutexGuard<'_, Vec<JoinHandle<()>>> {
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn close(&self) -> io::Result<()> {
         let failed = self.shared.begin_close();
-        let threads = std::mem::take(&mut *self.threads());
+        let threads = std::mem::take(&mut *self.threads.lock());
         let this = std::thread::current().id();
         // The writer is joined first, since it may wait for the other thread.
         for thread in threads {
             // A callback may hold the last clone. Then this is the writer thread, which cannot join
             // itself.
             if thread.thread().id() != this && thread.join().is_err() {
-                tracing::error!("a thread of the log panicked");
+                tracing::error!("a log thread panicked");
             }
             self.shared.pool.stop();
         }
@@ -493,7 +490,7 @@ impl SegmentLogInner {
 impl Drop for SegmentLogInner {
     fn drop(&mut self) {
         if let Err(error) = self.close() {
-            tracing::debug!(%error, "the log had ended before it was closed");
+            tracing::debug!(%error, "the log had already stopped when it was closed");
         }
     }
 }

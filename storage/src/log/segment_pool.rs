@@ -1,12 +1,13 @@
-//! Prepares the next segment files on a separate thread, so that the writer need not wait.
+//! Preallocates segment files on a separate thread, so that the writer need not wait.
 //!
-//! Purged segments are reused. If there are none, a new file is filled with zeros, step by step as the
-//! current segment fills. Without these steps, all nodes of a cluster would write whole files at the
-//! same moment, since they have the same log. Every sync would wait for that.
+//! Purged segments are reused. If there are none, a new file is filled with zeros incrementally as the current
+//! segment fills. Otherwise all nodes would write whole files at the same moment, since they have the same log,
+//! and every sync would be delayed.
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::segment_file::{self, ROLLING, SPARE};
 
@@ -108,7 +109,7 @@ impl SegmentPool {
             };
             wanted.due = wanted.bytes;
             self.changed.notify_all();
-            state = self.wait(state);
+            self.changed.wait(&mut state);
         }
         drop(state);
         let path = self.dir.join(ROLLING);
@@ -149,7 +150,7 @@ impl SegmentPool {
                 // An unfinished file only takes space, which matters on a full disk.
                 && let Err(error) = segment_file::remove_if_present(&path)
             {
-                tracing::warn!(%error, "what was made of the next log segment stays for now");
+                tracing::warn!(%error, "could not remove a partially prepared log segment");
             }
             let mut state = self.lock();
             match made {
@@ -160,7 +161,7 @@ impl SegmentPool {
                 }),
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::warn!(%error, "the next log segment cannot be prepared");
+                    tracing::warn!(%error, "could not prepare the next log segment");
                 }
             }
             state.wanted = None;
@@ -187,7 +188,7 @@ impl SegmentPool {
             if let Some(wanted) = state.wanted {
                 return Some(wanted);
             }
-            state = self.wait(state);
+            self.changed.wait(&mut state);
         }
     }
 
@@ -215,7 +216,7 @@ impl SegmentPool {
             if let Some(is_due) = state.is_due(there) {
                 return is_due;
             }
-            state = self.wait(state);
+            self.changed.wait(&mut state);
         }
     }
 
@@ -223,14 +224,8 @@ impl SegmentPool {
         capacity.saturating_mul(GROWTH_MAX).min(self.bytes_max)
     }
 
-    fn wait<'a>(&self, state: MutexGuard<'a, PoolState>) -> MutexGuard<'a, PoolState> {
-        self.changed
-            .wait(state)
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn lock(&self) -> MutexGuard<'_, PoolState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -1,13 +1,14 @@
-//! The data that the callers and the writer thread of a log share: the index, the queue, and the final
-//! error.
+//! State shared between a log's callers and its writer thread: the index, the queue and the fatal error, if
+//! any.
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::SyncCallback;
@@ -126,7 +127,7 @@ impl SharedLog {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, IndexAndQueue> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Changes the index and queues the matching record, under one lock.
@@ -182,8 +183,7 @@ impl SharedLog {
 
     fn wait_for_work(&self) {
         let has_none = |state: &mut IndexAndQueue| !state.is_urgent && !state.is_closing;
-        let state = self.work.wait_while(self.lock(), has_none);
-        drop(state.unwrap_or_else(PoisonError::into_inner));
+        self.work.wait_while(&mut self.lock(), has_none);
     }
 
     /// Updates the index, releases purged segments, and calls the callbacks in order.
@@ -201,7 +201,7 @@ impl SharedLog {
             // If a reader still holds the file, it can read on, and the segment is not reused.
             let path = segment_file::segment_path(&self.dir, sequence);
             if let Err(error) = self.pool.recycle(&path, Arc::into_inner(file)) {
-                tracing::warn!(%error, segment = sequence, "a purged log segment stays for now");
+                tracing::warn!(%error, segment = sequence, "could not release a purged log segment");
             }
         }
         for queued in records {
@@ -214,7 +214,7 @@ impl SharedLog {
 
     /// Ends the log for good. All queued and later records fail.
     pub(super) fn fail(&self, error: &io::Error, records: Vec<QueuedRecord>) {
-        tracing::error!(%error, "the log cannot be written and takes nothing any more");
+        tracing::error!(%error, "could not write the log; it accepts no further writes");
         let reason = ClosedReason {
             kind: error.kind(),
             why: format!("the log cannot be written: {error}"),
@@ -243,7 +243,7 @@ impl SharedLog {
     pub(super) fn closed_error(&self) -> io::Error {
         let state = self.lock();
         state.closed.as_ref().map_or_else(
-            || io::Error::other("the log takes nothing any more"),
+            || io::Error::other("the log accepts no further writes"),
             ClosedReason::error,
         )
     }

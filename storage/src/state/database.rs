@@ -1,24 +1,25 @@
-//! Opens the RocksDB under the state and remembers whether it is damaged.
+//! Opens the state's RocksDB database, and records whether it is corrupt.
 //!
-//! Damage means a wrong checksum or a missing file. Other files that cannot be read may be undamaged
-//! (permissions, too many open files, a disk that does not answer). Those are errors, and the node
-//! keeps its vote.
+//! Corruption means a wrong checksum or a missing file. A file that is unreadable for another reason
+//! (permissions, too many open files, an unresponsive disk) may be intact. That is an ordinary error, and the
+//! node remains a voter.
 //!
-//! RocksDB reads few blocks when it opens. So damage usually shows later, in a read or a compaction. It
-//! is then written to the file `damaged` beside the database, and the next opening fails.
+//! RocksDB reads few blocks when it opens, so corruption usually appears later, in a read or a compaction. It
+//! is then recorded in the file `damaged` next to the database, and the next open fails.
 use std::fs;
 use std::io;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use model::error::Fault;
+use parking_lot::Mutex;
 use rocksdb::{ColumnFamilyDescriptor, DB, ErrorKind, WaitForCompactOptions, properties};
 
 use super::StateOpenError;
-use super::common::{fault, lock};
+use super::common::fault;
 use super::files::{is_there, unreadable, write_durably};
 use super::options::{self, Options};
 use crate::directory_owner::DirectoryOwner;
@@ -61,7 +62,7 @@ impl Database {
         options: &Options,
     ) -> Result<Arc<Self>, Fault> {
         let path = dir.join(DATABASE);
-        let failed = |error: &dyn std::fmt::Display| fault("the state cannot be begun", error);
+        let failed = |error: &dyn std::fmt::Display| fault("the state cannot be created", error);
         match fs::remove_dir_all(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(&error)),
             Ok(()) | Err(_) => {}
@@ -80,7 +81,7 @@ impl Database {
     /// # Errors
     /// When the disk fails.
     pub(super) fn set_owner(&self, owner: &DirectoryOwner) -> Result<(), Fault> {
-        let what = "the owner of the state cannot be noted";
+        let what = "the owner of the state cannot be recorded";
         let encoded = postcard::to_stdvec(owner).map_err(|error| fault(what, &error))?;
         self.db
             .put(OWNER, encoded)
@@ -145,13 +146,13 @@ impl Database {
     /// Does the same as [`Database::fault`] for a read. For a minute,
     /// [`Database::recent_read_error`] then reports the error.
     pub(super) fn read_fault(&self, what: &str, error: &rocksdb::Error) -> Fault {
-        *lock(&self.read_error) = Some((Instant::now(), error.to_string()));
+        *self.read_error.lock() = Some((Instant::now(), error.to_string()));
         self.fault(what, error)
     }
 
     /// Returns why a read failed in the last minute, if one did.
     pub(super) fn recent_read_error(&self) -> Option<String> {
-        let failed = lock(&self.read_error).clone();
+        let failed = self.read_error.lock().clone();
         let recent = failed.filter(|(since, _)| since.elapsed() < READ_ERROR_FOR);
         recent.map(|(_, what)| what)
     }
@@ -173,7 +174,7 @@ impl Database {
     /// When damage was found.
     pub(super) fn check(&self) -> Result<(), Fault> {
         match self.damage.get() {
-            Some(what) => Err(Fault(format!("it is damaged: {what}"))),
+            Some(what) => Err(Fault(format!("it is corrupt: {what}"))),
             None => Ok(()),
         }
     }
@@ -212,10 +213,10 @@ impl Database {
         let what = self.damage.get().map_or("", String::as_str);
         tracing::error!(
             what,
-            "the state is damaged: this node stops answering from it"
+            "the state is corrupt; this node stops serving from it"
         );
         if let Err(error) = write_durably(&self.damaged, what.as_bytes()) {
-            tracing::error!(%error, "the damage cannot be noted: the next start may not see it");
+            tracing::error!(%error, "could not record the corruption; the next start may not detect it");
         }
     }
 
@@ -227,7 +228,7 @@ impl Database {
         let format = read(FORMAT)?;
         if format.as_deref() != Some(&FORMAT_NUMBER.to_be_bytes()) {
             let what = format!(
-                "the state in {} has the format {format:?}, and this version of yin knows \
+                "the state in {} has format {format:?}, but this version of yin supports \
                  {FORMAT_NUMBER}: start the version that wrote it",
                 dir.display()
             );
@@ -235,7 +236,7 @@ impl Database {
         }
         let found = read(OWNER)?.unwrap_or_default();
         let found: DirectoryOwner = postcard::from_bytes(&found)
-            .map_err(|error| fault("whose state it is cannot be understood", &error))?;
+            .map_err(|error| fault("the owner of the state cannot be decoded", &error))?;
         if found == *owner {
             return Ok(());
         }

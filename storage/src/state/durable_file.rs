@@ -1,9 +1,8 @@
-//! Records which commits were made durable, and checks that at each opening.
+//! Records which commits were made durable, and verifies them whenever the state is opened.
 //!
-//! After damage RocksDB may open with an older state and report no error, for example when its MANIFEST
-//! file has lost its end. So each commit has a number. When commits are made durable, the last number
-//! is written to the file `durable`. Numbers are comparable only within one lineage: each snapshot
-//! begins a new one.
+//! A corrupt RocksDB may open with an older state and report no error, for example if its MANIFEST file is
+//! truncated. Each commit therefore has a number, and the last durable one is written to the file `durable`.
+//! Numbers are comparable only within a lineage; each snapshot starts a new lineage.
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -95,10 +94,10 @@ impl DurableFile {
     pub(super) fn open(dir: &Path) -> Result<DurableFile, StateOpenError> {
         let path = dir.join(NAME);
         let damaged = |what: &str| StateOpenError::Damaged {
-            what: format!("the note of what was durable {what}"),
+            what: format!("the record of durable commits {what}"),
         };
         let bytes = fs::read(&path).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => damaged("is gone"),
+            io::ErrorKind::NotFound => damaged("is missing"),
             _ => unreadable(&path, &error).into(),
         })?;
         let body = match bytes.split_last_chunk::<4>() {

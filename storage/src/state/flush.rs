@@ -1,21 +1,21 @@
-//! Flushes a full memtable to the database: it becomes one sorted file (SST), which RocksDB ingests in
-//! one atomic step.
+//! Flushes a full memtable to one sorted file (SST), which RocksDB ingests atomically.
 //!
-//! For example, a memtable reaches 64 MiB and becomes immutable. A background thread writes its newest
-//! values to `changes.sst`, together with the record of the last commit in it. Then RocksDB takes the
-//! file over. If the disk is full, the memtable stays in memory, and the thread tries again after 0.1 s,
-//! 0.2 s, … 5 s. A crash before the ingestion loses the memtable. Its commits are still in the Raft log,
-//! and the next start applies them again. How views of older commits stay correct is in `lsm_tree`.
+//! For example, a memtable reaches 64 MiB and becomes immutable. A background thread writes its newest values
+//! to `changes.sst`, together with the record of its last commit, and RocksDB ingests the file. If the disk is
+//! full, the memtable stays in memory, and the thread retries after 0.1 s, 0.2 s, … 5 s. A crash before
+//! ingestion loses the memtable, but its commits are still in the Raft log and are replayed at the next start.
+//! `lsm_tree` explains how views of older commits remain correct.
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::error::Fault;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rocksdb::{IngestExternalFileOptions, SstFileWriter, WaitForCompactOptions, properties};
 
-use super::common::{Version, fault, lock};
+use super::common::{Version, fault};
 use super::database::Database;
 use super::durable_file::CommitRecord;
 use super::lsm_tree::{ImmutableMemtable, LsmTree};
@@ -72,7 +72,7 @@ impl Flusher {
     /// Writes the immutable memtable to the database, if there is one. After a failure it stays in
     /// memory.
     pub(super) fn flush(&self) -> Result<(), Fault> {
-        let _ingestion = lock(&self.ingestion);
+        let _ingestion = self.ingestion.lock();
         let Some(immutable) = self.tree.immutable() else {
             return Ok(());
         };
@@ -92,7 +92,7 @@ impl Flusher {
 
     /// Like [`Flusher::flush`], but fails at once while another thread retries a failed flush.
     pub(super) fn flush_or_fail_fast(&self) -> Result<(), Fault> {
-        let failure = lock(&self.retry).failure.clone();
+        let failure = self.retry.lock().failure.clone();
         failure.map_or_else(|| self.flush(), Err)
     }
 
@@ -101,7 +101,7 @@ impl Flusher {
         let mut pause = PAUSE_MIN;
         loop {
             let flushed = self.flush();
-            let mut retry = lock(&self.retry);
+            let mut retry = self.retry.lock();
             retry.failure = flushed.as_ref().err().cloned();
             let Err(error) = &flushed else {
                 return flushed;
@@ -109,16 +109,15 @@ impl Flusher {
             if retry.is_closing || self.db.damage().is_some() {
                 return flushed;
             }
-            tracing::warn!(%error, "a write buffer stays in memory, and is written again soon");
-            let waited = self.closed.wait_timeout(retry, pause);
-            drop(waited.unwrap_or_else(PoisonError::into_inner));
+            tracing::warn!(%error, "could not flush a memtable; keeping it in memory and retrying");
+            self.closed.wait_for(&mut retry, pause);
             pause = (2 * pause).min(PAUSE_MAX);
         }
     }
 
     /// Ends the retries of [`Flusher::flush_with_retries`].
     pub(super) fn close(&self) {
-        lock(&self.retry).is_closing = true;
+        self.retry.lock().is_closing = true;
         self.closed.notify_all();
     }
 
@@ -128,7 +127,7 @@ impl Flusher {
         record: CommitRecord,
         ingest: impl FnOnce() -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        let _ingestion = lock(&self.ingestion);
+        let _ingestion = self.ingestion.lock();
         let next = FreezableView::new(&self.db)?;
         self.tree.replace(record, next, || {
             ingest()?;
@@ -136,7 +135,7 @@ impl Flusher {
             // reads.
             let max_keys = RocksView::take(&self.db).and_then(|view| MaxKeys::of(&view));
             Ok(max_keys.unwrap_or_else(|error| {
-                tracing::warn!(%error, "where keys end in the new state is not known");
+                tracing::warn!(%error, "could not determine the greatest keys of the new state");
                 MaxKeys::unknown()
             }))
         })
@@ -144,7 +143,7 @@ impl Flusher {
 
     /// Returns the last commit in the database, which does not change while the guard is held.
     pub(super) fn pause(&self) -> (CommitRecord, MutexGuard<'_, ()>) {
-        let ingestion = lock(&self.ingestion);
+        let ingestion = self.ingestion.lock();
         (self.tree.flushed(), ingestion)
     }
 
@@ -155,11 +154,11 @@ impl Flusher {
         let files = self
             .db
             .property_int_value_cf(&state, properties::num_files_at_level(0))
-            .map_err(|error| fault("the number of files is not known", &error))?;
+            .map_err(|error| fault("could not determine the number of files", &error))?;
         if files.unwrap_or(0) >= options::LEVEL_0_FILES_MAX {
             self.db
                 .wait_for_compact(&WaitForCompactOptions::default())
-                .map_err(|error| self.db.fault("files cannot be merged", &error))?;
+                .map_err(|error| self.db.fault("could not compact files", &error))?;
         }
         Ok(())
     }
@@ -174,12 +173,12 @@ pub(super) fn take_files(db: &Database, paths: Vec<PathBuf>) -> Result<(), Fault
     options.set_allow_blocking_flush(true);
     let state = rocks_view::state_of(db)?;
     db.ingest_external_file_cf_opts(&state, &options, paths)
-        .map_err(|error| db.fault("the database does not take its files", &error))
+        .map_err(|error| db.fault("the database could not ingest the files", &error))
 }
 
 pub(super) fn remove(dir: &Path) {
     if let Err(error) = fs::remove_dir_all(dir) {
-        tracing::warn!(%error, "a temporary directory stays for now");
+        tracing::warn!(%error, "could not remove a temporary directory");
     }
 }
 
@@ -187,7 +186,7 @@ pub(super) fn remove(dir: &Path) {
 fn write_file(path: &Path, immutable: &ImmutableMemtable) -> Result<MaxKeys, Fault> {
     let options = options::of_memtable_file()?;
     let mut writer = SstFileWriter::create(&options);
-    let failed = |error: rocksdb::Error| fault("the write buffer cannot be written", &error);
+    let failed = |error: rocksdb::Error| fault("the memtable cannot be written", &error);
     writer.open(path).map_err(failed)?;
     writer
         .put(key::RECORD, immutable.record.encode())
@@ -203,7 +202,7 @@ fn write_file(path: &Path, immutable: &ImmutableMemtable) -> Result<MaxKeys, Fau
         .map_err(failed)?;
         if writer.file_size() >= synced + SYNC_BYTES {
             synced = writer.file_size();
-            sync(path).map_err(|error| fault("the write buffer cannot be synced", &error))?;
+            sync(path).map_err(|error| fault("the memtable's file cannot be synced", &error))?;
         }
     }
     writer.finish().map_err(failed)?;

@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! <dir>/db          RocksDB: column family "state"; in "default" the owner and the format
-//! <dir>/durable     the last commit that was made durable; checked at each opening
-//! <dir>/damaged     what was found damaged while the state was open
+//! <dir>/durable     the last commit that was made durable; verified on open
+//! <dir>/damaged     corruption that was detected while the state was open
 //! <dir>/snapshots   one directory each, and temporary ones
 //! ```
 use std::fs;
@@ -17,7 +17,7 @@ use model::overlay::Changes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, properties};
 
-use super::common::{fault, lock};
+use super::common::fault;
 use super::database::{DATABASE, Database};
 use super::durable_file::{CommitRecord, DurableFile};
 use super::engine::StateEngine;
@@ -51,7 +51,7 @@ impl RocksState {
         options: Options,
     ) -> Result<RocksState, StateOpenError> {
         if DurableFile::is_in(dir)? {
-            return Err(Fault(format!("there is a state in {}", dir.display())).into());
+            return Err(Fault(format!("a state already exists in {}", dir.display())).into());
         }
         let db = Database::create(dir, owner, &options)?;
         let record = CommitRecord {
@@ -62,7 +62,7 @@ impl RocksState {
         let state = rocks_view::state_of(&db)?;
         db.put_cf(&state, key::RECORD, record.encode())
             .and_then(|()| db.flush_cf(&state))
-            .map_err(|error| fault("the state cannot be begun", &error))?;
+            .map_err(|error| fault("the state cannot be created", &error))?;
         drop(state);
         let durable = DurableFile::create(dir, record.commit_count())
             .and_then(|durable| match dir.parent() {
@@ -71,7 +71,7 @@ impl RocksState {
                 }
                 _ => Ok(durable),
             })
-            .map_err(|error| fault("the state cannot be begun", &error))?;
+            .map_err(|error| fault("the state cannot be created", &error))?;
         Ok(RocksState::with(dir, owner, options, db, durable, record)?)
     }
 
@@ -99,7 +99,8 @@ impl RocksState {
             Some(_) => {}
             None => {
                 return Err(StateOpenError::Damaged {
-                    what: "it comes from another snapshot than what was durable".to_owned(),
+                    what: "it derives from a different snapshot than the last durable commit"
+                        .to_owned(),
                 });
             }
         }
@@ -128,7 +129,7 @@ impl RocksState {
     /// # Errors
     /// When the disk fails.
     pub fn checkpoint(&self, path: &Path) -> Result<MarkedView, Fault> {
-        let what = "no checkpoint can be made";
+        let what = "a checkpoint cannot be created";
         fs::create_dir(path).map_err(|error| fault(what, &error))?;
         self.engine.make_durable()?;
         let (flushed, _pause) = self.engine.flusher.pause();
@@ -219,7 +220,7 @@ impl StateStore for RocksState {
         key::check(&changes)?;
         let engine = &*self.engine;
         engine.db.check()?;
-        let mut committed = lock(&engine.committed);
+        let mut committed = engine.committed.lock();
         let record = CommitRecord {
             lineage: committed.lineage,
             commits: committed.commits + 1,
@@ -236,7 +237,7 @@ impl StateStore for RocksState {
 
     fn build_snapshot_while(&self, is_wanted: &dyn Fn() -> bool) -> Result<SnapshotInfo, Fault> {
         let engine = &*self.engine;
-        let _one = lock(&engine.building);
+        let _one = engine.building.lock();
         engine.make_durable()?;
         let view = RocksView::take(&engine.db)?;
         snapshot_build::build(engine, &view, is_wanted)

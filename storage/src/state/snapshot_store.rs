@@ -1,15 +1,16 @@
-//! The snapshots on this disk: the complete ones, and dropped ones that are still read.
+//! The snapshots on this disk: complete ones, and dropped ones that are still being read.
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use model::error::Fault;
+use parking_lot::Mutex;
 
 use super::SnapshotInfo;
-use super::common::{fault, lock};
+use super::common::fault;
 use super::files::{sync_dir, write_durably};
 use super::snapshot_format::{MANIFEST, Manifest, ManifestError, file_name};
 
@@ -52,7 +53,7 @@ impl Drop for StoredSnapshot {
         if self.is_dropped.load(Ordering::Relaxed)
             && let Err(error) = fs::remove_dir_all(&self.path)
         {
-            tracing::warn!(%error, "an old snapshot stays for now");
+            tracing::warn!(%error, "could not remove an old snapshot");
         }
     }
 }
@@ -68,7 +69,7 @@ impl Drop for UnfinishedSnapshot {
     fn drop(&mut self) {
         match fs::remove_dir_all(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(%error, "an unfinished snapshot stays for now");
+                tracing::warn!(%error, "could not remove an incomplete snapshot");
             }
             _ => {}
         }
@@ -93,7 +94,7 @@ impl UnfinishedSnapshot {
         write_durably(&self.path.join(MANIFEST), &frame)
             .and_then(|()| fs::rename(&self.path, &path))
             .and_then(|()| sync_dir(&self.store.dir))
-            .map_err(|error| fault("the snapshot cannot be kept", &error))?;
+            .map_err(|error| fault("the snapshot cannot be stored", &error))?;
         let snapshot = StoredSnapshot {
             manifest,
             info: info.clone(),
@@ -117,34 +118,34 @@ impl SnapshotStore {
     }
 
     pub(super) fn list(&self) -> Vec<SnapshotInfo> {
-        let index = lock(&self.index);
+        let index = self.index.lock();
         let snapshots = index.snapshots.values();
         snapshots.map(|snapshot| snapshot.info.clone()).collect()
     }
 
     fn add(&self, number: u64, snapshot: StoredSnapshot) {
-        let replaced = lock(&self.index).add(number, snapshot);
+        let replaced = self.index.lock().add(number, snapshot);
         drop(replaced);
     }
 
     /// Drops a snapshot outside the lock, since this may remove the directory.
     pub(super) fn remove(&self, id: &str) {
-        let dropped = lock(&self.index).take(id);
+        let dropped = self.index.lock().take(id);
         drop(dropped);
     }
 
     /// Returns a snapshot. Its directory exists while the result is held.
     pub(super) fn find(&self, id: &str) -> Result<Arc<StoredSnapshot>, Fault> {
-        let index = lock(&self.index);
+        let index = self.index.lock();
         let mut snapshots = index.snapshots.values();
         snapshots
             .find(|snapshot| snapshot.info.id == id)
             .cloned()
-            .ok_or_else(|| Fault(format!("there is no snapshot {id}")))
+            .ok_or_else(|| Fault(format!("snapshot {id} does not exist")))
     }
 
     pub(super) fn begin(&self) -> Result<UnfinishedSnapshot, Fault> {
-        let number = lock(&self.index).take_number();
+        let number = self.index.lock().take_number();
         let path = self.create_temporary(&number.to_string())?;
         Ok(UnfinishedSnapshot {
             store: self.clone(),
@@ -160,7 +161,7 @@ impl SnapshotStore {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => fs::create_dir(&path),
         }
-        .map_err(|error| fault("no directory for a snapshot", &error))?;
+        .map_err(|error| fault("a snapshot directory cannot be created", &error))?;
         Ok(path)
     }
 }
@@ -203,7 +204,7 @@ fn read_dir(dir: &Path) -> io::Result<SnapshotIndex> {
             None => None,
         };
         let Some((number, snapshot)) = number.zip(snapshot) else {
-            tracing::info!(path = %path.display(), "an unfinished snapshot is removed");
+            tracing::info!(path = %path.display(), "removing an incomplete snapshot");
             fs::remove_dir_all(&path)?;
             continue;
         };

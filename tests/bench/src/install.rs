@@ -4,14 +4,15 @@
 //! Reads and likes arrive at a fixed, moderate rate. The baseline transfers the same number of bytes with
 //! plain quinn under the same load, so both sides of the ratio compete equally for CPU time.
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use load::{Api, Figures, Pace, Plan, Scenario, Trouble, Until, Work, drive};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -235,7 +236,7 @@ fn read_arrival(log: &str) -> Result<(u64, f64)> {
         let at = line["timestamp"].as_str();
         Ok(at.context("a line without its time")?.parse()?)
     };
-    let (came, installed) = (line("a snapshot comes in")?, line("snapshot installed")?);
+    let (came, installed) = (line("receiving a snapshot")?, line("snapshot installed")?);
     let took = at(&installed)?.duration_since(at(&came)?);
     let bytes = came["bytes"].as_u64();
     let bytes = bytes.context("a snapshot without its bytes")?;
@@ -283,7 +284,7 @@ impl Work for Watched {
             latency: end.saturating_duration_since(due),
             is_success: became.is_ok(),
         };
-        let mut all = self.seen.lock().expect("nobody panics under this lock");
+        let mut all = self.seen.lock();
         all.push(seen);
     }
 
@@ -332,11 +333,10 @@ impl Watch {
         self.watched.is_enough.store(true, Ordering::Relaxed);
         let ended = self.thread.join().ok().context("the load broke down")?;
         ended.context("the load")?;
-        let mut seen = self.watched.seen.lock();
-        let seen = seen.as_mut().map(|seen| std::mem::take(&mut **seen));
+        let seen = std::mem::take(&mut *self.watched.seen.lock());
         Ok(Sight {
             rate: self.rate,
-            seen: seen.ok().context("the load broke down")?,
+            seen,
         })
     }
 }
@@ -393,9 +393,9 @@ mod tests {
     #[test]
     fn a_snapshot_is_timed_by_the_log_of_the_node_that_gets_it() {
         let log = concat!(
-            r#"{"timestamp":"2026-11-23T23:59:59.250000Z","level":"INFO","message":"a snapshot comes in","from":1,"bytes":163000000}"#,
+            r#"{"timestamp":"2026-11-23T23:59:59.250000Z","level":"INFO","message":"receiving a snapshot","from":1,"bytes":163000000}"#,
             "\nno JSON\n",
-            r#"{"timestamp":"2026-11-23T23:59:59.500000Z","level":"INFO","message":"a snapshot comes in","from":2,"bytes":163000000}"#,
+            r#"{"timestamp":"2026-11-23T23:59:59.500000Z","level":"INFO","message":"receiving a snapshot","from":2,"bytes":163000000}"#,
             "\n",
             r#"{"timestamp":"2026-11-24T00:00:00.750000Z","level":"INFO","message":"snapshot installed","index":9}"#,
         );

@@ -1,7 +1,7 @@
 //! Traces across three nodes, as a collector receives them and as `yin trace` shows them, including with a
 //! hanging collector.
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, clip, upload};
@@ -9,6 +9,7 @@ use harness::wait::{self, PATIENCE};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Attribute;
+use parking_lot::Mutex;
 use prost::Message as _;
 use reqwest::Method;
 use reqwest::multipart::Part;
@@ -69,7 +70,7 @@ impl Collector {
     }
 
     fn spans_of(&self, trace: u128) -> Vec<SentSpan> {
-        let spans = self.spans.lock().expect("no test has panicked");
+        let spans = self.spans.lock();
         let of_trace = spans.iter().filter(|(number, _)| *number == trace);
         of_trace.map(|(_, span)| span.clone()).collect()
     }
@@ -92,7 +93,7 @@ async fn answer(
             assert_eq!(text(&attributes, "service.name"), "yin");
             let node = text(&attributes, "service.instance.id");
             let sent = resource.scope_spans.into_iter().flat_map(|it| it.spans);
-            let mut spans = spans.lock().expect("no test has panicked");
+            let mut spans = spans.lock();
             spans.extend(sent.map(|span| {
                 let trace: [u8; 16] = span.trace_id.try_into().expect("sixteen bytes");
                 let parent = span.parent_span_id.iter();

@@ -2,7 +2,7 @@
 //! the root.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
-pub(crate) const ARROWS: [(&str, &str, &[&str]); 23] = [
+pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
     ("model", "storage/model", &[]),
     ("media", "api/media", &[]),
     ("s3", "node/dev-s3", &[]),
@@ -27,8 +27,6 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 23] = [
             "raft",
             "s3",
             "storage",
-            // For the bench's build with TCP.
-            "tcp",
             "transport",
         ],
     ),
@@ -74,8 +72,6 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 23] = [
         "tests/bench/micro",
         &["harness", "model", "storage"],
     ),
-    // The `transport` network over TCP, to compare QUIC with.
-    ("tcp", "tests/bench/tcp", &["transport"]),
     // These use only the built binary: its HTTP API and its command line.
     ("demo", "deploy/demo", &["harness"]),
     ("jepsen", "jepsen", &["checkers", "harness", "router"]),
@@ -125,7 +121,7 @@ pub(crate) const HOMES: [(&str, &[&str]); 17] = [
     ("rocksdb", &["storage"]),
     ("s3s", &["s3"]),
     ("s3s-fs", &["s3"]),
-    ("tokio-rustls", &["api", "tcp"]),
+    ("tokio-rustls", &["api"]),
 ];
 
 /// Forbidden words in a folder's shipped code, where manifests cannot show the dependency.

@@ -1,11 +1,11 @@
-//! The leader's table: which node holds each session. Pure: it has no clock and sends nothing.
+//! The leader's table of which node holds each session. Pure: it reads no clock and sends nothing.
 //!
-//! All times are readings of the leader's boot clock. Whatever a node may do because of an answer, it may do
-//! for less than [`LeaseTable::wait`] after the leader took the question. So the table can tell when a silent
-//! node has certainly stopped.
+//! All times are readings of the leader's boot clock. Any grant expires less than [`LeaseTable::wait`] after
+//! the leader received the request. The table can therefore tell when an unreachable node has definitely
+//! stopped using it.
 //!
-//! Every decision gets a number. A node's lease begins with a number, and sessions with a lower one are void:
-//! the node lost them with its last lease.
+//! Every decision has a sequence number. A node's lease starts at such a number, and sessions with lower
+//! numbers are invalid: they expired with the node's previous lease.
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
@@ -75,7 +75,7 @@ struct SessionOwner {
 /// A question that the table has taken. It is answered after the revocations and a read index.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub(crate) struct TakenQuestion {
+pub(crate) struct ReceivedRequest {
     /// The decision with which the node's lease began; `None` if it is not renewed.
     pub(crate) lease: Option<u64>,
     /// The decision about each session, in the order of the question. `None`: it is not in the table.
@@ -114,14 +114,14 @@ impl LeaseTable {
         sessions: &[SessionKey],
         may_hold: bool,
         now: Duration,
-    ) -> TakenQuestion {
+    ) -> ReceivedRequest {
         self.sweep(now);
         let lease = self.renew(node, may_hold, now);
         let sessions_asked = sessions.iter();
         let numbers = sessions_asked
             .map(|session| self.take_over(node, *session, lease.is_some(), now))
             .collect();
-        TakenQuestion {
+        ReceivedRequest {
             lease,
             numbers,
             revocations: self.revocations(sessions, now),
@@ -133,7 +133,7 @@ impl LeaseTable {
         &mut self,
         node: u64,
         sessions: &[SessionKey],
-        taken: &TakenQuestion,
+        taken: &ReceivedRequest,
         now: Duration,
     ) -> Vec<SessionGrant> {
         let sessions = sessions.iter().zip(&taken.numbers);
