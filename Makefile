@@ -72,7 +72,7 @@ bench: release-rocksdb ## measures yin, and what this machine allows (ROUNDS=, S
 bench-before: BEFORE := a57ae6c
 bench-before: release-rocksdb ## compares the processor time of requests with an older build (BEFORE=COMMIT, ONLY=feed,like, AT_MOST=1.05, PAIRS=, SECONDS=, CITIES=FOLDER)
 	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
-	@$(ENV); before=$$(deploy/old-yin.sh $(BEFORE)); exec "$$CARGO_TARGET_DIR/release/bench" compare \
+	@$(ENV); before=$$(tests/scripts/old-yin.sh $(BEFORE)); exec "$$CARGO_TARGET_DIR/release/bench" compare \
 		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" --dir $(DATA)/bench $(if $(PAIRS),--pairs $(PAIRS)) \
 		$(if $(ONLY),--only $(ONLY)) $(if $(AT_MOST),--at-most $(AT_MOST)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(CITIES),--city-data $(CITIES))
@@ -98,22 +98,22 @@ build: test-deps rocksdb ## builds every program, with the profile of the tests
 	@$(ENV); $(HUGE_PAGES) cargo build --workspace --locked --bins --test house
 
 test: test-deps rocksdb ## runs every test; ends with "N passed, N failed"
-	@deploy/test.sh
+	@tests/scripts/test.sh
 
 test-long: long-deps release ## also runs the long tests, with RocksDB and allocator of a release (three hours or more)
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
-		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} deploy/test.sh
-	@deploy/foreign-s3.sh
+		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
+	@tests/scripts/foreign-s3.sh
 	@tests/stores/run.sh
 	@$(MAKE) clients
 	@$(MAKE) bench-micro ONLY=words
-	@deploy/chart-check.sh
-	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then deploy/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
-		deploy/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) distance; \
-		else echo "left out: deploy/server-test.sh, the chart's pods, and make distance (they need root)"; fi
+	@tests/scripts/chart-check.sh
+	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
+		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) distance; \
+		else echo "left out: tests/scripts/server-test.sh, the chart's pods, and make distance (they need root)"; fi
 
 foreign-s3: build ## tries common mistakes with a bucket on another project's S3 server (needs Go)
-	@deploy/foreign-s3.sh
+	@tests/scripts/foreign-s3.sh
 
 stores: build ## uses S3 servers of five other projects as the bucket (needs Go, Java with Maven, and Node.js)
 	@tests/stores/run.sh $(ONLY)
@@ -133,7 +133,7 @@ chaos: build ## starts a cluster and causes faults for ten minutes; needs root (
 	@$(ENV); exec $(JEPSEN) chaos $(CHAOS_FLAGS) --profile $(or $(PROFILE),all) --seconds $(CHAOS_SECONDS)
 
 chaos-profiles: build ## runs seven chaos profiles of a minute each; repeats one that proves nothing
-	@$(ENV); exec deploy/chaos-profiles.sh $(JEPSEN) $(CHAOS_FLAGS)
+	@$(ENV); exec tests/scripts/chaos-profiles.sh $(JEPSEN) $(CHAOS_FLAGS)
 
 chaos-selftest: build ## tries each fault alone: it must take effect, and end when it is healed
 	@$(ENV); exec $(JEPSEN) self-test --yin "$$CARGO_TARGET_DIR/debug/yin" --clip $(CLIP)
@@ -166,10 +166,10 @@ reference: deps rocksdb ## regenerates the manual's pages on the CLI, cluster se
 	@$(ENV); UPDATE_EXPECT=1 cargo test --workspace --locked --lib --bin yin page_is_current
 
 check-deps: ## checks licences, banned crates, sources, unused dependencies
-	@deploy/check-deps.sh
+	@tests/scripts/check-deps.sh
 
 check-deploy: ## checks scripts, Dockerfile, compose file, systemd unit, workflows
-	@deploy/check.sh
+	@tests/scripts/check-deploy.sh
 
 rocksdb: deps ## gets RocksDB once into ~/.cache/yin: downloads the published library, or compiles it
 	@deploy/rocksdb.sh

@@ -5,7 +5,7 @@ all addresses change at once, a disk is emptied, and a rolling upgrade runs.
 
 The upgrade goes from the older build to the other one. Without an older build, it only restarts the pods. No
 acknowledged write may be lost, and no request may fail during the upgrade. Needs root, and about four minutes.
-deploy/chart-check.sh --pods runs it.
+tests/scripts/chart-check.sh --pods runs it.
 """
 
 import http.client

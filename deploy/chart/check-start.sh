@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks when deploy/kubernetes.sh founds a cluster, with stand-ins for kubectl, helm and yin: only once, and never
-# beside pods that have data. deploy/chart-check.sh runs it.
+# beside pods that have data. tests/scripts/chart-check.sh runs it.
 # shellcheck disable=SC2016  # texts are evaluated later
 set -euo pipefail
 

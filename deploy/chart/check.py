@@ -1,6 +1,6 @@
 """Renders the chart with real Helm and each file in examples/, and checks the result against Kubernetes' schemas.
 
-Run it with deploy/chart-check.sh, which gets Helm and the schemas. Each template is also broken on purpose: a check
+Run it with tests/scripts/chart-check.sh, which gets Helm and the schemas. Each template is also broken on purpose: a check
 that accepts the broken copy would prove nothing.
 """
 

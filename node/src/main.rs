@@ -245,7 +245,7 @@ async fn dev_s3(flags: &DevS3Args) -> Result<()> {
         settings::environment_secret(name, None)?
             .with_context(|| format!("set {name} (or {name}_FILE) to the key clients will use"))
     };
-    let server = s3::Server::start(s3::Options {
+    let server = dev_s3::Server::start(dev_s3::Options {
         listen: flags.listen,
         dir: flags.dir.clone(),
         access_key: secret("YIN_S3_ACCESS_KEY")?,

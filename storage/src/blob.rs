@@ -5,7 +5,7 @@
 //!
 //! [`S3Bucket`](bucket::S3Bucket) is the real one, built on object_store.
 //! [`MemoryBlobs`](memory::MemoryBlobs) is for tests and can simulate faults. Both follow the same
-//! rules for ranges and errors. Tests in the crate `s3`, which has a server, compare them.
+//! rules for ranges and errors. Tests in the crate `dev-s3`, which has a server, compare them.
 //!
 //! A request to the real bucket takes these steps:
 //! 1. `bucket` checks the key.

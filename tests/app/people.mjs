@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 import { createRequire } from "node:module";
 
-/** Loads a package from the cache: see deploy/app-tools.sh. */
+/** Loads a package from the cache: see tests/scripts/app-tools.sh. */
 export const need = createRequire(`${process.env.YIN_APP_TOOLS}/`);
 const { chromium, firefox } = need("playwright-core");
 

@@ -4,7 +4,7 @@ each as a phone does: over HTTPS, with a video larger than nginx's default limit
 
     tests/clients/proxies.py [--yin PATH] [nginx|haproxy|caddy ...]
 
-Needs ffmpeg and openssl. deploy/proxy-tools.sh gets the proxies. What is missing is left out."""
+Needs ffmpeg and openssl. tests/scripts/proxy-tools.sh gets the proxies. What is missing is left out."""
 import argparse
 import collections
 import http.client
@@ -316,8 +316,8 @@ def check(kind, cluster, work, video):
 
 
 def use_tools():
-    """Uses the proxies that deploy/proxy-tools.sh has unpacked, unless others are installed."""
-    tools = subprocess.run([ROOT / "deploy/proxy-tools.sh"], check=True, stdout=subprocess.PIPE, text=True)
+    """Uses the proxies that tests/scripts/proxy-tools.sh has unpacked, unless others are installed."""
+    tools = subprocess.run([ROOT / "tests/scripts/proxy-tools.sh"], check=True, stdout=subprocess.PIPE, text=True)
     tools = pathlib.Path(tools.stdout.strip())
     libraries = [os.environ.get("LD_LIBRARY_PATH"), *map(str, tools.glob("usr/lib/*-linux-gnu"))]
     os.environ["PATH"] += f":{tools}/usr/sbin:{tools}/usr/bin"

@@ -66,7 +66,7 @@ cost() {
     echo "$few $many" | awk '{ printf "%.0f %.1f\n", ($3 - $1) / 400, ($4 - $2) / 400 }'
 }
 
-"$here/deploy/old-tree.sh" "$commit" "$old"
+"$here/tests/scripts/old-tree.sh" "$commit" "$old"
 cp -p "$here"/tests/ratchet/src/*.rs "$old/tests/ratchet/src/"
 # The API of an older commit may lack these fields of `NodeParts`.
 for field in follows on_feed traces; do

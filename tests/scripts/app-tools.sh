@@ -2,7 +2,7 @@
 # Fetches what tests/app needs from the npm registry, once for each lock file, and prints its folder.
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
 version=$(sha256sum "$YIN_ROOT/tests/app/package-lock.json" | cut -c 1-12)
 tools=$YIN_CACHE/tools/app-$version

@@ -7,11 +7,11 @@
 # unknown, otherwise 0. With CHAOS_UNKNOWN_PASSES=1 unknown counts as 0, because make turns all codes into
 # one.
 #
-#   deploy/chaos-profiles.sh JEPSEN [flags of `jepsen chaos` but --profile and --seconds]
+#   tests/scripts/chaos-profiles.sh JEPSEN [flags of `jepsen chaos` but --profile and --seconds]
 set -uo pipefail
 
 if [ $# -lt 1 ] || [ ! -x "$1" ]; then
-    echo "usage: deploy/chaos-profiles.sh PATH_OF_JEPSEN [flags]; build it with: make build" >&2
+    echo "usage: tests/scripts/chaos-profiles.sh PATH_OF_JEPSEN [flags]; build it with: make build" >&2
     exit 3
 fi
 jepsen=$1

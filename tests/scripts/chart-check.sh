@@ -2,12 +2,12 @@
 # Renders the chart with real Helm and checks the result. The first time, it installs Kubernetes' schemas into
 # $YIN_CACHE/tools, and lets Go compile Helm there unless it is installed.
 #
-#   deploy/chart-check.sh                          schemas and rules (chart/check.py)
-#   deploy/chart-check.sh --if-installed           the same; does nothing without these tools
-#   deploy/chart-check.sh --pods YIN [OLDER_YIN]   runs real nodes as the chart's pods (chart/accidents.py); needs root
+#   tests/scripts/chart-check.sh                          schemas and rules (chart/check.py)
+#   tests/scripts/chart-check.sh --if-installed           the same; does nothing without these tools
+#   tests/scripts/chart-check.sh --pods YIN [OLDER_YIN]   runs real nodes as the chart's pods (chart/accidents.py); needs root
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 chart=$YIN_ROOT/deploy/chart
 
 helm=4.2.0
@@ -15,7 +15,7 @@ kubernetes_validate=1.37.0
 tools=$YIN_CACHE/tools/chart-$helm-$kubernetes_validate
 if [ ! -e "$tools/done" ]; then
     if [ "${1:-}" = --if-installed ]; then
-        echo "chart: not checked, since Helm and the schemas are not installed (deploy/chart-check.sh)"
+        echo "chart: not checked, since Helm and the schemas are not installed (tests/scripts/chart-check.sh)"
         exit
     fi
     rm -rf "$tools"

@@ -4,7 +4,7 @@
 # refuse it. Otherwise a linter that accepts everything would go unnoticed.
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 cd "$YIN_ROOT"
 
 hadolint_bin=2.15.1
@@ -61,7 +61,7 @@ must_refuse "workflow schema" "${workflow[@]}" "$broken/ci.yml"
 "${workflow[@]}" .github/workflows/*.yml
 
 echo "check: alerts, by their unit tests"
-promtool=$(deploy/monitoring-tools.sh)/promtool
+promtool=$(tests/scripts/monitoring-tools.sh)/promtool
 mkdir "$broken/alerts"
 cp deploy/monitoring/alerts-test.yaml "$broken/alerts"
 sed 's/yin_ready == 0/yin_ready == 2/' deploy/monitoring/alerts.yaml >"$broken/alerts/alerts.yaml"
@@ -99,5 +99,5 @@ exposure "$broken/unit/yin.service"
 tail -n 1 "$broken/security"
 
 echo "check: Helm chart"
-deploy/chart-check.sh --if-installed
+tests/scripts/chart-check.sh --if-installed
 echo "check: all well"

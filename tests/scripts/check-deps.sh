@@ -3,7 +3,7 @@
 # ones (cargo-machete). Installs the two tools once into $YIN_CACHE/tools.
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 cd "$YIN_ROOT"
 
 deny_version=0.20.2

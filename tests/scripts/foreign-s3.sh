@@ -3,10 +3,10 @@
 # expects one line that says what to change. It also proves that the rights in docs/guides/buckets.md are enough. Go
 # compiles the pinned server once into $YIN_CACHE/tools. Without Go this test is skipped.
 #
-#   deploy/foreign-s3.sh [PATH_OF_YIN]
+#   tests/scripts/foreign-s3.sh [PATH_OF_YIN]
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 cd "$YIN_ROOT"
 
 yin=${1:-$CARGO_TARGET_DIR/debug/yin}
@@ -40,7 +40,7 @@ within_30_s() {
     done
 }
 
-s3_port=$("$YIN_ROOT/deploy/free-port.py")
+s3_port=$("$YIN_ROOT/tests/scripts/free-port.py")
 endpoint=http://127.0.0.1:$s3_port
 export ADMIN_ACCESS_KEY=root ADMIN_SECRET_KEY=root-secret ADMIN_ENDPOINT_URL=$endpoint
 mkdir "$work/buckets" "$work/users"
@@ -120,7 +120,7 @@ goes_on() {
     stop "$node"
     node=
 }
-YIN_S3_ENDPOINT=http://127.0.0.1:$("$YIN_ROOT/deploy/free-port.py") goes_on "wrong port, first start" "change s3.endpoint"
+YIN_S3_ENDPOINT=http://127.0.0.1:$("$YIN_ROOT/tests/scripts/free-port.py") goes_on "wrong port, first start" "change s3.endpoint"
 YIN_S3_BUCKET=yni goes_on "wrong bucket, later start" "change s3.bucket"
 YIN_S3_PATH_STYLE=false goes_on "path_style forgotten, later start" "s3.path_style = true"
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs `go build`, `go install` or `go run` for a program that only tests use:
 #
-#   deploy/go.sh install MODULE@VERSION
+#   tests/scripts/go.sh install MODULE@VERSION
 #
 # Tests need neither optimisation nor data for debuggers, so the compiler leaves out both. All callers get the same
 # flags, so Go compiles their common packages once.

@@ -6,17 +6,17 @@
 #   victoria-metrics       compiled by Go
 #   otel-collector         the OpenTelemetry Collector, compiled by Go with the parts that a test needs
 #
-# What Go cannot compile is left out, and deploy/test.sh says so.
+# What Go cannot compile is left out, and tests/scripts/test.sh says so.
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
 victoria=1.151.0
 collector=0.165.0
 # The parts of the collector whose interface is stable have another number.
 collector_stable=1.71.0
 tools=$YIN_CACHE/tools/monitoring-$victoria-$collector
-go=$YIN_ROOT/deploy/go.sh
+go=$YIN_ROOT/tests/scripts/go.sh
 mkdir -p "$tools"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

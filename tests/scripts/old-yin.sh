@@ -2,11 +2,11 @@
 # Builds `yin` from an older commit, once, and prints its path. The build takes minutes, because it compiles the old
 # versions of all libraries.
 #
-#   deploy/old-yin.sh            from before feature levels: `make test-long` upgrades nodes of that build
-#   deploy/old-yin.sh COMMIT     from this commit, as `make release` does: `make bench-before` measures it
+#   tests/scripts/old-yin.sh            from before feature levels: `make test-long` upgrades nodes of that build
+#   tests/scripts/old-yin.sh COMMIT     from this commit, as `make release` does: `make bench-before` measures it
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
 if [ $# -eq 0 ]; then
     # The last commit before feature levels.
@@ -36,7 +36,7 @@ if [ ! -x "$yin" ]; then
     mkdir -p "$YIN_CACHE/old"
     building=$(mktemp -d "$YIN_CACHE/old/building-XXXXXX")
     trap 'rm -rf "$building"' EXIT
-    "$YIN_ROOT/deploy/old-tree.sh" "$commit" "$building"
+    "$YIN_ROOT/tests/scripts/old-tree.sh" "$commit" "$building"
     # A separate target directory, so that the present binary is not replaced.
     (cd "$building" && build) >&2
     mv "$building/target/$profile/yin" "$yin"

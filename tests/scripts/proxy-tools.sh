@@ -3,7 +3,7 @@
 # are not installed, since that would start each proxy as a service.
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
 tools=$YIN_CACHE/tools/proxies
 if [ ! -e "$tools/done" ]; then

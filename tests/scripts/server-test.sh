@@ -2,14 +2,14 @@
 # Tries deploy/server.sh and the unit with a real systemd: first start, `kill -9`, an upgrade, certificates for
 # HTTPS, a build that does not start, the way back, and a node that joins. Needs root.
 #
-#   deploy/server-test.sh YIN
+#   tests/scripts/server-test.sh YIN
 #
 # systemd runs as the first process of its own namespaces. The root file system there is a copy in memory, so the
 # machine stays as it is.
 # shellcheck disable=SC2016  # the shell inside reads the variables
 set -euo pipefail
 
-deploy=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+deploy=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../deploy" && pwd)
 yin=$(realpath "$1")
 box=$(mktemp -d)
 

@@ -10,7 +10,7 @@
 # also written to $CARGO_TARGET_DIR/test-summary.txt.
 set -euo pipefail
 
-source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 cd "$YIN_ROOT"
 
 limit=${TEST_TIMEOUT:-2400}
@@ -21,13 +21,13 @@ rm -f "$summary"
 
 # Only the long run upgrades nodes of an older build, because that build must be compiled.
 if [ -n "${YIN_LONG:-}" ]; then
-    YIN_OLD=$(deploy/old-yin.sh)
+    YIN_OLD=$(tests/scripts/old-yin.sh)
     export YIN_OLD
 fi
 
 # Fetch and compile first, so that the time limit is only for the tests.
-[ -n "${YIN_WITHOUT_CHROMIUM:-}" ] || deploy/app-tools.sh >/dev/null
-[ -n "${YIN_WITHOUT_PROMETHEUS:-}" ] || monitoring=$(deploy/monitoring-tools.sh)
+[ -n "${YIN_WITHOUT_CHROMIUM:-}" ] || tests/scripts/app-tools.sh >/dev/null
+[ -n "${YIN_WITHOUT_PROMETHEUS:-}" ] || monitoring=$(tests/scripts/monitoring-tools.sh)
 features=(${YIN_FEATURES:+--features "$YIN_FEATURES"})
 cargo test --workspace --locked --no-run "${features[@]}" "$@"
 # Some tests run the built binaries themselves. (Why `--test house`: see the Makefile's build.)
@@ -75,5 +75,5 @@ if [ -n "${YIN_WITHOUT_FFMPEG:-}" ]; then
     echo "test: left out: videos as many writers make them (they need ffmpeg)"
 fi
 
-awk -v status="$status" -f deploy/sum-tests.awk "$log" | tee "$summary"
+awk -v status="$status" -f tests/scripts/sum-tests.awk "$log" | tee "$summary"
 exit "$status"

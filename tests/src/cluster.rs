@@ -9,8 +9,8 @@ use harness::wait::{self, PATIENCE};
 use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 
+use crate::concurrency;
 use crate::process::{run, run_program};
-use crate::turns;
 
 /// Small enough for the small disks of some tests.
 const CONFIG: &str = "
@@ -36,7 +36,7 @@ pub struct Cluster {
     pub s3: S3,
     pub nodes: Vec<Node>,
     pub token: String,
-    _turn: SemaphorePermit<'static>,
+    _slot: SemaphorePermit<'static>,
 }
 
 impl Cluster {
@@ -67,7 +67,7 @@ impl Cluster {
         mut equip: impl FnMut(&Path, &mut Node),
     ) -> Self {
         provide_tls();
-        let turn = turns::turn().await;
+        let slot = concurrency::cluster_slot().await;
         let dir = tempfile::tempdir().expect("a temporary directory");
         let s3 = S3::new(dir.path().join("s3"), dir.path().join("s3.log"));
         let mut nodes: Vec<Node> = (1..=count).map(|n| node(place(dir.path(), n))).collect();
@@ -79,7 +79,7 @@ impl Cluster {
             s3: s3.expect("a free port"),
             nodes,
             token: String::new(),
-            _turn: turn,
+            _slot: slot,
         };
         cluster.start_s3().await;
         cluster.configure(lines);

@@ -15,16 +15,14 @@ pub struct PinnedNode {
 }
 
 impl PinnedNode {
-    /// Starts the binary that `YIN_RELEASE` names, with more `lines` in its configuration. Without that variable
-    /// it prints that the test is left out, and returns `None`: a build for tests spends its time on other things.
+    /// Starts the binary that `YIN_RELEASE` names, with more `lines` in its configuration. A development
+    /// build would not give meaningful timings.
     ///
     /// # Panics
-    /// If the machine has only one processor, or no `taskset`.
-    pub async fn start(lines: &str) -> Option<Self> {
-        let Some(release) = std::env::var_os("YIN_RELEASE") else {
-            println!("left out: it needs YIN_RELEASE=PATH and two processors without other work");
-            return None;
-        };
+    /// If `YIN_RELEASE` is not set, or the machine has only one CPU or no `taskset`.
+    pub async fn start(lines: &str) -> Self {
+        let release = std::env::var_os("YIN_RELEASE");
+        let release = release.expect("set YIN_RELEASE to the path that `make release` prints");
         let pinned = words(&["taskset", "--cpu-list", NODES_PROCESSOR]);
         let place = |dir: &std::path::Path, _| dir.join("n1");
         let cluster = Cluster::start_as(1, lines, place, |_, node| {
@@ -40,10 +38,10 @@ impl PinnedNode {
         for process in [std::process::id(), bucket] {
             pin(process, &format!("1-{last}"));
         }
-        Some(Self {
+        Self {
             cluster,
             all_processors: format!("0-{last}"),
-        })
+        }
     }
 }
 

@@ -123,12 +123,12 @@ is_gone() {
 }
 
 try() {
-    run=$work/$name data=$work/$name/buckets port=$("$YIN_ROOT/deploy/free-port.py")
+    run=$work/$name data=$work/$name/buckets port=$("$YIN_ROOT/tests/scripts/free-port.py")
     mkdir -p "$data"
     local path=path_of_$name answer before cluster orphan size
     export YIN_S3_ENDPOINT=http://127.0.0.1:$port${!path:-} YIN_S3_BUCKET=yin YIN_S3_PATH_STYLE=true
     export YIN_S3_ACCESS_KEY=$access_key YIN_S3_SECRET_KEY=$secret_key
-    url=http://127.0.0.1:$("$YIN_ROOT/deploy/free-port.py")
+    url=http://127.0.0.1:$("$YIN_ROOT/tests/scripts/free-port.py")
     export YIN_DATA=$run/node YIN_HTTP_LISTEN=${url#http://} YIN_CLUSTER_LISTEN=127.0.0.1:0
     printf '[api.upload]\norphan_age_s = 1\nbucket_wait_ms = 40_000\n' >"$run/yin.toml"
     start_server

@@ -11,7 +11,7 @@ secret_key=S3RVER
 
 # versitygw 1.8.0, Go
 install_versitygw() {
-    GOBIN=$1 "$YIN_ROOT/deploy/go.sh" install github.com/versity/versitygw/cmd/versitygw@v1.8.0
+    GOBIN=$1 "$YIN_ROOT/tests/scripts/go.sh" install github.com/versity/versitygw/cmd/versitygw@v1.8.0
 }
 start_versitygw() {
     exec "$1/versitygw" --quiet --port "127.0.0.1:$port" --region us-east-1 \

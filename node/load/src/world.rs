@@ -18,7 +18,7 @@ use crate::trouble::Trouble;
 use crate::work::Api;
 
 /// A small clip from `tests/fixtures`, for callers without their own.
-pub const CLIP: &[u8] = include_bytes!("../../../fixtures/clip3.mp4");
+pub const CLIP: &[u8] = include_bytes!("../clip.mp4");
 
 pub(crate) const PASSWORD: &str = "load-password";
 

@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use s3::{Disk, Options, Server};
+use dev_s3::{Disk, Options, Server};
 
 use harness::process::run;
 

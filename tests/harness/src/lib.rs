@@ -9,4 +9,5 @@ pub mod ports;
 pub mod preload;
 pub mod process;
 pub mod rng;
+pub mod tier;
 pub mod wait;

@@ -1,19 +1,16 @@
 //! Runs the simulator in CI: fixed seeds, new seeds, and the same seed twice. `make sim` runs more.
-use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use harness::tier;
 
 /// First seed and number of the fixed seeds, so that a code change shows against older runs.
 const FIXED: (u64, u64) = (1, 50);
 /// Number of seeds with the profile `machines`.
 const MACHINES: &str = "8";
-/// Number of seeds that never ran before.
-const NEW: u64 = 300;
-/// New seeds start only within this time, so a slow machine runs fewer.
-const NEW_WITHIN: Duration = Duration::from_secs(300);
-/// With fewer seeds the test fails.
-const NEW_MIN: u64 = 40;
+/// Number of seeds that depend on the commit, normally and in long runs.
+const NEW: usize = 100;
+const NEW_LONG: usize = 1_000;
 
 /// Seeds that once showed a bug, with their profile: see `tests/TRACK-RECORD.md`.
 const FOUND: &[(u64, &str)] = &[(1_795_478_002_133, "mixed"), (1_795_493_289_043, "mixed")];
@@ -101,24 +98,12 @@ fn fixed_seeds_pass() {
 
 #[test]
 fn new_seeds_pass() {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let first = now.expect("after 1970").as_secs() * 1_000;
-    let told = passed(&sim(&[
-        "--seed",
-        &first.to_string(),
-        "--count",
-        &NEW.to_string(),
-        "--within",
-        &NEW_WITHIN.as_secs().to_string(),
-    ]));
+    let first = (tier::seed() * 1_000).to_string();
+    let count = if tier::is_long() { NEW_LONG } else { NEW };
+    let told = passed(&sim(&["--seed", &first, "--count", &count.to_string()]));
     println!("{told}");
-    let runs = told
-        .lines()
-        .filter(|line| line.starts_with("seed "))
-        .count() as u64;
-    // Not `eprintln!`, because cargo hides that in a test that passes.
-    writeln!(std::io::stderr(), "sim: {runs} of {NEW} new seeds ran").expect("stderr is open");
-    assert!(runs >= NEW_MIN, "only {runs} seeds in {NEW_WITHIN:?}");
+    let runs = told.lines().filter(|line| line.starts_with("seed "));
+    assert_eq!(runs.count(), count);
 }
 
 /// A check that cannot fail proves nothing, so the history is damaged first.

@@ -51,13 +51,9 @@ struct Watched {
 }
 
 impl Watched {
-    /// Returns `None` if the test has to be left out.
+    /// Returns `None` if the test is skipped.
     async fn start(count: usize, mut equip: impl FnMut(&Path, &mut Node)) -> Option<Self> {
-        if std::env::var_os("YIN_LONG").is_none() {
-            println!("left out: it needs YIN_LONG=1");
-            return None;
-        }
-        let tools = monitoring::tools().await?;
+        let tools = monitoring::tools(&[]).await?;
         let mut targets = Vec::new();
         let cluster = Cluster::start_with(count, |folder, node| {
             let address = free_address().expect("a free port").to_string();

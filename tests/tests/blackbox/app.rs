@@ -3,8 +3,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use harness::tier;
 use tests::cluster::Cluster;
-use tests::turns;
+use tests::concurrency;
 use tokio::process::Command;
 
 use crate::browser;
@@ -16,13 +17,12 @@ const PICTURES: [&str; 2] = ["app-wide.jpg", "app-phone.jpg"];
 
 #[tokio::test]
 async fn people_meet_in_the_app_and_a_node_dies() {
-    let _alone = turns::alone().await;
-    if is_set("YIN_WITHOUT_CHROMIUM") {
-        println!("left out: it needs Chromium and Node.js");
+    let _exclusive = concurrency::exclusive().await;
+    if tier::skipped_by("YIN_WITHOUT_CHROMIUM") {
         return;
     }
-    let advice = "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_CHROMIUM=1 leaves \
-                  out this test";
+    let advice =
+        "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_CHROMIUM=1 skips this test";
     let out = play("story.mjs", "chromium", advice).await;
     if is_set("UPDATE_EXPECT") {
         for picture in PICTURES {
@@ -33,19 +33,20 @@ async fn people_meet_in_the_app_and_a_node_dies() {
 }
 
 #[tokio::test]
+#[ignore = "long: needs Firefox"]
 async fn people_meet_in_firefox_too() {
     play_in_long_runs("story.mjs", "firefox").await;
 }
 
 #[tokio::test]
+#[ignore = "long: measures the time to the first frame"]
 async fn a_picture_moves_soon_on_a_slow_line() {
     play_in_long_runs("first-picture.mjs", "chromium").await;
 }
 
 async fn play_in_long_runs(script: &str, program: &str) {
     // Firefox plays videos with the libraries of ffmpeg, and `first-picture.mjs` makes some with ffmpeg.
-    if !is_set("YIN_LONG") || is_set("YIN_WITHOUT_CHROMIUM") || is_set("YIN_WITHOUT_FFMPEG") {
-        println!("left out: it needs YIN_LONG=1, browsers, Node.js and ffmpeg");
+    if tier::skipped_by("YIN_WITHOUT_CHROMIUM") || tier::skipped_by("YIN_WITHOUT_FFMPEG") {
         return;
     }
     let advice = "`deploy/install-deps.sh --long` installs it";
@@ -62,7 +63,7 @@ async fn play(script: &str, program: &str, advice: &str) -> PathBuf {
 
     let cluster = Cluster::start(3).await;
     // No two tests with a browser have a cluster at the same time, so only one fetches the tools.
-    let tools = run(&mut Command::new(root().join("deploy/app-tools.sh"))).await;
+    let tools = run(&mut Command::new(root().join("tests/scripts/app-tools.sh"))).await;
     let nodes = cluster.nodes.iter().map(|node| {
         let pid = node.process.as_ref().expect("it runs").pid();
         format!("{}={pid}", node.url())
@@ -89,7 +90,7 @@ pub(crate) async fn run(command: &mut Command) -> String {
     printed
 }
 
-pub(crate) fn is_set(variable: &str) -> bool {
+fn is_set(variable: &str) -> bool {
     std::env::var_os(variable).is_some()
 }
 

@@ -1,7 +1,7 @@
 //! A million records are backed up while clients write. The backup hardly slows them down, and a new cluster has
 //! every record.
 //!
-//! Only with `YIN_LONG=1`. Writes are counted in turns: during a backup, and without one.
+//! Writes are counted alternately: during a backup, and without one.
 use std::cell::Cell;
 use std::fmt::Write as _;
 use std::fs;
@@ -59,11 +59,8 @@ async fn counted(written: &Cell<u64>, work: impl Future<Output = ()>) -> [f64; 2
 }
 
 #[tokio::test]
+#[ignore = "long: measures throughput with a million records"]
 async fn a_million_records_are_backed_up_beside_writes() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1");
-        return;
-    }
     let quick_hashes = "[api.password]\nmemory_kib = 64\npasses = 1\n";
     let cluster = Cluster::start_configured(1, quick_hashes).await;
     has_risen(&cluster.nodes[0]).await;

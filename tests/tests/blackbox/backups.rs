@@ -268,11 +268,8 @@ async fn is_kept(place: &Path, messages: usize) {
 }
 
 #[tokio::test]
+#[ignore = "long: waits for log archiving"]
 async fn one_node_keeps_the_log_and_says_when_it_cannot() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1");
-        return;
-    }
     let cluster = Cluster::start(3).await;
     let node = &cluster.nodes[0];
     has_risen(node).await;

@@ -6,16 +6,13 @@ use std::process::{Command, Stdio};
 use harness::process::{path, words, yin};
 use serde_json::Value;
 use tests::cluster::Cluster;
+use tests::concurrency;
 use tests::process::run;
-use tests::turns;
 
 /// Compares the built binary with itself.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: runs benchmarks"]
 async fn a_build_that_takes_too_long_is_noticed() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1");
-        return;
-    }
     // While this cluster exists, no other test starts one.
     let cluster = Cluster::start(1).await;
     for (at_most, is_fast) in [("100", true), ("0.01", false)] {
@@ -44,7 +41,7 @@ async fn a_build_that_takes_too_long_is_noticed() {
 /// cluster runs beside those that the bench starts.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_measured_and_a_bench_runs_to_its_report() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let cluster = Cluster::start(1).await;
     measure_with_yin_bench(&cluster.nodes[0].url());
     cluster.verify().await;

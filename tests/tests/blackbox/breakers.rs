@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use dev_s3::{FaultInjector, InjectedFault, Options, Server};
 use futures_util::future::join_all;
 use harness::client::{Client, Outcome, answered, clip};
 use harness::cluster::{KEYS, Node};
@@ -11,10 +12,9 @@ use harness::process::{path, words};
 use harness::wait::{self, PATIENCE, PAUSE};
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
-use s3::{FaultInjector, InjectedFault, Options, Server};
 use tests::cluster::Cluster;
+use tests::concurrency;
 use tests::process::run;
-use tests::turns;
 
 use crate::config::{config, has_risen, set_everywhere};
 
@@ -95,7 +95,7 @@ async fn replace_bucket(cluster: &mut Cluster, faults: &FaultInjector) -> Server
 // The bucket runs in this process, and must go on while the test waits for a command.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_bucket_is_left_alone_until_it_is_back() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(1).await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
@@ -172,7 +172,7 @@ async fn at_once(client: &Client, request: impl Fn() -> RequestBuilder) -> Outco
 
 #[tokio::test]
 async fn without_a_leader_a_node_answers_at_once_what_it_can() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(2).await;
     has_risen(&cluster.nodes[0]).await;
     let leader = cluster.leader().await;

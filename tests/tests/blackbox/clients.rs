@@ -59,12 +59,9 @@ async fn ask(connection: &mut TcpStream) {
 
 /// Balancers close idle connections after 60 s. A node that is quicker breaks their next request off.
 #[tokio::test]
+#[ignore = "long: keeps a connection idle for 70 s"]
 async fn after_a_minute_a_connection_is_still_open_and_failures_are_one_count() {
     const LONGER_THAN_BALANCERS: Duration = Duration::from_secs(70);
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1");
-        return;
-    }
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let mut connection = TcpStream::connect(node.http).await.expect("connected");

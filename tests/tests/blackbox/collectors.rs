@@ -98,15 +98,12 @@ fn text_of(value: &Value) -> String {
 }
 
 #[tokio::test]
+#[ignore = "long: compiles the collector with Go"]
 async fn the_opentelemetry_collector_gets_one_trace_of_three_nodes() {
-    let Some(tools) = monitoring::tools().await else {
+    let Some(tools) = monitoring::tools(&["otel-collector"]).await else {
         return;
     };
     let program = tools.join("otel-collector");
-    if !program.exists() {
-        println!("left out: the OpenTelemetry Collector could not be compiled");
-        return;
-    }
     let collector = OtelCollector::start(&program).await;
     // These requests are marked as sampled. Of others, the collector gets one in a hundred.
     let lines = format!("[trace]\nendpoint = {:?}\n", collector.url);
@@ -177,11 +174,8 @@ async fn lost_traces(node: &Node) -> f64 {
 }
 
 #[tokio::test]
+#[ignore = "long: measures latency and memory"]
 async fn a_dead_or_hanging_collector_costs_neither_time_nor_memory() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1");
-        return;
-    }
     let collector = Collector::start().await;
     collector.hangs.send_replace(true);
     let nothing = format!("http://{}", free_address().expect("a free port"));

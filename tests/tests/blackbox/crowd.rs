@@ -10,7 +10,7 @@ use harness::process::words;
 use harness::wait::PATIENCE;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tests::cluster::Cluster;
-use tests::turns;
+use tests::concurrency;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use transport::identity::CertificateRequest;
@@ -64,7 +64,7 @@ pub(crate) fn allow_open_files() {
 /// The kernel drops a connection that finds the listener's queue full, and the client tries again after a second.
 #[tokio::test]
 async fn a_burst_of_connections_waits_for_a_node_that_stands_still() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     allow_open_files();
     let mut cluster = Cluster::start(1).await;
     let address = cluster.nodes[0].http;
@@ -82,7 +82,7 @@ async fn a_burst_of_connections_waits_for_a_node_that_stands_still() {
 
 #[tokio::test]
 async fn ten_thousand_connections_of_one_client_shut_nobody_out() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     allow_open_files();
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
@@ -133,7 +133,7 @@ fn request(secret: [u8; 32], number: u8) -> JoinRequest {
 
 #[tokio::test]
 async fn wrong_join_tokens_leave_nothing_in_the_log() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(1).await;
     let token: PlainJoinToken = cluster.token.parse().expect("a token");
     let addresses = [cluster.nodes[0].cluster.to_string()];

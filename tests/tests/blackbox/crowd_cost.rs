@@ -24,10 +24,10 @@ const MANY_UPLOADS: &str = "[api.limits]\nupload_per_user = { per_second = 0, bu
 const SAMPLES: usize = 41;
 const VIDEO_BYTES: u32 = 20_000_000;
 
-async fn start() -> Option<PinnedNode> {
-    let pinned = PinnedNode::start(MANY_UPLOADS).await?;
+async fn start() -> PinnedNode {
+    let pinned = PinnedNode::start(MANY_UPLOADS).await;
     allow_open_files();
-    Some(pinned)
+    pinned
 }
 
 /// Opens a connection with a small buffer, sends `text`, and reads nothing.
@@ -177,8 +177,9 @@ fn open_connections(node: &Node) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "long: measures a release build (YIN_RELEASE)"]
 async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
-    let Some(pinned) = start().await else { return };
+    let pinned = start().await;
     let node = &pinned.cluster.nodes[0];
     let client = node.client();
     let anna = client.register("anna").await;
@@ -227,9 +228,10 @@ async fn start_of_video(client: &Client, video: &str) -> Duration {
 }
 
 #[tokio::test]
+#[ignore = "long: measures a release build (YIN_RELEASE)"]
 async fn five_thousand_paused_players_take_little_time_and_memory() {
     const PLAYERS: usize = 5_000;
-    let Some(pinned) = start().await else { return };
+    let pinned = start().await;
     let node = &pinned.cluster.nodes[0];
     let (client, process) = (node.client(), node.process.as_ref().expect("it runs"));
     let anna = client.register("anna").await;
@@ -273,8 +275,9 @@ async fn five_thousand_paused_players_take_little_time_and_memory() {
 }
 
 #[tokio::test]
+#[ignore = "long: measures a release build (YIN_RELEASE)"]
 async fn a_new_user_logs_in_beside_a_hundred_addresses_that_never_pause() {
-    let Some(pinned) = start().await else { return };
+    let pinned = start().await;
     let node = &pinned.cluster.nodes[0];
     let at = |address: [u8; 4]| Client::at_address(node.url(), Some(address.into()));
     for name in ["anna", "stranger"] {

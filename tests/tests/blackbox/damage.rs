@@ -5,24 +5,25 @@ use std::process::Command;
 
 use harness::client::Outcome;
 use harness::process::{path, words};
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
+use tests::concurrency;
 use tests::damage::flip_bit;
-use tests::turns;
 
 use crate::flips::files;
 use crate::load::Load;
 
-/// Mounts need root. Without it the test fails, unless `YIN_WITHOUT_ROOT` allows to leave it out.
+/// Mounts need root. Without it the test fails, unless `YIN_WITHOUT_ROOT` is set.
 fn may_mount() -> bool {
     if rustix::process::geteuid().is_root() {
         return true;
     }
     assert!(
         std::env::var_os("YIN_WITHOUT_ROOT").is_some(),
-        "this test mounts file systems: run it as root, or set YIN_WITHOUT_ROOT=1 to leave it out"
+        "this test mounts file systems: run it as root, or set YIN_WITHOUT_ROOT=1 to skip it"
     );
-    eprintln!("left out: needs root");
+    tier::skip("needs root");
     false
 }
 
@@ -107,7 +108,7 @@ impl Drop for Mount {
 #[tokio::test]
 async fn power_cut_on_all_three_at_once() {
     // A node of another test may get a copy of all mounts. That copy would keep these disks mounted.
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     if !may_mount() {
         return;
     }

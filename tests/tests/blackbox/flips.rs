@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use harness::client::{Client, Login};
 use harness::cluster::Node;
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use reqwest::Method;
 use serde_json::Value;
@@ -61,7 +62,7 @@ const HITS_MAX: usize = 10;
 const FILES_SHORT: usize = 4;
 
 fn hits() -> &'static [&'static str] {
-    if std::env::var_os("YIN_LONG").is_some() {
+    if tier::is_long() {
         &FILES
     } else {
         &FILES[..FILES_SHORT]

@@ -9,8 +9,8 @@ use harness::client::{Client, Login, Outcome, answered, clip};
 use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
+use tests::concurrency;
 use tests::processors::PinnedNode;
-use tests::turns;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -288,7 +288,7 @@ impl Stage {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flood_of_one_kind_leaves_the_others_answering() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let cluster = Cluster::start_configured(1, "[api]\nlists_max = 4\n").await;
     let node = &cluster.nodes[0];
     let stage = Stage::new(node, 300).await;
@@ -316,10 +316,9 @@ async fn a_flood_of_one_kind_leaves_the_others_answering() {
 
 /// The node has one processor, and the clients have the others.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: measures a release build (YIN_RELEASE)"]
 async fn beside_a_flood_the_others_are_at_most_three_times_slower() {
-    let Some(pinned) = PinnedNode::start(WITHOUT_RATES).await else {
-        return;
-    };
+    let pinned = PinnedNode::start(WITHOUT_RATES).await;
     let stage = Stage::new(&pinned.cluster.nodes[0], 5_000).await;
     let time = Duration::from_secs(10);
     let lists = stage.lists_per_second(time).await;

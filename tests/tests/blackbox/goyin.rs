@@ -1,7 +1,7 @@
 //! `yin import goyin`: data as GoYin leaves it, with all that is wrong in it, is imported twice and shown by the
 //! API.
 //!
-//! The short test reads dumps. With `YIN_LONG=1`, the long one reads a MariaDB and a Redis with 200,000 relations.
+//! The short test reads dumps. The long one reads a MariaDB and a Redis with 200,000 relations.
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs::File;
@@ -390,11 +390,8 @@ fn large_bucket(dir: &Path) -> PathBuf {
 }
 
 #[tokio::test]
+#[ignore = "long: needs MariaDB and Redis"]
 async fn running_databases_are_imported_with_all_their_contradictions() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1, mariadb-server and redis-server");
-        return;
-    }
     let quick_hashes = "[api.password]\nmemory_kib = 64\npasses = 1\n";
     let cluster = Cluster::start_configured(1, quick_hashes).await;
     has_risen(&cluster.nodes[0]).await;

@@ -11,7 +11,6 @@ mod breakers;
 #[path = "../../../api/media/tests/media/browser.rs"]
 mod browser;
 mod bucket;
-mod chaos;
 mod clients;
 mod clocks;
 mod collectors;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use harness::client::{Client, clip};
 use harness::ports::free_address;
 use harness::process::{Process, path, words};
+use harness::tier;
 use harness::wait;
 use reqwest::Method;
 use serde_json::Value;
@@ -70,16 +71,18 @@ impl Scraper {
     }
 }
 
-/// Returns the folder with the programs that read metrics and traces, which the first call fetches. `None`: the
-/// test has to be left out.
-pub(crate) async fn tools() -> Option<PathBuf> {
-    if std::env::var_os("YIN_WITHOUT_PROMETHEUS").is_some() {
-        println!("left out: it needs Prometheus");
+/// Returns the directory with Prometheus, the `extra` programs, and in long runs VictoriaMetrics. The first call
+/// installs them. Returns `None` if the test is skipped.
+pub(crate) async fn tools(extra: &[&str]) -> Option<PathBuf> {
+    if tier::skipped_by("YIN_WITHOUT_PROMETHEUS") {
         return None;
     }
-    let script = monitoring().with_file_name("monitoring-tools.sh");
-    let fetched = harness::process::run_within(FETCH_WITHIN, Command::new(script)).await;
-    let tools = fetched.expect("`YIN_WITHOUT_PROMETHEUS=1` leaves out this test");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/monitoring-tools.sh");
+    let mut command = Command::new(script);
+    command.args(extra);
+    command.args(tier::is_long().then_some("victoria-metrics"));
+    let fetched = harness::process::run_within(FETCH_WITHIN, command).await;
+    let tools = fetched.expect("`YIN_WITHOUT_PROMETHEUS=1` skips this test");
     Some(PathBuf::from(tools.trim()))
 }
 
@@ -95,7 +98,7 @@ pub(crate) fn admin_port(folder: &Path, address: &str) -> Vec<String> {
     ])
 }
 
-/// Starts all scrapers that are in `tools`. Prometheus also evaluates the `alerts`, a file.
+/// Starts Prometheus, and in long runs VictoriaMetrics. Prometheus also evaluates the `alerts`, a file.
 pub(crate) async fn start_scrapers(
     cluster: &Cluster,
     tools: &Path,
@@ -134,12 +137,9 @@ pub(crate) async fn start_scrapers(
         ),
     ];
     let mut scrapers = Vec::new();
-    for (name, flags, config_flag, listen) in flags {
+    let count = if tier::is_long() { 2 } else { 1 };
+    for (name, flags, config_flag, listen) in flags.into_iter().take(count) {
         let program = tools.join(name);
-        if !program.exists() {
-            println!("left out: {name}, which could not be compiled");
-            continue;
-        }
         let address = free_address().expect("a free port");
         let mut command = Command::new(program);
         // Both keep their data in the working directory.
@@ -240,7 +240,9 @@ async fn use_cluster(clients: &[Client], round: usize) {
 
 #[tokio::test]
 async fn every_expression_of_dashboards_and_alerts_finds_data() {
-    let Some(tools) = tools().await else { return };
+    let Some(tools) = tools(&[]).await else {
+        return;
+    };
     let mut targets = Vec::new();
     let cluster = Cluster::start_with(3, |folder, node| {
         let address = free_address().expect("a free port").to_string();

@@ -10,16 +10,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Outcome, clip, login_of};
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
+use tests::concurrency;
 use tests::hostile::frames::{FRAMES, MESSAGES};
 use tests::hostile::record::Record;
 use tests::hostile::strangers::{INTRUSIONS, JOINS, PACKETS};
 use tests::hostile::watch::Watch;
 use tests::hostile::{REQUESTS, Storm, VIDEOS};
-use tests::turns;
 use tokio::task::JoinHandle;
 
 const SECONDS: u64 = 5;
@@ -49,7 +50,7 @@ fn told(name: &str) -> Option<u64> {
 }
 
 fn length() -> Duration {
-    let usual = if std::env::var_os("YIN_LONG").is_some() {
+    let usual = if tier::is_long() {
         SECONDS_LONG
     } else {
         SECONDS
@@ -59,7 +60,7 @@ fn length() -> Duration {
 
 #[tokio::test]
 async fn mutated_input_harms_only_its_sender() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let seed = told("YIN_SEED").unwrap_or_else(|| RandomState::new().hash_one("seed"));
     let length = length();
     println!("YIN_SEED={seed}, {} s", length.as_secs());

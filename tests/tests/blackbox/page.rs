@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use harness::cluster::{KEYS, Node};
 use harness::process::words;
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use reqwest::header::{ETAG, IF_NONE_MATCH};
 use reqwest::{Method, StatusCode};
@@ -61,12 +62,11 @@ async fn the_page_says_what_to_do_when_a_node_dies() {
     for secret in [token.as_str(), &cluster.token, KEYS[1].1] {
         assert!(!overview.contains(secret), "{overview}");
     }
-    if app::is_set("YIN_WITHOUT_CHROMIUM") {
-        println!("the rest is left out: it needs Chromium and Node.js");
+    if tier::skipped_by("YIN_WITHOUT_CHROMIUM") {
         return;
     }
-    let advice = "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_CHROMIUM=1 leaves \
-                  out this test";
+    let advice =
+        "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_CHROMIUM=1 skips this test";
     let (node, chromium) = (
         browser::installed("node", advice),
         browser::installed("chromium", advice),
@@ -74,7 +74,10 @@ async fn the_page_says_what_to_do_when_a_node_dies() {
     let usual = || PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("page");
     let pictures = std::env::var_os(PICTURES).map_or_else(usual, PathBuf::from);
     std::fs::create_dir_all(&pictures).expect("a folder");
-    let tools = app::run(&mut Command::new(app::root().join("deploy/app-tools.sh"))).await;
+    let tools = app::run(&mut Command::new(
+        app::root().join("tests/scripts/app-tools.sh"),
+    ))
+    .await;
     let victim = &cluster.nodes[2];
     let number = victim.ask("status").expect("a status")["node"].to_string();
     let pid = victim.process.as_ref().expect("it runs").pid();
@@ -131,11 +134,8 @@ async fn time_of_a_minute(node: &Node, is_open: bool) -> Duration {
 }
 
 #[tokio::test]
+#[ignore = "long: measures CPU time for two minutes"]
 async fn the_page_costs_a_node_at_most_a_hundredth_of_a_core() {
-    if !app::is_set("YIN_LONG") {
-        println!("left out: it takes two minutes, and needs YIN_LONG=1");
-        return;
-    }
     let cluster = cluster().await;
     let node = &cluster.nodes[0];
     let closed = time_of_a_minute(node, false).await;

@@ -7,7 +7,7 @@ use harness::client::{Client, Login, answered, clip};
 use harness::wait::{PATIENCE, PAUSE};
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::turns;
+use tests::concurrency;
 use tokio::time;
 
 const COMMENT: &str = "/douyin/comment/action/";
@@ -106,7 +106,7 @@ async fn a_page_goes_on_behind_an_element_that_is_gone() {
 async fn a_chat_in_seconds_brings_each_message_once() {
     const COUNT: usize = 20;
     // Each message must be committed within 0.3 s of the end of its second.
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let (anna, berta) = (

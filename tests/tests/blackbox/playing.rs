@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use harness::client::{Client, Login, answered};
+use harness::tier;
 use serde::Deserialize;
 use tests::cluster::Cluster;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -43,6 +44,7 @@ async fn what_is_stored_begins_with_its_index() {
 }
 
 #[tokio::test]
+#[ignore = "long: compares timings"]
 async fn a_fragmented_clip_starts_as_soon_as_a_plain_one() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let mpv = browser::installed("mpv", "`deploy/install-deps.sh --long` installs it");
@@ -77,6 +79,7 @@ async fn a_fragmented_clip_starts_as_soon_as_a_plain_one() {
 }
 
 #[tokio::test]
+#[ignore = "long: compares timings"]
 async fn a_large_fragmented_upload_costs_little_more_than_a_plain_one() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let folder = tempfile::tempdir().expect("a folder");
@@ -109,11 +112,9 @@ async fn a_large_fragmented_upload_costs_little_more_than_a_plain_one() {
     assert!(took[1] <= took[0] * 2, "plain and fragmented took {took:?}");
 }
 
-/// The path of ffmpeg; `None` outside long runs.
+/// The path of ffmpeg; `None` if the test is skipped.
 fn ffmpeg() -> Option<PathBuf> {
-    let is_set = |name| std::env::var_os(name).is_some();
-    if !is_set("YIN_LONG") || is_set("YIN_WITHOUT_FFMPEG") {
-        println!("left out: it needs YIN_LONG=1 and ffmpeg");
+    if tier::skipped_by("YIN_WITHOUT_FFMPEG") {
         return None;
     }
     let advice = "`deploy/install-deps.sh --long` installs it";

@@ -6,10 +6,11 @@ use std::process::{Command, Stdio};
 use harness::client::Client;
 use harness::ports::free_address;
 use harness::process::{path, words};
+use harness::tier;
 use harness::wait::PATIENCE;
 use reqwest::Method;
 use tests::cluster::Cluster;
-use tests::turns;
+use tests::concurrency;
 
 /// Where passwords are hashed, which takes most of the time of a registration.
 const BUSY: &str = "api::request::password";
@@ -48,7 +49,7 @@ fn unpacked(file: &[u8]) -> String {
 
 /// Long runs also check a profile with Go's own tool, whose table must have this word.
 fn read_by_go(folder: &Path, profile: &[u8], word: &str) {
-    if std::env::var_os("YIN_LONG").is_none() {
+    if !tier::is_long() {
         return;
     }
     let file = folder.join("profile.pb.gz");
@@ -66,7 +67,7 @@ fn read_by_go(folder: &Path, profile: &[u8], word: &str) {
 
 #[tokio::test]
 async fn a_profile_names_the_busy_functions_for_clients_with_its_token() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let address = free_address().expect("a free port").to_string();
     let cluster = Cluster::start_with(1, |_, node| {
         node.extra = words(&["--pprof-listen", &address]);

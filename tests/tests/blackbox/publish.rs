@@ -5,15 +5,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use harness::client::{Client, answered, clip};
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
-use tests::turns;
+use tests::concurrency;
 
 const UPLOADS: usize = 40;
 
 #[tokio::test]
 async fn forty_uploads_at_once_are_each_paged_exactly_once() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let cluster = Cluster::start(3).await;
     let clients = cluster.clients();
     let author = clients[0].register("busy").await;
@@ -106,12 +107,8 @@ pub(crate) fn resident_kib(pid: u32) -> u64 {
 
 #[tokio::test]
 async fn a_large_upload_needs_no_large_memory() {
-    let _alone = turns::alone().await;
-    let bytes: u64 = if std::env::var_os("YIN_LONG").is_some() {
-        2 << 30
-    } else {
-        300 << 20
-    };
+    let _exclusive = concurrency::exclusive().await;
+    let bytes: u64 = if tier::is_long() { 2 << 30 } else { 300 << 20 };
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let author = client.register("large").await;

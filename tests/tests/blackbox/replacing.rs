@@ -6,11 +6,12 @@ use harness::client::Outcome;
 use harness::cluster::Node;
 use harness::ports::free_address;
 use harness::process::{path, words};
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
+use tests::concurrency;
 use tests::process::run;
-use tests::turns;
 
 use crate::failover::{RESUME_MAX, acknowledged};
 use crate::load::Load;
@@ -34,7 +35,7 @@ pub(crate) async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) 
 /// waits only for `/readyz`.
 #[tokio::test]
 async fn three_machines_are_replaced_one_after_the_other() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "replace").await;
     let mut begun = Vec::new();
@@ -74,7 +75,9 @@ async fn three_machines_are_replaced_one_after_the_other() {
     let pauses: Vec<Duration> = pauses.collect();
     println!("longest time without an acknowledged write, for each machine: {pauses:?}");
     // A busy machine may need more than one election.
-    assert!(pauses.iter().min() < Some(&RESUME_MAX), "{pauses:?}");
+    if tier::is_long() {
+        assert!(pauses.iter().min() < Some(&RESUME_MAX), "{pauses:?}");
+    }
     for node in &cluster.nodes {
         let status = status_when(node, "the old ones to be gone", |it| {
             it["learners"] == json!([])
@@ -147,8 +150,7 @@ async fn nodes_that_got_the_addresses_of_each_other_find_each_other() {
 /// Starts three nodes. The third one has a name, which leads to the address in the file `hosts`. Returns `None`
 /// without root.
 async fn with_a_name(hosts: &Path) -> Option<Cluster> {
-    if std::env::var_os("YIN_WITHOUT_ROOT").is_some() {
-        println!("left out: changing what a name leads to takes root");
+    if tier::skipped_by("YIN_WITHOUT_ROOT") {
         return None;
     }
     std::fs::write(hosts, "127.0.0.1 third.test\n").expect("written");

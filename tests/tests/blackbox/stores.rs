@@ -13,7 +13,7 @@ use reqwest::multipart::{Form, Part};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
 use tests::cluster::Cluster;
-use tests::turns;
+use tests::concurrency;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -281,11 +281,8 @@ async fn a_web_identity_needs_no_keys() {
 
 /// Such a store answers later than a node waits by default.
 #[tokio::test]
+#[ignore = "long: delays every S3 response by seconds"]
 async fn a_slow_store_works_with_more_patience() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1");
-        return;
-    }
     let mut cluster = Cluster::start(1).await;
     cluster.kill(0);
     cluster.configure("[s3]\nanswer_timeout_ms = 15_000\n");
@@ -366,7 +363,7 @@ async fn a_store_that_restarts_and_forgets_half_an_upload_does_not_cost_it() {
 /// The video comes before the token, so the node sends it to the bucket only when it has all of it.
 #[tokio::test]
 async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(1).await;
     cluster.kill(0);
     // One answer takes longer than the node waits for a store that is down.

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, clip, upload};
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -13,7 +14,7 @@ use reqwest::Method;
 use reqwest::multipart::Part;
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::turns;
+use tests::concurrency;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -213,7 +214,7 @@ async fn ask_until_traced(client: &Client, collector: &Collector, trace: u128) {
 
 #[tokio::test]
 async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let collector = Collector::start().await;
     let lines = format!(
         "[trace]\nendpoint = \"{}\"\nsample_one_in = 1\n",
@@ -245,7 +246,9 @@ async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request()
         times.push(began.elapsed());
     }
     times.sort_unstable();
-    assert!(times[REQUESTS / 2] < QUICK, "{times:?}");
+    if tier::is_long() {
+        assert!(times[REQUESTS / 2] < QUICK, "{times:?}");
+    }
     wait::until("losses to be counted", PATIENCE, || async {
         let metrics = node.told_operators("metrics").await;
         (figure(&metrics, "yin_traces_lost_total{why=\"collector\"}") > 0.0).then_some(())

@@ -34,11 +34,8 @@ async fn memory(node: &Node) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "long: measures memory growth"]
 async fn a_node_that_is_never_scraped_stays_as_small_as_another() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: it needs YIN_LONG=1");
-        return;
-    }
     let cluster = Cluster::start(1).await;
     let read = &cluster.nodes[0];
     let unread = cluster.found_beside("unread", &[]).await;

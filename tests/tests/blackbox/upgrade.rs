@@ -13,13 +13,10 @@ use tests::process::{fatal, run, run_program};
 use crate::credentials;
 use crate::load::Load;
 
-/// Returns the older build, which `make test-long` compiles (`deploy/old-yin.sh`).
-fn old_yin() -> Option<PathBuf> {
-    let old = std::env::var_os("YIN_OLD").map(PathBuf::from);
-    if old.is_none() {
-        println!("left out: YIN_OLD names no older build");
-    }
-    old
+/// Returns the older build, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
+fn old_yin() -> PathBuf {
+    let old = std::env::var_os("YIN_OLD");
+    old.expect("set YIN_OLD=$(tests/scripts/old-yin.sh)").into()
 }
 
 async fn restart(cluster: &mut Cluster, n: usize, program: Option<PathBuf>) {
@@ -42,8 +39,9 @@ async fn level_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) {
 }
 
 #[tokio::test]
+#[ignore = "long: needs an older build in YIN_OLD"]
 async fn three_nodes_are_upgraded_one_by_one_under_load_and_one_of_them_back() {
-    let Some(old) = old_yin() else { return };
+    let old = old_yin();
     let mut cluster = Cluster::start_with(3, |_, node| node.program = Some(old.clone())).await;
     let mut load = Load::begin(&cluster, "upgrade").await;
     restart(&mut cluster, 0, None).await;

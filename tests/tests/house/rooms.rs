@@ -5,7 +5,7 @@
 pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
     ("model", "storage/model", &[]),
     ("media", "api/media", &[]),
-    ("s3", "node/dev-s3", &[]),
+    ("dev-s3", "node/dev-s3", &[]),
     ("transport", "raft/transport", &[]),
     ("storage", "storage", &["model"]),
     ("gossip", "gossip", &["transport"]),
@@ -23,7 +23,7 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
             "media",
             "model",
             "raft",
-            "s3",
+            "dev-s3",
             "storage",
             // For the bench's build with TCP.
             "tcp",
@@ -39,7 +39,7 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
             "model",
             "mutants",
             "node",
-            "s3",
+            "dev-s3",
             "storage",
             "transport",
         ],
@@ -77,8 +77,8 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
     ("demo", "deploy/demo", &["harness"]),
     ("jepsen", "jepsen", &["checkers", "harness", "router"]),
     // Load over the public API, for users and for the bench.
-    ("load", "tests/bench/load", &[]),
-    ("bench", "tests/bench", &["harness", "load", "s3"]),
+    ("load", "node/load", &[]),
+    ("bench", "tests/bench", &["harness", "load", "dev-s3"]),
     // A network between namespaces.
     ("router", "jepsen/router", &[]),
     // What all of them share: processes, requests, waiting, random numbers.
@@ -90,15 +90,18 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 4] = [
+pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 6] = [
     // A whole node in one process needs a transport.
     ("api", &["transport"]),
+    // Test tiers and skipped tests.
+    ("media", &["harness"]),
+    ("router", &["harness"]),
     // Random histories.
     ("checkers", &["harness"]),
     // Micro-benchmarks of whole answers, of the search for words and of QUIC.
     ("micro", &["api", "ratchet", "transport"]),
     // The only place with both the bucket's client and a server.
-    ("s3", &["storage"]),
+    ("dev-s3", &["storage"]),
 ];
 
 /// Libraries that only some packages may use, so that they can be replaced.
@@ -120,8 +123,8 @@ pub(crate) const HOMES: [(&str, &[&str]); 17] = [
     ("rcgen", &["api", "bench", "node", "tests", "transport"]),
     ("redis", &["bench"]),
     ("rocksdb", &["storage"]),
-    ("s3s", &["s3"]),
-    ("s3s-fs", &["s3"]),
+    ("s3s", &["dev-s3"]),
+    ("s3s-fs", &["dev-s3"]),
     ("tokio-rustls", &["api", "tcp"]),
 ];
 

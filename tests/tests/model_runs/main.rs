@@ -1,8 +1,8 @@
 //! Runs a limited number of random histories against the state machine, and against the storage
 //! engines. The binaries `model` and `disk` run more.
 use std::path::Path;
-use std::time::SystemTime;
 
+use harness::tier;
 use tests::disk_runs;
 use tests::model_runs::{run_seed, run_seeds};
 
@@ -14,16 +14,11 @@ fn fixed_seeds_break_no_law() {
     assert!(figures.gaps().is_empty(), "{figures}");
 }
 
-/// Uses new seeds in every run. A failure prints the command that repeats it.
+/// Uses different seeds for each commit. A failure prints the command that repeats it.
 #[test]
 fn new_seeds_break_no_law() {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let from = now.expect("it is later than 1970").as_secs() << 16;
-    let seeds = if std::env::var_os("YIN_LONG").is_some() {
-        20_000
-    } else {
-        500
-    };
+    let from = tier::seed() << 16;
+    let seeds = if tier::is_long() { 20_000 } else { 500 };
     let played = run_seeds(from, seeds, STEPS);
     played.unwrap_or_else(|violation| panic!("{violation}"));
 }

@@ -1,7 +1,7 @@
 //! Makes videos like those of many writers, with ffmpeg (`recipes/table.txt`). What phones and browsers
 //! play must be accepted, and its cover must show what they show.
 //!
-//! With `YIN_LONG=1`, headless Chromium also shows each video, and the covers must match. Then
+//! In `make test-long`, headless Chromium also shows each video, and the covers must match. Then
 //! `YIN_RECIPES=8k,hd.` makes only the files whose names begin like that.
 
 mod edit;
@@ -41,11 +41,8 @@ fn usual_videos_are_accepted_and_covered_as_players_show_them() {
 }
 
 #[test]
+#[ignore = "long: generates every video and plays it in Chromium"]
 fn every_cover_shows_what_chromium_shows() {
-    if std::env::var_os("YIN_LONG").is_none() {
-        println!("left out: YIN_LONG=1 makes all videos, and asks Chromium");
-        return;
-    }
     let Some(ffmpeg) = ffmpeg() else { return };
     let mut recipes = recipes();
     let chosen = std::env::var("YIN_RECIPES").ok();
@@ -78,12 +75,11 @@ fn every_cover_shows_what_chromium_shows() {
 
 /// Returns the path of ffmpeg; `None` if the environment says that it may be missing.
 fn ffmpeg() -> Option<PathBuf> {
-    if std::env::var_os("YIN_WITHOUT_FFMPEG").is_some() {
-        println!("left out: all videos that ffmpeg makes");
+    if harness::tier::skipped_by("YIN_WITHOUT_FFMPEG") {
         return None;
     }
-    let advice = "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_FFMPEG=1 leaves out \
-                  the videos that it makes";
+    let advice =
+        "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_FFMPEG=1 skips this test";
     Some(browser::installed("ffmpeg", advice))
 }
 

@@ -3,6 +3,7 @@ use std::time::{Duration, Instant};
 
 use checkers::history::{Action, Event, Kind};
 use harness::rng::Rng;
+use harness::tier;
 
 use crate::store::{ROUGH, Weather, history};
 use crate::{SUBJECTS, judge};
@@ -31,7 +32,9 @@ fn a_hundred_thousand_operations_are_judged_in_time() {
         let verdict = judge(subject, &events);
         let took = begun.elapsed();
         assert!(verdict.is_valid(), "{subject:?}: {verdict:?}");
-        assert!(took < TIME_MAX, "{subject:?} took {took:?}");
+        if tier::is_long() {
+            assert!(took < TIME_MAX, "{subject:?} took {took:?}");
+        }
     }
 }
 

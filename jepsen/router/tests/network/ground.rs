@@ -3,6 +3,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
+use harness::tier;
 use router::{Member, Network};
 
 /// The longest wait for something that takes milliseconds on an idle machine.
@@ -26,9 +27,9 @@ pub(crate) fn may_make_networks() -> bool {
     };
     assert!(
         std::env::var_os("YIN_WITHOUT_ROOT").is_some(),
-        "this test makes network namespaces: {why}; or set YIN_WITHOUT_ROOT=1 to leave it out"
+        "this test makes network namespaces: {why}; or set YIN_WITHOUT_ROOT=1 to skip it"
     );
-    eprintln!("left out: needs root and /dev/net/tun");
+    tier::skip("needs root and /dev/net/tun");
     false
 }
 

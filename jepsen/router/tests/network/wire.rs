@@ -4,6 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
+use harness::tier;
 use router::{Link, Member, Network};
 
 use crate::ground::{CLIENTS, Line, N1, N2, PORT, in_network, inside};
@@ -119,6 +120,8 @@ fn a_round_trip_is_short() {
         took.sort_unstable();
         let (least, median, p99) = (took[0], took[ROUNDS / 2], took[ROUNDS * 99 / 100]);
         println!("round trip: least {least:?}, median {median:?}, p99 {p99:?}");
-        assert!(median < Duration::from_millis(10), "{median:?}");
+        if tier::is_long() {
+            assert!(median < Duration::from_millis(10), "{median:?}");
+        }
     });
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use dev_s3::InjectedFault;
 use futures_util::TryStreamExt;
 use http::Method;
 use object_store::ObjectStoreExt;
-use s3::InjectedFault;
 use storage::blob::bucket::S3Bucket;
 use storage::blob::config::BucketConfig;
 use storage::blob::credentials::{KeySource, Keys};

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use dev_s3::InjectedFault;
 use futures_util::TryStreamExt;
-use s3::InjectedFault;
 use storage::blob::Blobs;
 use storage::blob::bucket::S3Bucket;
 use storage::blob::config::BucketConfig;

@@ -7,9 +7,9 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use dev_s3::{Disk, InjectedFault, Server, SystemDisk};
 use http::Method;
 use object_store::ObjectStoreExt;
-use s3::{Disk, InjectedFault, Server, SystemDisk};
 use storage::blob::Blobs;
 
 use crate::{BUCKET, Running, options, pattern};

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use dev_s3::{Error, InjectedFault, Options, Server};
 use object_store::ObjectStoreExt;
-use s3::{Error, InjectedFault, Options, Server};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 

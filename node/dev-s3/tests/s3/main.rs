@@ -16,9 +16,9 @@ use std::path::Path;
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
+use dev_s3::{Disk, FaultInjector, Options, Server, SystemDisk};
 use object_store::RetryConfig;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
-use s3::{Disk, FaultInjector, Options, Server, SystemDisk};
 use storage::blob::bucket::S3Bucket;
 use storage::blob::config::BucketConfig;
 

@@ -13,6 +13,7 @@ use super::{Fan, NO_FAULT, SYNCS_FAIL, Watched, add_faults, count, set_fault, te
 const DAY_S: i64 = 24 * 3_600;
 
 #[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_a_bad_disk() {
     let Some(mut watched) = Watched::start(1, add_faults).await else {
         return;
@@ -73,6 +74,7 @@ async fn reserve(watched: &mut Watched, bytes: u64) {
 }
 
 #[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_a_full_disk() {
     let Some(mut watched) = Watched::start(1, |_, _| {}).await else {
         return;
@@ -122,6 +124,7 @@ fn with_clock(folder: &Path, name: &str, clock: &Clock) -> PathBuf {
 /// All clocks are 50 days behind. So the certificates that the cluster makes end 50 days too early, and its time does
 /// not come to the day of their renewal.
 #[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_clocks_certificates_and_backups() {
     let mut clocks = Vec::new();
     let watched = Watched::start(3, |folder, node| {

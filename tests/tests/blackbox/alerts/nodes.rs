@@ -22,6 +22,7 @@ fn leads(node: &Node) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_dead_nodes() {
     let Some(mut watched) = Watched::start(3, |_, _| {}).await else {
         return;
@@ -62,6 +63,7 @@ async fn alerts_about_dead_nodes() {
 }
 
 #[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_nodes_that_stand_still() {
     let Some(watched) = Watched::start(3, |_, _| {}).await else {
         return;
@@ -113,6 +115,7 @@ async fn alerts_about_nodes_that_stand_still() {
 
 // The line needs a thread while this test waits for a command.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_a_slow_line() {
     let mut lines = Vec::new();
     let watched = Watched::start(3, |_, node| {

@@ -23,6 +23,7 @@ async fn log_in(client: &Client, name: &str, password: &str) {
 }
 
 #[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_requests_and_restarts() {
     let Some(mut watched) = Watched::start(1, add_faults).await else {
         return;
@@ -74,6 +75,7 @@ async fn alerts_about_requests_and_restarts() {
 }
 
 #[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_the_bucket() {
     let Some(mut watched) = Watched::start(1, |_, _| {}).await else {
         return;
@@ -97,6 +99,7 @@ async fn alerts_about_the_bucket() {
 }
 
 #[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
 async fn alerts_about_an_https_certificate() {
     let mut files = None;
     let watched = Watched::start(1, |folder, node| {
