@@ -1,16 +1,12 @@
 #!/usr/bin/env bash
 # Installs missing system packages and prints their names.
 #
-#   deploy/install-deps.sh          to build and run: a C and C++ compiler, libclang (bindgen reads
-#                                   RocksDB's header with it), make, Maven, which fetches the
-#                                   RocksDB library (deploy/rocksdb.sh), and curl for the tour
-#   deploy/install-deps.sh --tests  for the tests too: mount, e2fsprogs and python3 for those that cut
-#                                   power and fill disks, strace for syncs that fail, ffmpeg for
-#                                   videos as many writers make them, Chromium and Node.js for the
-#                                   web app
-#   deploy/install-deps.sh --long   and for the long ones: mpv, which plays videos, Firefox, the
-#                                   databases from which `yin import` reads, and tini for pods
-#   deploy/install-deps.sh --ci     and the linters of .ci/run
+#   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make, curl, and
+#                                   Maven, which downloads RocksDB (deploy/rocksdb.sh)
+#   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
+#                                   (test videos), Chromium and Node.js (web app)
+#   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini
+#   deploy/install-deps.sh --ci     for the tests, and the linters of .ci/run
 #
 # Only for Debian and its derivatives (apt-get, as root or with sudo). This does not install Rust:
 # get it from https://rustup.rs. rust-toolchain.toml has the version.
@@ -56,7 +52,7 @@ if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
             exit 1
         fi
     done
-    echo "install-deps: no apt-get here; compilers are present, libclang is taken on trust"
+    echo "install-deps: apt-get is not available; found the compilers, and assuming that libclang is installed"
     exit 0
 fi
 
@@ -70,7 +66,7 @@ done
 as_root=()
 if [ "$(id -u)" -ne 0 ]; then
     if ! command -v sudo >/dev/null; then
-        echo "install-deps: missing: ${missing[*]}. Neither root nor sudo: run as root" >&2
+        echo "install-deps: missing: ${missing[*]}. sudo is not available; run this as root:" >&2
         echo "    apt-get install -y --no-install-recommends ${missing[*]}" >&2
         exit 1
     fi

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Tries a binary before it goes to servers: it has to found a cluster, take users, videos and likes, and count them
-# right. Takes some seconds, and needs nothing but the binary.
+# Tests a binary before deployment: it must create a cluster, accept users, videos and likes, and count them
+# correctly. Takes a few seconds and needs only the binary.
 #
 #   deploy/smoke-test.sh YIN
 #
-# The other tests use a build with little optimisation. A release of the same code once refused every write, by a
-# fault of the compiler (findings/rustc-recursive-max.sh).
+# The other tests use a build with little optimisation. A release of the same code once rejected every write because of a
+# compiler bug (findings/rustc-recursive-max.sh).
 set -euo pipefail
 
 yin=$(realpath "$1")
@@ -17,7 +17,7 @@ finish() {
     wait
     if [ "$status" -ne 0 ]; then
         tail -n 10 "$work"/*.log >&2
-        echo "smoke-test: $yin does not work: do not use it" >&2
+        echo "smoke-test: $yin failed; do not deploy it" >&2
     fi
     rm -rf "$work"
 }
@@ -52,4 +52,4 @@ within_30_s "$yin" status --ready >"$work/status.log"
 "$yin" bench --node "http://$http" --users 4 --videos 2 --seconds 1 --connections 2 --scenario feed,like \
     >"$work/bench.log" 2>&1
 "$yin" verify >"$work/verify.log"
-echo "smoke-test: it founds a cluster, takes writes, and counts them right"
+echo "smoke-test: passed"

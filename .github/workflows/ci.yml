@@ -1,4 +1,4 @@
-# The same script as anywhere else; only the cache is GitHub's.
+# Runs .ci/run, with its cache stored by GitHub.
 name: ci
 on:
   push:

@@ -21,7 +21,7 @@ trap finish EXIT
 # Debian's packages are unpacked, not installed, since that would start a service.
 if [ ! -e "$tools/done" ]; then
     if ! command -v apt-get >/dev/null; then
-        echo "logs: left out, because this system has no apt-get to fetch rsyslog"
+        echo "SKIPPED logs: needs apt-get to download rsyslog"
         exit 0
     fi
     echo "logs: fetching rsyslog"

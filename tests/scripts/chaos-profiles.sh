@@ -1,34 +1,44 @@
 #!/usr/bin/env bash
-# Runs seven chaos profiles for a minute each: only load, partitions, kills, power cuts, bad links, operator
-# mistakes, everything. A run that proves nothing because the machine was too busy, or that failed itself,
-# gets a second try with another seed if there is time.
+# Runs chaos profiles for one minute each. A run that is inconclusive because the machine was too busy, or in which the
+# harness failed, is retried once with the next seed if there is time.
 #
-# Exit code: 1 if any run found a violation, otherwise 3 if any run failed, otherwise 2 if a profile stayed
-# unknown, otherwise 0. With CHAOS_UNKNOWN_PASSES=1 unknown counts as 0, because make turns all codes into
-# one.
+#   tests/scripts/chaos-profiles.sh [--short] JEPSEN [flags of `jepsen chaos` except --profile, --seconds and --seed]
 #
-#   tests/scripts/chaos-profiles.sh JEPSEN [flags of `jepsen chaos` but --profile and --seconds]
+# By default, all seven profiles run. With --short, three do: `all`, `power`, and one that the seed selects (seed.sh).
+#
+# Exit status: 1 if a run found a violation, otherwise 3 if the harness failed, otherwise 2 if a profile remained
+# inconclusive, otherwise 0. With CHAOS_UNKNOWN_PASSES=1, an inconclusive profile counts as 0; make cannot pass on
+# the distinction.
 set -uo pipefail
 
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh" || exit 3
+source "$YIN_ROOT/tests/scripts/seed.sh" || exit 3
+
+others=(none partition kill links operator)
+if [ "${1:-}" = --short ]; then
+    shift
+    others=("${others[YIN_SEED % ${#others[@]}]}")
+fi
+profiles=(all power "${others[@]}")
+
 if [ $# -lt 1 ] || [ ! -x "$1" ]; then
-    echo "usage: tests/scripts/chaos-profiles.sh PATH_OF_JEPSEN [flags]; build it with: make build" >&2
+    echo "usage: tests/scripts/chaos-profiles.sh [--short] PATH_OF_JEPSEN [flags]; \`make build\` builds jepsen" >&2
     exit 3
 fi
 jepsen=$1
 shift
 
-# CI needs an end. The first round alone takes about ten minutes.
-RETRIES_UNTIL_S=780
+# A run takes about 75 s, so this leaves time for three retries.
+retries_until=$((75 * ${#profiles[@]} + 255))
 
 violations=() failures=() unknowns=() passes=()
-for profile in none partition kill power links operator all; do
-    for try in 1 2; do
-        echo "== chaos: profile $profile, try $try"
+for profile in "${profiles[@]}"; do
+    for attempt in 1 2; do
+        echo "== chaos: profile $profile, attempt $attempt"
         code=0
-        "$jepsen" chaos "$@" --profile "$profile" --seconds 60 || code=$?
-        # Only unknown and failed runs are repeated. A violation stays a violation, even if it does not show
-        # every time.
-        if [ "$code" -le 1 ] || [ "$SECONDS" -ge "$RETRIES_UNTIL_S" ]; then break; fi
+        "$jepsen" chaos "$@" --profile "$profile" --seconds 60 --seed $((YIN_SEED + attempt - 1)) || code=$?
+        # A violation is never retried: it counts even if it does not recur.
+        if [ "$code" -le 1 ] || [ "$SECONDS" -ge "$retries_until" ]; then break; fi
     done
     case $code in
     0) passes+=("$profile") ;;
@@ -38,8 +48,8 @@ for profile in none partition kill power links operator all; do
     esac
 done
 
-echo "chaos: no violation found in ${#passes[@]} of 7 profiles (${passes[*]:-none})"
-[ ${#unknowns[@]} -eq 0 ] || echo "chaos: UNKNOWN, so nothing is proven: ${unknowns[*]}"
+echo "chaos: ${#passes[@]} of ${#profiles[@]} profiles passed${passes[*]:+: ${passes[*]}}"
+[ ${#unknowns[@]} -eq 0 ] || echo "chaos: INCONCLUSIVE: ${unknowns[*]}"
 [ ${#failures[@]} -eq 0 ] || echo "chaos: the harness FAILED: ${failures[*]}"
 [ ${#violations[@]} -eq 0 ] || echo "chaos: VIOLATION: ${violations[*]}"
 if [ ${#violations[@]} -gt 0 ]; then exit 1; fi

@@ -15,7 +15,7 @@ kubernetes_validate=1.37.0
 tools=$YIN_CACHE/tools/chart-$helm-$kubernetes_validate
 if [ ! -e "$tools/done" ]; then
     if [ "${1:-}" = --if-installed ]; then
-        echo "chart: not checked, since Helm and the schemas are not installed (tests/scripts/chart-check.sh)"
+        echo "SKIPPED chart: Helm and the schemas are not installed; tests/scripts/chart-check.sh installs them"
         exit
     fi
     rm -rf "$tools"

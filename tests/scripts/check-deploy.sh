@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# Checks what cargo does not see: scripts, Dockerfile, compose file, workflows, alerts, systemd unit. Works
-# offline once its tools are in $YIN_CACHE/tools. Each linter first gets a broken copy and must
-# refuse it. Otherwise a linter that accepts everything would go unnoticed.
+# Checks the scripts, Dockerfile, compose file, workflows, alerts and systemd unit. Works offline once its tools are in
+# $YIN_CACHE/tools. Each linter must first reject a broken copy, so that a linter that accepts everything is noticed.
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
@@ -22,22 +21,23 @@ if [ ! -e "$venv/done" ]; then
     touch "$venv/done"
 fi
 
-# must_refuse NAME COMMAND...: the command has to fail.
-must_refuse() {
+# must_reject NAME COMMAND...: the command must fail.
+must_reject() {
     local name=$1
     shift
     if "$@" >"$broken/output" 2>&1; then
-        echo "check: $name accepted a broken file, so its yes means nothing:" >&2
+        echo "check: $name accepted a broken file, so its result cannot be trusted:" >&2
         cat "$broken/output" >&2
         exit 1
     fi
 }
 
-scripts=(.ci/run deploy/*.sh deploy/chart/*.sh deploy/logs/*.sh findings/*.sh tests/mutants/*.sh tests/ratchet/*.sh tests/stores/*.sh)
+scripts=(.ci/run deploy/*.sh deploy/chart/*.sh deploy/logs/*.sh findings/*.sh tests/mutants/*.sh tests/ratchet/*.sh
+    tests/scripts/*.sh tests/stores/*.sh)
 echo "check: shellcheck ${scripts[*]}"
 # shellcheck disable=SC2016  # the broken copy must contain the text as it is
 printf '#!/bin/bash\nrm -rf $1/*\n' >"$broken/script.sh"
-must_refuse shellcheck shellcheck "$broken/script.sh"
+must_reject shellcheck shellcheck "$broken/script.sh"
 shellcheck -x -P SCRIPTDIR "${scripts[@]}"
 
 echo "check: hadolint deploy/Dockerfile"
@@ -45,39 +45,39 @@ sed 's/^FROM debian.*/FROM debian:latest/; s/ --no-install-recommends//' deploy/
     >"$broken/Dockerfile"
 # The versions of Debian's packages come with the base image's tag, so ignore DL3008.
 hadolint=("$venv/bin/hadolint" --no-color --ignore DL3008)
-must_refuse hadolint "${hadolint[@]}" "$broken/Dockerfile"
+must_reject hadolint "${hadolint[@]}" "$broken/Dockerfile"
 "${hadolint[@]}" deploy/Dockerfile
 
 echo "check: compose schema"
 sed 's/^    depends_on:/    depend_on:/' deploy/compose.yaml >"$broken/compose.yaml"
 compose=("$venv/bin/check-jsonschema" --builtin-schema vendor.compose-spec)
-must_refuse "compose schema" "${compose[@]}" "$broken/compose.yaml"
+must_reject "compose schema" "${compose[@]}" "$broken/compose.yaml"
 "${compose[@]}" deploy/compose.yaml
 
 echo "check: workflow schema"
 sed 's/runs-on:/runs-at:/' .github/workflows/ci.yml >"$broken/ci.yml"
 workflow=("$venv/bin/check-jsonschema" --builtin-schema vendor.github-workflows)
-must_refuse "workflow schema" "${workflow[@]}" "$broken/ci.yml"
+must_reject "workflow schema" "${workflow[@]}" "$broken/ci.yml"
 "${workflow[@]}" .github/workflows/*.yml
 
-echo "check: alerts, by their unit tests"
+echo "check: unit tests of the alerts"
 promtool=$(tests/scripts/monitoring-tools.sh)/promtool
 mkdir "$broken/alerts"
 cp deploy/monitoring/alerts-test.yaml "$broken/alerts"
 sed 's/yin_ready == 0/yin_ready == 2/' deploy/monitoring/alerts.yaml >"$broken/alerts/alerts.yaml"
-must_refuse "promtool test rules" "$promtool" test rules "$broken/alerts/alerts-test.yaml"
+must_reject "promtool test rules" "$promtool" test rules "$broken/alerts/alerts-test.yaml"
 "$promtool" test rules deploy/monitoring/alerts-test.yaml
 
-echo "check: a log collector"
+echo "check: log collector configuration"
 deploy/logs/test.sh
 
-# systemd wants the program of ExecStart to exist, so use another one. Its warnings count as errors.
+# systemd requires the program of ExecStart to exist, so substitute one. Its warnings count as errors.
 echo "check: systemd unit"
 mkdir "$broken/unit" "$broken/bad"
 sed 's|/usr/local/bin/yin|/bin/true|' deploy/yin.service >"$broken/unit/yin.service"
 sed 's/^RestrictRealtime=.*/RestrictRealtimes=yes/' "$broken/unit/yin.service" \
     >"$broken/bad/yin.service"
-# systemd before 254 does not know growing pauses between starts and warns about them.
+# systemd before 254 does not support restart backoff and warns about its settings.
 newer="Unknown key( name)? '(RestartSteps|RestartMaxDelaySec)'"
 verify() {
     local output
@@ -86,7 +86,7 @@ verify() {
     echo "$output"
     return 1
 }
-must_refuse "systemd-analyze verify" verify "$broken/bad/yin.service"
+must_reject "systemd-analyze verify" verify "$broken/bad/yin.service"
 verify "$broken/unit/yin.service"
 # Exposure from 0 (none) to 100; it is 14 today.
 grep -vE '^(CapabilityBoundingSet|SystemCallFilter|Restrict|Private|Protect)' \
@@ -94,10 +94,10 @@ grep -vE '^(CapabilityBoundingSet|SystemCallFilter|Restrict|Private|Protect)' \
 exposure() {
     systemd-analyze security --offline=yes --no-pager --threshold=20 "$1" >"$broken/security"
 }
-must_refuse "systemd-analyze security" exposure "$broken/bad/yin.service"
+must_reject "systemd-analyze security" exposure "$broken/bad/yin.service"
 exposure "$broken/unit/yin.service"
 tail -n 1 "$broken/security"
 
 echo "check: Helm chart"
 tests/scripts/chart-check.sh --if-installed
-echo "check: all well"
+echo "check: passed"

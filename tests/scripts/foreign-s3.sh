@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Makes each common mistake with an S3 bucket against a real server of another project (versitygw), and
-# expects one line that says what to change. It also proves that the rights in docs/guides/buckets.md are enough. Go
-# compiles the pinned server once into $YIN_CACHE/tools. Without Go this test is skipped.
+# Tries common bucket misconfigurations against a third-party S3 server (versitygw). Each must produce one line that
+# says what to change. Also checks that the permissions in docs/guides/buckets.md are sufficient. Go compiles the
+# pinned server into $YIN_CACHE/tools; without Go, this test is skipped.
 #
 #   tests/scripts/foreign-s3.sh [PATH_OF_YIN]
 set -euo pipefail
@@ -12,7 +12,7 @@ cd "$YIN_ROOT"
 yin=${1:-$CARGO_TARGET_DIR/debug/yin}
 
 if ! command -v go >/dev/null; then
-    echo "foreign-s3: left out: Go is not installed, which compiles the server"
+    echo "SKIPPED foreign-s3: needs Go to compile the server"
     exit 0
 fi
 tools=$(tests/stores/install.sh versitygw)
@@ -32,7 +32,7 @@ within_30_s() {
     shift
     until "$@" >/dev/null 2>&1; do
         if [ "$SECONDS" -ge "$end" ]; then
-            echo "foreign-s3: waited 30 s in vain for $what" >&2
+            echo "foreign-s3: timed out after 30 s waiting for $what" >&2
             cat "$work"/*.log >&2
             exit 1
         fi
@@ -52,7 +52,7 @@ within_30_s "the server" "$tools/versitygw" admin list-users
 "$tools/versitygw" admin create-user --access node --secret node-secret --role user
 "$tools/versitygw" admin create-bucket --owner root --bucket yin
 
-# allow POLICY: sets the rights of the node's key. The policy in docs/guides/buckets.md is for a key. This one is for the
+# allow POLICY: sets the permissions of the node's key. The policy in docs/guides/buckets.md is for a key. This one is for the
 # bucket, so it has to name the key.
 allow() {
     curl --silent --show-error --fail-with-body --aws-sigv4 aws:amz:us-east-1:s3 \
@@ -76,7 +76,7 @@ judge() {
     if [ "$(grep -c . <<<"$3")" -eq 1 ] && [[ $3 == *"$2"* ]]; then
         printf 'foreign-s3: %s\n    %s\n' "$1" "$3"
     else
-        printf 'foreign-s3: FAILED: %s: one line with "%s" was wanted:\n%s\n' "$1" "$2" "$3" >&2
+        printf 'foreign-s3: FAILED: %s: expected one line with "%s":\n%s\n' "$1" "$2" "$3" >&2
         failed=$((failed + 1))
     fi
 }
@@ -86,7 +86,7 @@ ends() {
     local output
     rm -rf "$YIN_DATA"
     cp -a "$work/untouched" "$YIN_DATA"
-    if output=$(timeout 10 "$yin" serve 2>&1); then output="it ended well: $output"; fi
+    if output=$(timeout 10 "$yin" serve 2>&1); then output="unexpected success: $output"; fi
     judge "$1" "$2" "$output"
 }
 
@@ -99,10 +99,10 @@ YIN_S3_SECRET_KEY=wrong ends "wrong secret key" "change YIN_S3_SECRET_KEY"
 YIN_S3_REGION=eu-west-9 ends "wrong region" 's3.region = \"us-east-1\"'
 YIN_S3_ENDPOINT=https://127.0.0.1:$s3_port ends "https, and the server has none" "s3.endpoint"
 for right in ListBucket GetObject PutObject DeleteObject AbortMultipartUpload; do
-    # Replace the missing right by one that a node does not need.
+    # Replace the missing permission by one that a node does not need.
     other=$([ $right = ListBucket ] && echo GetBucketAcl || echo GetObjectTagging)
     allow "${policy/s3:$right/s3:$other}"
-    ends "no right to $right" "allow them s3:$right,"
+    ends "no permission for $right" "allow them s3:$right,"
 done
 allow "$policy"
 
@@ -126,7 +126,7 @@ YIN_S3_PATH_STYLE=false goes_on "path_style forgotten, later start" "s3.path_sty
 
 YIN_LOG=info "$yin" serve >"$work/node.log" 2>&1 &
 node=$!
-within_30_s "the bucket to be usable with the rights in docs/guides/buckets.md" \
+within_30_s "the bucket to be usable with the permissions in docs/guides/buckets.md" \
     grep -F "the bucket can be used" "$work/node.log"
 left=$(find "$work/buckets/yin" -name 'yin-check*')
 if [ -n "$left" ]; then
@@ -137,4 +137,4 @@ if [ "$failed" -gt 0 ]; then
     echo "foreign-s3: $failed FAILED" >&2
     exit 1
 fi
-echo "foreign-s3: each mistake is one line, and the rights in docs/guides/buckets.md are enough"
+echo "foreign-s3: passed"

@@ -15,4 +15,4 @@ for port in random.sample(range(10_240, 32_768), 1_000):
     except OSError:
         continue
 else:
-    sys.exit("free-port: a thousand ports were tried, and all are in use")
+    sys.exit("free-port: no free port found in 1,000 attempts")

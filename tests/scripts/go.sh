@@ -3,7 +3,7 @@
 #
 #   tests/scripts/go.sh install MODULE@VERSION
 #
-# Tests need neither optimisation nor data for debuggers, so the compiler leaves out both. All callers get the same
+# Tests need neither optimization nor debug information, so both are disabled. All callers get the same
 # flags, so Go compiles their common packages once.
 set -euo pipefail
 

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Puts the files of an older commit into a folder, so that they can be built and compared with the present ones.
+# Extracts an older commit into a directory, so that it can be built and compared with the current one.
 #
 #   tests/scripts/old-tree.sh COMMIT FOLDER
 set -euo pipefail
 
 root=$(dirname "${BASH_SOURCE[0]}")/../..
 if ! git -C "$root" cat-file -e "$1^{commit}" 2>/dev/null; then
-    echo "old-tree: this clone does not reach back to $1: git fetch --unshallow" >&2
+    echo "old-tree: this clone does not contain commit $1; run git fetch --unshallow" >&2
     exit 2
 fi
 mkdir -p "$2"

@@ -72,7 +72,7 @@ fn has_landlock() -> bool {
     let all = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
     let has = all.scope(Scope::Signal).is_ok();
     if !has {
-        eprintln!("skipped in part: this machine has no Landlock, or an old one");
+        harness::tier::skip("needs Landlock as in Linux 6.12");
     }
     has
 }

@@ -170,7 +170,7 @@ async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
 
     let ffmpeg = PathBuf::from("/usr/bin/ffmpeg");
     if !ffmpeg.exists() {
-        eprintln!("skipped the rest: this machine has no {}", ffmpeg.display());
+        harness::tier::skip("needs /usr/bin/ffmpeg");
         return;
     }
     for name in ["hevc.mp4", "vp9.webm"] {

@@ -36,9 +36,6 @@ pub(crate) struct Flags {
     /// Number of processes at a time.
     #[arg(long, default_value_t = 2)]
     jobs: usize,
-    /// Start no more seeds after this many seconds of real time.
-    #[arg(long)]
-    within: Option<u64>,
     /// Write everything that happens to this file.
     #[arg(long)]
     trace: Option<PathBuf>,

@@ -22,14 +22,11 @@ struct Tally {
 
 pub(crate) fn run(flags: &Flags) -> ExitCode {
     let began = Instant::now();
-    let deadline = flags
-        .within
-        .map(|seconds| began + Duration::from_secs(seconds));
     let next = AtomicU64::new(0);
     let (sender, ended) = sync_channel(0);
     // Runs differ in length, so each job takes the next seed as soon as its own run has ended.
     let job = |sender: SyncSender<_>| {
-        while deadline.is_none_or(|deadline| Instant::now() <= deadline) {
+        loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
             let Some(seed) = flags
                 .seed

@@ -1,0 +1,80 @@
+# For a tag such as v1.2.3: publishes binaries with checksums as a GitHub release, and a container image.
+name: release
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
+permissions:
+  contents: read
+jobs:
+  build:
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, arch: amd64 }
+          - { runner: ubuntu-24.04-arm, arch: arm64 }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    permissions:
+      contents: read
+      packages: write
+    env:
+      ARCH: ${{ matrix.arch }}
+    steps:
+      - uses: actions/checkout@v4
+      - name: Check that the tag matches the version
+        run: |
+          version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "the tag is $GITHUB_REF_NAME, but Cargo.toml has version $version" >&2
+            exit 1
+          fi
+      # The image build runs the smoke test. Its binary is also the released one, and needs only Debian 12's glibc.
+      - name: Build the image
+        run: docker build --file deploy/Dockerfile --build-arg "YIN_COMMIT=$GITHUB_SHA" --tag yin .
+      - name: Package the binary
+        run: |
+          name=yin-$GITHUB_REF_NAME-linux-$ARCH
+          mkdir -p "$name/deploy"
+          docker cp "$(docker create yin):/usr/local/bin/yin" "$name/yin"
+          cp LICENSE README.md CHANGELOG.md "$name"
+          cp deploy/{server.sh,smoke-test.sh,yin.service,yin.sysusers,yin.toml} "$name/deploy"
+          tar --create --gzip --owner=0 --group=0 --file "$name.tar.gz" "$name"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: yin-${{ matrix.arch }}
+          path: yin-*.tar.gz
+          if-no-files-found: error
+      - name: Push the image
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}-$ARCH
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker tag yin "$image"
+          docker push "$image"
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+      packages: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: yin-*
+          merge-multiple: true
+      - name: Publish the multi-platform image
+        run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+      - name: Publish the release
+        run: |
+          sha256sum yin-*.tar.gz >SHA256SUMS
+          flags=()
+          if [[ $GITHUB_REF_NAME == *-* ]]; then flags=(--prerelease); fi
+          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag "${flags[@]}" \
+            --notes "See CHANGELOG.md for the changes and upgrade notes." yin-*.tar.gz SHA256SUMS
