@@ -15,7 +15,7 @@ if [ ! -e .env ] && [ -z "${YIN_S3_SECRET_KEY:-}" ]; then
         secret=$(od -An -v -N 24 -tx1 /dev/urandom | tr -d ' \n')
         printf 'YIN_S3_ACCESS_KEY=yin\nYIN_S3_SECRET_KEY=%s\n' "$secret" >.env
     )
-    echo "compose: made the S3 server's keys in deploy/.env" >&2
+    echo "compose: generated the S3 server's keys in deploy/.env" >&2
 fi
 
 compose=(docker compose --file compose.yaml "$@")

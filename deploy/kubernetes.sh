@@ -61,7 +61,7 @@ within_10_minutes() {
     until "${@:2}"; do
         tries=$((tries - 1))
         if [ "$tries" -eq 0 ]; then
-            say "$1 does not start. The reason: kubectl describe pod $1"
+            say "$1 failed to start. For the reason, run: kubectl describe pod $1"
             exit 1
         fi
         sleep 2

@@ -17,7 +17,7 @@ say() { echo "rocksdb: $*"; }
 
 if [ "${ROCKSDB_LIB_DIR%/*}" != "$YIN_ROCKSDB_HOME" ]; then
     if compgen -G "$ROCKSDB_LIB_DIR/librocksdb.*" >/dev/null; then
-        say "linking the one in $ROCKSDB_LIB_DIR"
+        say "using the library in $ROCKSDB_LIB_DIR"
         exit 0
     fi
     say "ROCKSDB_LIB_DIR names $ROCKSDB_LIB_DIR, which has no librocksdb.a or librocksdb.so:" >&2
@@ -45,7 +45,7 @@ fetch_shared() {
     local name sum
     read -r name sum < <(published) || true
     if [ -z "$name" ]; then
-        say "no published library is known to fit this machine ($version, $(uname -m))"
+        say "no published library is known for this platform ($version, $(uname -m))"
         return 1
     fi
     if ! command -v mvn >/dev/null; then
@@ -58,11 +58,11 @@ fetch_shared() {
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack \
         -Dartifact="org.rocksdb:rocksdbjni:$version:jar:linux64" \
         -Dmdep.unpack.includes="$name" -DoutputDirectory="$work/fetched"; then
-        say "Maven could not fetch it"
+        say "Maven could not download the library"
         return 1
     fi
     if ! echo "$sum  $work/fetched/$name" | sha256sum --check --status; then
-        say "what Maven fetched is not the library that this version was tested with"
+        say "the downloaded library has the wrong checksum"
         return 1
     fi
     fetched=$work/fetched/$name
@@ -101,7 +101,7 @@ compile_static() {
     FLAGS="$(compiler_flags) -I$sources/rocksdb -I$sources/rocksdb/include -I$sources"
     FLAGS+=" -I$(crate lz4-sys)/liblz4/lib -I$(crate zstd-sys)/zstd/lib"
     export FLAGS sources work
-    say "compiling $version once, in $GROUPS_OF_FILES parts: about 5 minutes on two cores"
+    say "compiling $version in $GROUPS_OF_FILES parts: about 5 minutes on two cores"
     (cd "$sources/rocksdb" && grep -v '^util/build_version.cc$' "$sources/rocksdb_lib_sources.txt" |
         sort | xargs stat --format '%s %n') |
         awk -v groups="$GROUPS_OF_FILES" -v work="$work" '
@@ -179,7 +179,7 @@ case $kind in
         fi
         ;;
     *)
-        say "'$kind' is neither 'shared' nor 'static'" >&2
+        say "invalid argument '$kind': expected 'shared' or 'static'" >&2
         exit 2
         ;;
 esac

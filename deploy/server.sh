@@ -54,7 +54,7 @@ if [ $# -eq 1 ]; then
     unit=/etc/systemd/system/yin.service
     if [ -e "$unit" ] && ! cmp -s "$deploy/yin.service" "$unit"; then
         cp -p "$unit" "$unit.old"
-        say "the unit is replaced. Did you change it ($unit.old)? Then put your lines into $unit.d/own.conf"
+        say "replaced the unit. If you had changed it, move your changes from $unit.old to $unit.d/own.conf"
     fi
     install -m 0644 "$deploy/yin.service" "$unit"
     systemctl daemon-reload

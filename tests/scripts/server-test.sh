@@ -57,7 +57,7 @@ until_true() {
     until "$@" >/dev/null 2>&1; do
         tries=$((tries - 1))
         if [ "$tries" -eq 0 ]; then
-            echo "server-test: not within a minute: $what" >&2
+            echo "server-test: timed out after 60 s: $what" >&2
             inside journalctl -n 30 --no-pager >&2 || true
             exit 1
         fi
@@ -77,19 +77,19 @@ until_true "systemd runs" has_booted
 rm -f "$box.log"
 
 server() { inside /opt/test/deploy/server.sh "$@"; }
-must_refuse() {
+must_reject() {
     local reason=$1 output
     shift
     if output=$("$@" 2>&1) || ! grep -q "$reason" <<<"$output"; then
-        echo "server-test: expected the refusal \"$reason\", got: $output" >&2
+        echo "server-test: expected the error \"$reason\", got: $output" >&2
         exit 1
     fi
-    echo "server-test: refused: $reason"
+    echo "server-test: rejected as expected: $reason"
 }
 # As in docs/guides/systemd.md, the binary is named without a folder.
-must_refuse "no node on this machine yet" inside env -C /opt/test deploy/server.sh yin
-must_refuse "edit /etc/yin/yin.toml" server /opt/test/yin --found
-must_refuse "write the bucket's access-key" server /opt/test/yin --found
+must_reject "no node on this machine yet" inside env -C /opt/test deploy/server.sh yin
+must_reject "edit /etc/yin/yin.toml" server /opt/test/yin --found
+must_reject "write the bucket's access-key" server /opt/test/yin --found
 
 inside bash -euc '
 cat >/etc/yin/yin.toml <<EOF
@@ -116,7 +116,7 @@ fi
 # Some kernels and containers cannot give credentials to a service. Then use the replacement that the unit names.
 if ! inside systemd-run --quiet --wait --property=DynamicUser=yes \
     --property=LoadCredential=key:/etc/yin/credentials/access-key sh -c 'cat "$CREDENTIALS_DIRECTORY/key"'; then
-    echo "server-test: LoadCredential does not work here, so this tries its replacement"
+    echo "server-test: LoadCredential does not work here, so the alternative is tested"
     inside bash -euc '
     cp /opt/test/deploy/yin.sysusers /usr/lib/sysusers.d/yin.conf && systemd-sysusers yin.conf
     chgrp yin /etc/yin/credentials/* && chmod 0640 /etc/yin/credentials/*
@@ -127,7 +127,7 @@ fi
 server /opt/test/yin --found | grep -q '^YINJOIN-'
 ready() { inside yin status --ready --data /var/lib/yin; }
 until_true "the first node is ready" ready
-must_refuse "has a node already" server /opt/test/yin --found
+must_reject "has a node already" server /opt/test/yin --found
 
 process() { inside systemctl show --property=MainPID --value yin; }
 before=$(process)
@@ -140,7 +140,7 @@ inside sed -i 's/^LimitCORE=.*/LimitCORE=1/' /etc/systemd/system/yin.service
 server /opt/test/yin
 until_true "it was upgraded" restarted
 inside grep -q LimitCORE=1 /etc/systemd/system/yin.service.old || {
-    echo "server-test: the operator's unit is gone" >&2
+    echo "server-test: the operator's unit was removed" >&2
     exit 1
 }
 
@@ -176,8 +176,8 @@ until_true "clients get a renewed certificate" asks_over_https
 }
 
 inside bash -c 'printf "#!/bin/sh\n[ \"\$1\" = --version ]\n" >/opt/test/broken && chmod +x /opt/test/broken'
-must_refuse "To go back" server /opt/test/broken
-must_refuse "To go back" server /opt/test/broken
+must_reject "To go back" server /opt/test/broken
+must_reject "To go back" server /opt/test/broken
 # This one tells systemd that it has started, and fails before it is ready.
 inside tee /opt/test/crashing >/dev/null <<'EOF'
 #!/usr/bin/python3
@@ -188,7 +188,7 @@ if sys.argv[1] == "serve":
 sys.exit(sys.argv[1] != "--version")
 EOF
 inside chmod +x /opt/test/crashing
-must_refuse "To go back" server /opt/test/crashing
+must_reject "To go back" server /opt/test/crashing
 server /usr/local/bin/yin.old
 until_true "the old build runs again" ready
 
@@ -201,11 +201,11 @@ systemd-run --quiet --unit=first --setenv=YIN_S3_ACCESS_KEY=yin --setenv=YIN_S3_
     --s3-endpoint http://127.0.0.1:9000 --s3-path-style
 '
 until_true "the first node runs elsewhere" inside yin status --ready --data /opt/first
-must_refuse "set YIN_TOKEN" server /opt/test/yin --join 127.0.0.1:7002
+must_reject "set YIN_TOKEN" server /opt/test/yin --join 127.0.0.1:7002
 YIN_TOKEN=$(inside yin token --data /opt/first 2>/dev/null)
 export YIN_TOKEN
 server /opt/test/yin --join 127.0.0.1:7002
 until_true "a second node joined" ready
 inside systemctl restart yin
 until_true "it starts again without the token" ready
-echo "server-test: all well"
+echo "server-test: passed"

@@ -1,8 +1,7 @@
 //! Starts and stops the four processes.
 //!
-//! Every step first checks whether it was done before. So `up` can be interrupted at any point and
-//! run again. It leaves running processes alone, starts nodes that are members, and lets the others
-//! join.
+//! Every step is idempotent, so `up` can be interrupted at any point and rerun. It keeps running processes, starts the
+//! nodes that are already members, and joins the others to the cluster.
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -129,7 +128,7 @@ impl Cluster {
         let part = Part::Node(node);
         if let Some(running) = self.running(part)? {
             say(format_args!(
-                "{} runs already (process {})",
+                "{} is already running (process {})",
                 part.name(),
                 running.pid()
             ));
@@ -137,7 +136,7 @@ impl Cluster {
         }
         ensure!(
             self.has_identity(node),
-            "there is no {} yet: run `make demo` first",
+            "{} does not exist yet; run `make demo` first",
             part.name()
         );
         self.layout.check_ports(part)?;
@@ -150,7 +149,7 @@ impl Cluster {
         let part = Part::Node(node);
         let running = self
             .running(part)?
-            .with_context(|| format!("{} does not run", part.name()))?;
+            .with_context(|| format!("{} is not running", part.name()))?;
         running.kill().await?;
         say(format_args!(
             "{} (process {}) was killed",
@@ -184,13 +183,13 @@ impl Cluster {
                 match (alive.get(&name).copied(), running) {
                     (before, Some(pid)) if before != Some(pid) => {
                         if before.is_some() {
-                            say(format_args!("{name} runs again (process {pid})"));
+                            say(format_args!("{name} was restarted (process {pid})"));
                         }
                         alive.insert(name, pid);
                     }
                     (Some(pid), None) => {
                         say(format_args!(
-                            "{name} (process {pid}) has ended; the others go on"
+                            "{name} (process {pid}) exited; the other processes keep running"
                         ));
                         alive.remove(&name);
                     }
@@ -392,7 +391,7 @@ impl Cluster {
         loop {
             let Some(running) = self.running(part)? else {
                 bail!(
-                    "{} ended while starting. {}",
+                    "{} exited during startup. {}",
                     part.name(),
                     last_lines(&self.layout.log_of(part))
                 );

@@ -1,4 +1,4 @@
-//! Prints what to open and try when everything runs.
+//! Prints the URLs and example commands once the demo is ready.
 use crate::cluster::Cluster;
 use crate::layout::{NODES, Part};
 use crate::progress::say;
@@ -17,38 +17,38 @@ pub(crate) fn print(cluster: &Cluster, in_background: bool) {
     let node1 = layout.data_of(Part::Node(0));
     let user = PEOPLE[0];
     let ending = if in_background {
-        "It runs in the background until `make stop`."
+        "`make stop` stops them."
     } else {
-        "Ctrl-C ends it; the data stays."
+        "Ctrl-C stops them; the data is kept."
     };
     say(format_args!(
         r#"
-Three nodes and an S3 run on this machine. {ending}
+Three nodes and an S3 server are running. {ending}
 
-  people     {people}; all have the password {PASSWORD}
+  users      {people}; all have the password {PASSWORD}
   logs       {data}/logs
   operators  http://{page}/ shows the whole cluster. Use any user name, and the password
              in {node1}/admin.token
 
-Try, in another terminal:
+Try these commands in another terminal:
 
-  # the feed, from the second node
+  # read the feed from the second node
   curl -s '{second}/douyin/feed/' | head -c 600; echo
 
-  # log in at the first node, use the token at the third, without waiting
+  # log in on the first node, and use the token immediately on the third
   token=$(curl -s -X POST '{first}/douyin/user/login/?username={user}&password={PASSWORD}' | sed 's/.*"token":"\([^"]*\)".*/\1/')
   curl -s "{third}/douyin/user/?token=$token"; echo
 
-  # who leads, who follows, how far each is; then recount every counter
+  # show each node's role and replication progress; then verify all counters
   {yin} status --data {node1}
   {yin} verify --data {node1}
 
-  # kill -9 one node, ask the others, bring it back
+  # kill one node, query another, and restart the first
   make node-kill N=1
   curl -s "{second}/douyin/user/?token=$token"; echo
   make node-start N=1
 
-Open {first}/ to watch, and log in as {user} to take part. ({second}/ and {third}/ show the same.)"#,
+Open {first}/ in a browser, and log in as {user}. {second}/ and {third}/ serve the same app."#,
         people = PEOPLE.join(", "),
         page = layout.admin_address(0),
         node1 = node1.display(),

@@ -1,5 +1,4 @@
-//! A client of the public API. Each request goes to the next node, without any information from
-//! earlier answers of other nodes.
+//! A client of the public API. Requests rotate across the nodes and carry no log position from earlier responses.
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -24,7 +23,7 @@ pub(crate) fn client() -> anyhow::Result<Client> {
         // Only loopback addresses, so ignore a proxy in the environment.
         .no_proxy()
         .build()
-        .context("making an HTTP client")
+        .context("creating an HTTP client")
 }
 
 /// Returns why the node with this data directory is not ready. Only its admin socket gives the
@@ -135,7 +134,7 @@ impl Api {
             .head(url)
             .send()
             .await
-            .with_context(|| format!("asking for {url}"))?;
+            .with_context(|| format!("requesting {url}"))?;
         Ok(answer.status().is_success())
     }
 
@@ -179,16 +178,16 @@ impl Api {
             let body = answer
                 .text()
                 .await
-                .with_context(|| format!("reading the answer of {path}"))?;
-            ensure!(status == StatusCode::OK, "{path} answered {status}: {body}");
+                .with_context(|| format!("reading the response to {path}"))?;
+            ensure!(status == StatusCode::OK, "{path} returned {status}: {body}");
             let body: Value =
-                serde_json::from_str(&body).with_context(|| format!("{path} answered: {body}"))?;
+                serde_json::from_str(&body).with_context(|| format!("{path} returned: {body}"))?;
             return Ok(match body["status_code"].as_i64() {
                 Some(0) => Answer::Done(body),
                 _ => Answer::Refused(body["status_msg"].as_str().unwrap_or_default().to_owned()),
             });
         }
-        bail!("{path} was put off {TRIES_MAX} times")
+        bail!("{path} is still unavailable after {TRIES_MAX} attempts")
     }
 }
 

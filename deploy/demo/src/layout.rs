@@ -1,4 +1,4 @@
-//! The files and ports of the demo: folders in one data folder, ports on loopback.
+//! The demo's files, all in one data directory, and its loopback ports.
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::PathBuf;
 
@@ -84,8 +84,8 @@ impl Layout {
         };
         if let Err(error) = TcpListener::bind(loopback(tcp)) {
             bail!(
-                "port {tcp} (TCP, HTTP of {}) is not free: {error}. End the program that has it \
-                 (`ss -ltnp 'sport = :{tcp}'` names it), or choose others with --http-ports and \
+                "port {tcp} (TCP, HTTP of {}) is not available: {error}. Stop the program that uses it \
+                 (`ss -ltnp 'sport = :{tcp}'` shows it), or choose other ports with --http-ports and \
                  --s3-port",
                 part.name(),
             );
@@ -94,8 +94,8 @@ impl Layout {
             let udp = self.ports.cluster[node];
             if let Err(error) = UdpSocket::bind(loopback(udp)) {
                 bail!(
-                    "port {udp} (UDP, cluster traffic of {}) is not free: {error}. End the \
-                     program that has it (`ss -lunp 'sport = :{udp}'` names it), or choose others \
+                    "port {udp} (UDP, cluster traffic of {}) is not available: {error}. Stop the \
+                     program that uses it (`ss -lunp 'sport = :{udp}'` shows it), or choose other ports \
                      with --cluster-ports",
                     part.name(),
                 );

@@ -1,8 +1,7 @@
 //! `make demo`: three nodes and an S3 server on this machine, with sample data.
 //!
-//! This package uses only the built binary, its command line and its HTTP API, and the package
-//! `harness` for them. Read [`cluster`] for the order of the start, [`process`] for how it ends only
-//! its own processes, [`sample`] for the sample data.
+//! This package uses only the built binary, through its command line and HTTP API. See [`cluster`] for the startup
+//! sequence, [`process`] for how it signals only its own processes, and [`sample`] for the sample data.
 mod cluster;
 mod guide;
 mod http;
@@ -26,7 +25,7 @@ use crate::progress::{Progress, say};
 #[derive(Parser)]
 #[command(
     name = "demo",
-    about = "Three yin nodes and an S3 on this machine, with sample data"
+    about = "Three yin nodes and an S3 server on this machine, with sample data"
 )]
 struct Cli {
     #[command(subcommand)]
@@ -42,7 +41,7 @@ enum Command {
         /// The built `yin` binary.
         #[arg(long)]
         yin: PathBuf,
-        /// The folder with the sample clips.
+        /// The directory with the sample clips.
         #[arg(long, default_value = "tests/fixtures")]
         clips: PathBuf,
         /// Return when everything is ready, and leave the cluster running in the background.
@@ -61,7 +60,7 @@ enum Command {
         #[arg(value_parser = clap::value_parser!(u8).range(1..=3))]
         node: u8,
     },
-    /// Starts one node again, in the background.
+    /// Restarts one node, in the background.
     Start {
         #[command(flatten)]
         place: Place,
@@ -74,7 +73,7 @@ enum Command {
 
 #[derive(Args)]
 struct Place {
-    /// Folder for all data.
+    /// Directory for all data.
     #[arg(long, default_value = "./data")]
     data: PathBuf,
     #[arg(long, value_delimiter = ',', default_value = "8080,8081,8082")]
@@ -168,8 +167,8 @@ async fn up(mut cluster: Cluster, clips: PathBuf, detach: bool) -> anyhow::Resul
         return Ok(());
     }
     tokio::select! {
-        () = stop_asked.received() => say("\nstopping (Ctrl-C again: at once)"),
-        () = cluster.report_ends() => say("nothing is left running"),
+        () = stop_asked.received() => say("\nstopping (press Ctrl-C again to force)"),
+        () = cluster.report_ends() => say("all processes have exited"),
     }
     tokio::select! {
         stopped = cluster.stop() => stopped,
@@ -188,7 +187,7 @@ async fn make_ready(cluster: &mut Cluster, clips: PathBuf) -> anyhow::Result<()>
         let progress = Progress::new();
         sample::seed(&api, &clips, &progress)
             .await
-            .context("filling in the sample data")?;
+            .context("loading the sample data")?;
         progress.finish();
         Ok(())
     };
@@ -196,7 +195,7 @@ async fn make_ready(cluster: &mut Cluster, clips: PathBuf) -> anyhow::Result<()>
     cluster.set_seeded()?;
     sample::verify(&api)
         .await
-        .context("asking each node for the feed")
+        .context("requesting the feed from each node")
 }
 
 /// Signals that ask the demo to stop: Ctrl-C, `kill`, and a closed terminal.

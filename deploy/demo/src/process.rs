@@ -1,8 +1,7 @@
-//! Starts processes that outlive this program, and ends only those.
+//! Starts processes that outlive this program, and signals only those.
 //!
-//! A process id is not enough: the system may have given it to another program. So a record
-//! contains the id, the executable and the start time. Signals go through a pidfd, which is opened
-//! *before* the record is compared. So a signal can never reach a later process with the same id.
+//! Process ids are reused, so a record contains the id, the executable and the start time. Signals go through a pidfd
+//! that is opened *before* the record is compared, so they cannot reach a later process with the same id.
 use std::fs;
 use std::io::ErrorKind;
 use std::os::fd::OwnedFd;
@@ -50,8 +49,8 @@ pub(crate) fn spawn(mut command: Command, log: &Path, pid_file: &Path) -> anyhow
         .process_group(0)
         .spawn()
         .with_context(|| format!("starting {:?}", command.as_std().get_program()))?;
-    let pid = child.id().context("it ended at once")?;
-    let record = Record::of(i32::try_from(pid)?)?.context("it ended at once")?;
+    let pid = child.id().context("the process exited immediately")?;
+    let record = Record::of(i32::try_from(pid)?)?.context("the process exited immediately")?;
     fs::write(pid_file, serde_json::to_vec(&record)?)
         .with_context(|| format!("writing {}", pid_file.display()))?;
     Ok(child)
@@ -78,7 +77,7 @@ impl Record {
             Err(error) => return Err(error).context("reading /proc"),
         };
         let Some((state, started_ticks)) = parse_stat(&stat) else {
-            bail!("/proc/{pid}/stat is not understood: {stat}");
+            bail!("cannot parse /proc/{pid}/stat: {stat}");
         };
         if matches!(state, 'Z' | 'X') {
             return Ok(None);
@@ -96,7 +95,7 @@ impl Record {
         match fs::read(pid_file) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map(Some)
-                .with_context(|| format!("{} is damaged: delete it", pid_file.display())),
+                .with_context(|| format!("{} is corrupt; delete it", pid_file.display())),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error).with_context(|| format!("reading {}", pid_file.display())),
         }
@@ -159,7 +158,7 @@ impl Running {
         let has_ended = self.ended_within(KILLED_WITHIN).await?;
         ensure!(
             has_ended,
-            "process {} survives SIGKILL: a disk may hang",
+            "process {} did not exit after SIGKILL; it may be blocked on disk I/O",
             self.pid()
         );
         Ok(())

@@ -58,8 +58,8 @@ impl Progress {
 
     pub(crate) fn finish(self) {
         match &self.bar {
-            Some(bar) => bar.finish_with_message("sample data is in"),
-            None => say("sample data: all in"),
+            Some(bar) => bar.finish_with_message("sample data loaded"),
+            None => say("sample data: loaded"),
         }
     }
 }

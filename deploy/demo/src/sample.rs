@@ -112,7 +112,7 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         );
         progress.step();
     }
-    progress.begin("clips are uploaded", CLIPS.len());
+    progress.begin("uploading clips", CLIPS.len());
     let mut videos = Vec::with_capacity(CLIPS.len());
     for (author, file, title) in CLIPS {
         let path = clips.join(file);
@@ -121,7 +121,7 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         videos.push(video.with_context(|| format!("uploading {file}"))?);
         progress.step();
     }
-    progress.begin("people follow each other", FOLLOWS.len());
+    progress.begin("adding follows", FOLLOWS.len());
     for (follower, followed) in FOLLOWS {
         act(
             api,
@@ -132,7 +132,7 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         .await?;
         progress.step();
     }
-    progress.begin("clips are liked", LIKES.len());
+    progress.begin("adding likes", LIKES.len());
     for (fan, clip) in LIKES {
         act(
             api,
@@ -143,7 +143,7 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         .await?;
         progress.step();
     }
-    progress.begin("clips are commented on", COMMENTS.len());
+    progress.begin("adding comments", COMMENTS.len());
     for (author, clip, text) in COMMENTS {
         comment(api, &people[author], &videos[clip], text).await?;
         progress.step();
@@ -178,7 +178,7 @@ pub(crate) async fn verify(api: &Api) -> anyhow::Result<()> {
             let url = video[kind].as_str().unwrap_or_default();
             ensure!(
                 api.is_there(url).await?,
-                "node{} names {url}, which is not there",
+                "node{} returned {url}, which cannot be downloaded",
                 node + 1
             );
         }
@@ -228,7 +228,7 @@ async fn publish(
     // Read it back at once, from another node.
     published(api, author, title)
         .await?
-        .context("it is not in the author's list")
+        .context("the video is missing from its author's list")
 }
 
 async fn published(api: &Api, author: &Person, title: &str) -> anyhow::Result<Option<String>> {

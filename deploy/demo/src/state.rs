@@ -1,5 +1,4 @@
-//! What the demo stores between runs. So a second `make demo` continues with the same cluster
-//! instead of founding another one.
+//! State that is stored between runs, so that a second `make demo` resumes the same cluster.
 use std::fs;
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -36,7 +35,7 @@ impl State {
         match fs::read(path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map(Some)
-                .with_context(|| format!("{} is damaged", path.display())),
+                .with_context(|| format!("{} is corrupt", path.display())),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error).with_context(|| format!("reading {}", path.display())),
         }
@@ -108,7 +107,7 @@ mod tests {
             State::load(&path)
                 .unwrap_err()
                 .to_string()
-                .contains("is damaged")
+                .contains("is corrupt")
         );
     }
 }

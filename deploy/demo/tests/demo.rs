@@ -152,7 +152,7 @@ fn a_demo_starts_survives_and_stops() {
     let demo = Demo::new();
 
     let printed = demo.succeeds(&["up", "--detach"]);
-    assert!(printed.contains("sample data: all in"), "{printed}");
+    assert!(printed.contains("sample data: loaded"), "{printed}");
     assert_eq!(demo.pid_files(), 4);
     let shown = demo.shows(0, 8);
 
@@ -168,7 +168,7 @@ fn a_demo_starts_survives_and_stops() {
     assert_eq!(demo.shows(1, 8), shown);
     assert_eq!(demo.shows(2, 8), shown);
     let twice = demo.run(&["kill", "1"]);
-    assert!(String::from_utf8_lossy(&twice.stderr).contains("node1 does not run"));
+    assert!(String::from_utf8_lossy(&twice.stderr).contains("node1 is not running"));
     demo.succeeds(&["start", "1"]);
     assert_eq!(demo.shows(0, 8), shown);
 
@@ -191,7 +191,7 @@ fn a_demo_starts_survives_and_stops() {
     let ready = lines
         .by_ref()
         .map(Result::unwrap)
-        .take_while(|line| !line.contains("Ctrl-C ends it"));
+        .take_while(|line| !line.contains("Ctrl-C stops them"));
     assert!(
         ready.into_iter().all(|line| !line.contains("sample data")),
         "it was there already"

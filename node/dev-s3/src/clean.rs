@@ -1,4 +1,4 @@
-//! Removes leftovers of an earlier run before the server starts to listen.
+//! Removes temporary files of an earlier run before the server starts listening.
 
 use std::io;
 use std::path::Path;

@@ -1,19 +1,19 @@
-//! Wraps s3s-fs. Each method calls s3s-fs and adds what is missing there, first of all the syncs.
+//! Wraps s3s-fs. Each method calls s3s-fs and adds what it lacks, above all durability.
 //!
 //! | s3s-fs 0.14 | this file |
 //! |---|---|
-//! | never syncs | syncs object, sidecars and directories before the answer |
+//! | never syncs | syncs object, sidecars and directories before responding |
 //! | keeps the sidecars of deleted objects | removes them with the object |
-//! | fails when an upload is completed twice; keeps the parts after a failure | gives the same answer again; removes the parts |
-//! | answers the completion of an upload after copying all of it | meanwhile sends blanks to keep the connection alive, like AWS |
-//! | creates the bucket at a put; accepts parts for an aborted upload | refuses both |
+//! | fails when an upload is completed twice; keeps the parts after a failure | returns the same response; removes the parts |
+//! | responds to the completion of an upload only after copying all of it | meanwhile sends whitespace to keep the connection alive, like AWS |
+//! | creates the bucket at a put; accepts parts for an aborted upload | rejects both |
 //! | keeps an object with a wrong digest | removes it |
-//! | fails (500) if a body is not that of its signature | refuses it (400) |
+//! | fails (500) if a body does not match its signature | rejects it (400) |
 //! | lists no unfinished uploads | lists them |
 //! | fails if a suffix is longer than the object; no 304; no `Accept-Ranges` | behaves like S3 |
 //! | reads 4 KiB at a time | reads 256 KiB at a time |
 //!
-//! Other requests of S3 get the answer 501, for example copying parts and deleting buckets.
+//! Other S3 operations, such as copying parts and deleting buckets, return 501.
 
 use std::collections::VecDeque;
 use std::io;
@@ -104,7 +104,7 @@ impl DurableStore {
             .await
             .map_err(S3Error::internal_error)?;
         done.map_err(|error| {
-            tracing::error!(%error, "the disk of the S3 server fails");
+            tracing::error!(%error, "S3 server disk error");
             S3Error::internal_error(error)
         })
     }
@@ -158,7 +158,7 @@ impl DurableStore {
         let cleaned = self.block(move || remove_upload(&root, &upload)).await;
         // The object is complete and synced. Parts that could not be removed go at the next start.
         if let (Ok(_), Err(error)) = (&done, cleaned) {
-            tracing::warn!(%error, "the parts of a complete upload could not be removed");
+            tracing::warn!(%error, "could not remove the parts of a completed upload");
         }
         done
     }
@@ -384,7 +384,7 @@ impl S3 for DurableStore {
         let (upload, number) = (req.input.upload_id.clone(), req.input.part_number);
         self.upload_must_exist(&upload).await?;
         if number < 1 {
-            return Err(s3_error!(InvalidArgument, "parts are counted from 1"));
+            return Err(s3_error!(InvalidArgument, "part numbers start at 1"));
         }
         let done = self.files.upload_part(req).await.map_err(blame_sender)?;
         // The upload may have been aborted meanwhile.
@@ -469,7 +469,7 @@ fn blame_sender(error: S3Error) -> S3Error {
     // The type of the source is private.
     let why = error.source().map(ToString::to_string);
     if why.is_some_and(|why| why.contains("Sha256Mismatch")) {
-        return s3_error!(BadDigest, "the body is not the one that was signed");
+        return s3_error!(BadDigest, "the body does not match its signature");
     }
     error
 }

@@ -1,5 +1,4 @@
-//! Simulates faults of a bucket, for tests of its clients. It is off unless [`crate::Options`] contains
-//! it, and only tests set it there.
+//! Fault injection for tests of S3 clients. It is disabled unless a test sets it in [`crate::Options`].
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -132,8 +131,8 @@ impl FaultInjector {
     ) -> Result<HttpResponse, HttpError> {
         let cleared = self.shared.cleared.notified();
         match fault {
-            InjectedFault::Busy => refusal(s3_error!(SlowDown, "a planned fault")),
-            InjectedFault::Broken => refusal(s3_error!(InternalError, "a planned fault")),
+            InjectedFault::Busy => refusal(s3_error!(SlowDown, "injected fault")),
+            InjectedFault::Broken => refusal(s3_error!(InternalError, "injected fault")),
             InjectedFault::Hang => {
                 cleared.await;
                 request.await
@@ -183,7 +182,7 @@ impl FaultInjector {
                         if is_stalled {
                             shared.cleared.notified().await;
                         }
-                        return Some((Err("a planned fault".into()), (body, left)));
+                        return Some((Err("injected fault".into()), (body, left)));
                     }
                     let mut kept = 0;
                     let frame = body.next().await?.map(|frame| {
@@ -207,7 +206,7 @@ fn refusal(error: s3s::S3Error) -> Result<HttpResponse, HttpError> {
 }
 
 fn planned() -> HttpError {
-    HttpError::new("a planned fault".into())
+    HttpError::new("injected fault".into())
 }
 
 #[cfg(test)]

@@ -1,11 +1,8 @@
-//! An S3 server inside this binary, with the real protocol and real signatures. It stores objects in
-//! one directory.
+//! An embedded S3 server that stores objects in one directory, with the real protocol and request signatures.
 //!
-//! It serves demos, single machines and tests, so the code that talks to a bucket is the same
-//! everywhere. The crate `s3s` implements the protocol and the signatures, and `s3s-fs` stores the
-//! files. This crate adds what is missing there: it answers only when the bytes are on the disk
-//! ([`Disk`]), it gives a repeated request the same answer, and it removes leftovers. With
-//! [`FaultInjector`], tests can make the server misbehave.
+//! Demos, single machines and tests use it, so the bucket client is the same everywhere. `s3s` implements the protocol
+//! and `s3s-fs` stores the files. This crate adds durability before each response ([`Disk`]), idempotent retries, and
+//! cleanup after a crash. Tests can inject faults with [`FaultInjector`].
 
 mod clean;
 mod disk;

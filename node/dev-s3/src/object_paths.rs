@@ -40,7 +40,7 @@ impl ObjectPaths {
         if !is_path {
             return Err(s3_error!(
                 InvalidArgument,
-                "a key has no empty, '.' or '..' part here"
+                "a key must not contain an empty, '.' or '..' segment"
             ));
         }
         let base = format!(".bucket-{}.object-{}", encode(bucket), encode(key));
@@ -48,7 +48,7 @@ impl ObjectPaths {
         if longest > NAME_BYTES_MAX || key.split('/').any(|part| part.len() > NAME_BYTES_MAX) {
             return Err(s3_error!(
                 KeyTooLongError,
-                "this server holds keys of up to some 130 bytes"
+                "this server supports keys of up to about 130 bytes"
             ));
         }
         Ok(Self {

@@ -1,4 +1,4 @@
-//! Listens for clients, limits their number, and stops.
+//! The listener, its connection limit, and shutdown.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -82,12 +82,12 @@ pub enum Error {
     #[error("the S3 server needs an access key and a secret key of at least one character")]
     NoKeys,
     #[error(
-        "{name:?} can't be the name of a bucket: use 3 to 63 lower-case letters, digits, '-' and '.'"
+        "{name:?} is not a valid bucket name: use 3 to 63 lower-case letters, digits, '-' and '.'"
     )]
     BucketName { name: String },
-    #[error("the S3 server can't use its directory {dir}: {why}")]
+    #[error("the S3 server cannot use its directory {dir}: {why}")]
     Dir { dir: String, why: String },
-    #[error("the S3 server can't listen on {listen}: {why}; choose another address or port")]
+    #[error("the S3 server cannot listen on {listen}: {why}; choose another address or port")]
     Listen {
         listen: SocketAddr,
         why: std::io::Error,
@@ -146,7 +146,7 @@ impl Server {
         let addr = listener
             .local_addr()
             .map_err(|why| Error::Listen { listen, why })?;
-        tracing::info!(%addr, dir = %root.display(), buckets = ?options.buckets, "S3 server listens");
+        tracing::info!(%addr, dir = %root.display(), buckets = ?options.buckets, "S3 server listening");
         let stop = CancellationToken::new();
         let permits = Arc::new(Semaphore::new(options.connections_max.max(1)));
         let accepting = tokio::spawn(accept(
@@ -195,7 +195,7 @@ fn prepare(options: &Options) -> std::io::Result<PathBuf> {
     if cleaned != Default::default() {
         tracing::info!(
             ?cleaned,
-            "removed what an earlier run of the S3 server left behind"
+            "removed temporary files of an earlier run of the S3 server"
         );
     }
     Ok(root)
@@ -246,7 +246,7 @@ async fn accept(
     {
         tracing::warn!(
             connections = connections.len(),
-            "S3 requests were cut off: they took too long"
+            "aborted S3 requests that did not finish before the shutdown timeout"
         );
     }
     connections.shutdown().await;
@@ -265,7 +265,7 @@ async fn next(
         }
         Err(error) => {
             // Usually there are too many open files. A pause lets some connections end.
-            tracing::warn!(%error, "the S3 server can't accept a connection");
+            tracing::warn!(%error, "the S3 server cannot accept a connection");
             tokio::time::sleep(Duration::from_millis(100)).await;
             None
         }

@@ -1,5 +1,4 @@
-//! One keep-alive HTTP/1.1 connection with little code around it, since clients share the
-//! processors with the measured servers.
+//! A minimal keep-alive HTTP/1.1 client. It must use little CPU time, because it may share CPUs with the servers.
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
@@ -37,12 +36,14 @@ impl Node {
     /// # Errors
     /// A message for the operator that names the problem.
     pub fn parse(url: &str) -> Result<Self, String> {
-        let rest = url.strip_prefix("http://").ok_or_else(|| {
-            format!("`{url}`: give it as http://host:port (TLS is the proxy's, measure behind it)")
-        })?;
+        let rest = url
+            .strip_prefix("http://")
+            .ok_or_else(|| format!("`{url}`: expected http://host:port; HTTPS is not supported"))?;
         let authority = rest.trim_end_matches('/');
         if authority.is_empty() || authority.contains('/') {
-            return Err(format!("`{url}`: only http://host:port, without a path"));
+            return Err(format!(
+                "`{url}`: expected http://host:port, without a path"
+            ));
         }
         let has_port = authority
             .rsplit_once(':')
@@ -56,7 +57,7 @@ impl Node {
             .to_socket_addrs()
             .map_err(|error| format!("`{url}`: {error}"))?
             .next()
-            .ok_or_else(|| format!("`{url}`: the name has no address"))?;
+            .ok_or_else(|| format!("`{url}`: the host name does not resolve"))?;
         let host = HeaderValue::try_from(authority).map_err(|error| format!("`{url}`: {error}"))?;
         Ok(Self { address, host })
     }
@@ -233,7 +234,7 @@ impl Client {
             match status_code(&head[..head_bytes]) {
                 Some(0) => {}
                 Some(code) => return Err(Trouble::Code(code)),
-                None => return Err(Trouble::Wrong("no status_code in front")),
+                None => return Err(Trouble::Wrong("status_code is not the first field")),
             }
         }
         Ok(kept.freeze())

@@ -1,4 +1,4 @@
-//! Processor time of a process, as the kernel counts it.
+//! The CPU time of a process, as reported by the kernel.
 use std::time::Duration;
 
 /// Length of a clock tick in `/proc`: `USER_HZ` is 100 on every Linux that yin runs on.

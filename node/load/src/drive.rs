@@ -1,7 +1,7 @@
 //! Starts operations and times them.
 //!
 //! *Closed loop*: each connection starts its next operation when the last one has ended. A slow
-//! server therefore gets less load, which is right for finding the highest rate.
+//! server therefore gets less load, which is right for measuring maximum throughput.
 //!
 //! *Open loop*: operations arrive on a schedule that is fixed before the run, and latency counts
 //! from the scheduled moment. Example: a server stalls for 500 ms at 1,000 arrivals a second. The
@@ -188,7 +188,7 @@ impl Crew {
 }
 
 fn ended() -> Trouble {
-    Trouble::Broken("a client thread ended early".to_owned())
+    Trouble::Broken("a client thread exited unexpectedly".to_owned())
 }
 
 fn wait_until(moment: Instant) {

@@ -1,12 +1,11 @@
-//! Puts load on any server of the client contract and reports rates and latencies.
+//! A load generator for any server that implements the Douyin contract. It reports throughput and latency.
 //!
-//! This crate knows the public HTTP API and no crate of the product, so any client could measure
-//! the same. Where to read on:
-//! - [`world`]: the users and videos that requests are about;
-//! - [`scenario`]: what one operation is;
-//! - [`mod@drive`]: how operations are started (closed or open loop);
-//! - [`record`]: how latencies are stored;
-//! - [`figures`]: the result.
+//! It uses only the public HTTP API and depends on no other crate of the product.
+//! - [`world`]: the users and videos that requests refer to
+//! - [`scenario`]: the operations
+//! - [`mod@drive`]: closed-loop and open-loop scheduling
+//! - [`record`]: latency histograms
+//! - [`figures`]: the results
 mod alarm;
 pub mod client;
 pub mod cpu;

@@ -1,4 +1,4 @@
-//! The likes that filled data already contains, and new likes on top of them.
+//! Tracks the likes in preloaded data, and chooses new ones.
 
 /// All videos form a ring in the order of the world. Each user already likes `each` consecutive
 /// videos of that ring, beginning at a place of their own.

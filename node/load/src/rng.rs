@@ -1,7 +1,6 @@
-//! Cheap random numbers from a seed (SplitMix64): the same seed gives the same requests.
+//! A fast seeded random number generator (SplitMix64). The same seed produces the same requests.
 //!
-//! Tests have the same generator in the package `harness`. This one ships with `yin bench`, and
-//! nothing that ships uses a package for tests.
+//! `harness` has the same generator, but this one ships in `yin bench`, which must not depend on test packages.
 
 /// A sequence of pseudo-random numbers.
 #[derive(Clone, Debug)]

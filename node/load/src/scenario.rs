@@ -1,8 +1,7 @@
-//! What one operation is: one action of a user, over the public API.
+//! Scenarios: each operation is one user action through the public API.
 //!
-//! Every write changes something, since liking a liked video again would cost a server nothing. So
-//! users and videos are paired one after another. When all pairs are used, the likes are taken back
-//! in the same order, and so on.
+//! Every write must change data, because a repeated like would cost the server nothing. Users and videos are therefore
+//! paired in sequence. When all pairs are used, the likes are removed in the same order, and the cycle repeats.
 use crate::client::{Ask, Client, Fresh};
 use crate::trouble::Trouble;
 use crate::world::{PASSWORD, User, World};
@@ -229,13 +228,11 @@ impl<'a> Talk<'a> {
     /// Returns the time stamp of the last message in an answer. The answer must contain this talk's
     /// message.
     fn last_with_this(&self, answer: &[u8]) -> Result<i64, Trouble> {
-        let text = std::str::from_utf8(answer).map_err(|_| Trouble::Wrong("no UTF-8"))?;
+        let text = std::str::from_utf8(answer).map_err(|_| Trouble::Wrong("invalid UTF-8"))?;
         if !text.contains(&format!("hello {}", self.word)) {
-            return Err(Trouble::Wrong(
-                "the poll misses a message that was acknowledged",
-            ));
+            return Err(Trouble::Wrong("the poll omits an acknowledged message"));
         }
-        last_number(text, STAMP).ok_or(Trouble::Wrong("a message without its time"))
+        last_number(text, STAMP).ok_or(Trouble::Wrong("a message has no timestamp"))
     }
 }
 
@@ -258,7 +255,7 @@ async fn chat_wait(world: &World, client: &mut Client) -> Result<(), Trouble> {
     let mut other = client
         .other
         .take()
-        .ok_or(Trouble::Wrong("nobody to wait"))?;
+        .ok_or(Trouble::Wrong("no user is available to poll"))?;
     let delivered = deliver(&talk, client, &mut other).await;
     client.other = Some(other);
     delivered
@@ -289,14 +286,14 @@ pub(crate) async fn sign_up(client: &mut Client, name: &str) -> Result<User, Tro
     let path = format!("/douyin/user/register/?username={name}&password={PASSWORD}");
     let body = client.send(Ask::post(path).kept()).await?;
     let body: serde_json::Value =
-        serde_json::from_slice(&body).map_err(|_| Trouble::Wrong("no JSON"))?;
+        serde_json::from_slice(&body).map_err(|_| Trouble::Wrong("invalid JSON"))?;
     match (body["user_id"].as_i64(), body["token"].as_str()) {
         (Some(id), Some(token)) => Ok(User {
             id,
             name: name.to_owned(),
             token: token.to_owned(),
         }),
-        (Some(_) | None, _) => Err(Trouble::Wrong("registered without id or token")),
+        (Some(_) | None, _) => Err(Trouble::Wrong("the registration returned no id or token")),
     }
 }
 

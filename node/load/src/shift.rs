@@ -98,8 +98,9 @@ impl<W: Work> Shift<W> {
             queue.let_come(|| desk.work.is_enough()).await?;
         }
         for task in tasks {
-            task.await
-                .map_err(|error| Trouble::Broken(format!("a client ended early: {error}")))?;
+            task.await.map_err(|error| {
+                Trouble::Broken(format!("a client exited unexpectedly: {error}"))
+            })?;
         }
         let desk = Rc::into_inner(desk).expect("all clients have ended");
         Ok(desk.record.into_inner())

@@ -1,4 +1,4 @@
-//! What the driver needs to know about an operation: how a client connects and what it does.
+//! The interface between the driver and an operation: how a client connects, and what it sends.
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Instant;
@@ -76,7 +76,7 @@ impl Work for Api {
 impl Api {
     async fn connect_to(&self, place: usize, index: usize, seed: u64) -> Result<Client, Trouble> {
         let node = self.nodes.get(place % self.nodes.len().max(1));
-        let node = node.ok_or_else(|| Trouble::Broken("no node to ask".to_owned()))?;
+        let node = node.ok_or_else(|| Trouble::Broken("no node was specified".to_owned()))?;
         let mut client = Client::new(index, node.clone(), seed);
         client.connect().await?;
         Ok(client)

@@ -1,4 +1,4 @@
-//! The users and videos that requests are about, and which likes and follows come next.
+//! The users and videos that requests refer to, and the next likes and follows to send.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -17,7 +17,7 @@ use crate::scenario::{Scenario, like_path, sign_up};
 use crate::trouble::Trouble;
 use crate::work::Api;
 
-/// A small clip from `tests/fixtures`, for callers without their own.
+/// The default video to publish: a copy of `tests/fixtures/clip3.mp4`.
 pub const CLIP: &[u8] = include_bytes!("../clip.mp4");
 
 pub(crate) const PASSWORD: &str = "load-password";
@@ -154,7 +154,7 @@ impl World {
         world.videos = lists.into_iter().flatten().collect();
         world.videos.retain(|video| known.insert(video.id));
         if world.videos.len() < sizes.videos {
-            return Err(Trouble::Wrong("videos that were published are missing"));
+            return Err(Trouble::Wrong("published videos are missing"));
         }
         let world = Arc::new(world);
         world.fill(&crowd, Scenario::Like, sizes.likes, progress)?;
@@ -334,10 +334,10 @@ async fn published(client: &mut Client, author: &User) -> Result<Vec<Video>, Tro
         author.id, author.token
     );
     let body = client.send(Ask::get(path).kept()).await?;
-    let body: Value = serde_json::from_slice(&body).map_err(|_| Trouble::Wrong("no JSON"))?;
+    let body: Value = serde_json::from_slice(&body).map_err(|_| Trouble::Wrong("invalid JSON"))?;
     let videos = body["video_list"].as_array();
     videos
-        .ok_or(Trouble::Wrong("no video_list"))?
+        .ok_or(Trouble::Wrong("video_list is missing"))?
         .iter()
         .map(|video| {
             let id = video["id"].as_i64();
@@ -346,7 +346,7 @@ async fn published(client: &mut Client, author: &User) -> Result<Vec<Video>, Tro
             let path = url.and_then(|url| Some(format!("/{}", url.splitn(4, '/').nth(3)?)));
             match (id, path) {
                 (Some(id), Some(path)) => Ok(Video { id, path }),
-                (Some(_) | None, _) => Err(Trouble::Wrong("a video without id or address")),
+                (Some(_) | None, _) => Err(Trouble::Wrong("a video has no id or URL")),
             }
         })
         .collect()
