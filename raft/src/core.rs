@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use model::cluster;
+use model::command::RequestId;
 use model::error::Fault;
 use model::level;
 use model::time::{self, Timestamp};
@@ -13,28 +14,28 @@ use tokio::sync::{Semaphore, broadcast, mpsc, watch};
 use tokio::time::Instant;
 use transport::network::Network;
 
-use crate::candidates::Candidates;
-use crate::clock::Clock;
 use crate::codec;
-use crate::freshness::Proofs;
 use crate::interface::{Error, Reading, Status};
 use crate::leader_breaker::LeaderBreaker;
-use crate::lost_entries::VerifiedTerm;
-use crate::member_survey::Survey;
+use crate::members::member_survey::Survey;
+use crate::members::voter_check::Candidates;
 use crate::message::WriteOutcome;
 use crate::options::{Options, Parts};
-use crate::position::{Position, PositionCache};
-use crate::progress::Progress;
-use crate::session_lease::SessionLeases;
-use crate::session_lease::member::QueuedSession;
-use crate::snapshot::Durability;
-use crate::snapshot_transfer::{IncomingSnapshots, OutgoingSnapshots};
-use crate::stamp::Stamps;
-use crate::starts::Starts;
-use crate::state_machine::{AppliedState, StateMachine};
+use crate::queued::{OutgoingWrite, QueuedRead, QueuedWrite};
+use crate::read::freshness::Proofs;
+use crate::read::position::{Position, PositionCache};
+use crate::read::progress::Progress;
+use crate::read::session_lease::SessionLeases;
+use crate::read::session_lease::member::QueuedSession;
+use crate::recovery::lost_entries::VerifiedTerm;
+use crate::recovery::stale_copy::Starts;
+use crate::store::snapshot::Durability;
+use crate::store::snapshot_transfer::{IncomingSnapshots, OutgoingSnapshots};
+use crate::store::state_machine::{AppliedState, StateMachine};
+use crate::time::clock::Clock;
+use crate::time::stamp::Stamps;
 use crate::types::Types;
-use crate::waiting::{OutgoingWrite, QueuedRead, QueuedWrite};
-use crate::write_origins::WriteOrigins;
+use crate::write::origins::WriteOrigins;
 
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
 
@@ -102,6 +103,8 @@ pub(crate) struct Core {
     /// Numbers the commands that this node itself proposes. It starts at the uptime in nanoseconds, so a
     /// leader that restarts in the same term repeats no number.
     pub(crate) own_requests: AtomicU64,
+    /// The random number that identifies this start of the node.
+    start: u64,
     /// The members' answers to the latest check.
     pub(crate) survey: Mutex<Arc<Survey>>,
     seal: Mutex<Option<Seal>>,
@@ -175,10 +178,18 @@ impl Core {
             proofs: Proofs::default(),
             stopping: watch::Sender::default(),
             position_cache: PositionCache::default(),
+            start: parts.start,
             own_requests: AtomicU64::new(u64::try_from(started).unwrap_or(0)),
             survey: Mutex::default(),
             seal: Mutex::default(),
         }
+    }
+
+    /// Returns a new request id: this start's random number, the node's id and a counter.
+    pub(crate) fn next_request(&self) -> RequestId {
+        let number = self.own_requests.fetch_add(1, Ordering::Relaxed);
+        let prefix = u128::from(self.start) << 64 | u128::from(self.me() & 0xffff) << 48;
+        RequestId((prefix | u128::from(number & 0xffff_ffff_ffff)).to_be_bytes())
     }
 
     pub(crate) fn me(&self) -> u64 {

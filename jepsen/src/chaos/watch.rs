@@ -16,7 +16,7 @@ const EVERY: Duration = Duration::from_millis(500);
 const KEPT_MAX: usize = 3_000_000;
 
 /// From the last log line of a node that gave up joining. Without a quorum that is correct.
-const EXCUSES: [&str; 2] = ["no voter admitted this damaged node", "joining the cluster"];
+const EXCUSES: [&str; 2] = ["no voter readmitted this node", "joining the cluster"];
 
 /// It ends with [`Watch::end`], or when it is dropped.
 pub(super) struct Watch {

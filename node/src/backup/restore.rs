@@ -1,7 +1,7 @@
-//! `yin restore`: founds a new cluster from a backup, or from the data of one stopped node.
+//! Creates a new cluster from a backup, or from the data of one stopped node.
 //!
 //! The source is only read. The identity is written last, so an interrupted restore leaves no node that could
-//! start. If less than the requested moment can be restored, the command fails before it writes anything. If the
+//! start. If less than the requested point can be restored, the command fails before it writes anything. If the
 //! result is usable but needs attention, it ends with warnings.
 use std::fs::{self, File};
 use std::path::{Component, Path, PathBuf};
@@ -10,27 +10,24 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures_util::TryStreamExt as _;
 use model::error::Fault;
 use model::level;
-use model::time::{LEAP_MS_MAX, Timestamp};
 use raft::quorum_recovery;
 use raft::refounding::ReplayTarget;
 use rustix::fs::{FlockOperation, flock};
 use storage::directory_owner::DirectoryOwner;
 use tokio::task::block_in_place;
 
-use crate::backup::cli::RestoreArgs;
-use crate::backup::founder::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
-use crate::backup::location::BackupLocation;
-use crate::backup::manifest::{self, calendar_time};
-use crate::backup::pace::Pace;
+use crate::backup::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
 use crate::backup::plan::{self, Plan, Selection};
 use crate::backup::store::{self, BackupAccess, BackupStore};
 use crate::backup::stored_file::{Checksum, StoredFile};
-use crate::backup::{client, drill, make, videos};
+use crate::backup::throttle::Throttle;
+use crate::backup::{create, videos};
+use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, array, is_there};
 use crate::data::log_and_state::{self, OpenResult};
+use crate::data::open_files::OpenFiles;
 use crate::data::{bucket, disk_space};
-use crate::serve::open_files::OpenFiles;
 
 /// What is restored.
 #[derive(Clone, Debug)]
@@ -71,98 +68,7 @@ pub(crate) enum Videos {
     Skip,
 }
 
-/// Runs the command. Returns false if it ended with warnings that the operator has not accepted.
-///
-/// # Errors
-/// When the requested moment cannot be restored, or the data directory is not empty.
-pub(crate) async fn run(flags: &RestoreArgs) -> Result<bool> {
-    let order = RestoreOrder::of(flags).await?;
-    let restored = if flags.dry_run || flags.drill {
-        let restored = drill::rehearse(&flags.data, drill::ON_DEMAND, &order, flags.drill).await?;
-        println!("{}\nAll of it was deleted again.", describe(&restored));
-        restored
-    } else {
-        let restored = restore(&flags.data, &order).await?;
-        let shown = flags.data.display();
-        println!(
-            "{}\nStart it:           yin serve --data {shown} …\nAdd further nodes:  yin token --data {shown}\n\
-             Users stay logged in. Nodes of the old cluster cannot join with their old data.",
-            describe(&restored)
-        );
-        if manifest::now_ms().saturating_sub(restored.moment.written_ms) > LEAP_MS_MAX {
-            println!(
-                "The last write is more than a week old: after the start, check the clock and run `yin clock --accept`."
-            );
-        }
-        restored
-    };
-    for warning in &restored.warnings {
-        eprintln!("warning: {warning}");
-    }
-    Ok(restored.warnings.is_empty() || flags.allow_incomplete)
-}
-
 impl RestoreOrder {
-    /// Reads the flags. Without a location there, asks the node that runs in the data directory.
-    async fn of(flags: &RestoreArgs) -> Result<Self> {
-        let target = match (flags.index, flags.time) {
-            (Some(index), _) => Some(ReplayTarget::Index(index)),
-            (None, Some(time)) => {
-                let ms = u64::try_from(time.as_millisecond()).context("--time is before 1970")?;
-                Some(ReplayTarget::Time(Timestamp(ms)))
-            }
-            (None, None) => flags.latest.then_some(ReplayTarget::End),
-        };
-        let mut cluster = flags.cluster.clone();
-        let from = match &flags.from {
-            Some(from) if is_there(&Path::new(from).join("identity.json"))? => {
-                ensure!(
-                    cluster.is_none()
-                        && flags.timeline.is_none()
-                        && flags.backup.is_none()
-                        && !flags.with_blobs,
-                    "{from} is the data directory of a node, not a backup location: omit --cluster, --timeline, \
-                     --backup and --with-blobs"
-                );
-                RestoreSource::Node(PathBuf::from(from))
-            }
-            Some(from) => RestoreSource::Backups(BackupLocation::from_argument(from)?),
-            None => {
-                let scheduled = client::scheduled_location(&flags.data).await;
-                let (own, to) = scheduled.context("name the backup location with --from")?;
-                cluster = cluster.or(Some(own));
-                RestoreSource::Backups(BackupLocation::from_argument(&to)?)
-            }
-        };
-        let is_rehearsal = flags.dry_run || flags.drill;
-        let videos = if flags.drill || (flags.dry_run && flags.with_blobs) {
-            Videos::Verify
-        } else if flags.with_blobs {
-            Videos::Copy
-        } else if flags.access.names_video_bucket() {
-            Videos::Sample
-        } else {
-            Videos::Skip
-        };
-        let reserve = Config::default().storage.disk_reserve_bytes;
-        Ok(Self {
-            from,
-            selection: Selection {
-                cluster,
-                timeline: flags.timeline,
-                backup: flags.backup.clone(),
-                target,
-            },
-            access: flags.access.read()?,
-            videos,
-            allow_incomplete: flags.allow_incomplete,
-            mib_per_s: None,
-            spare_bytes: if is_rehearsal { reserve } else { 0 },
-            zone: flags.zone.clone(),
-            tell: |text| eprintln!("{text}"),
-        })
-    }
-
     /// Returns `shortfall` as a warning if the operator allows that, and otherwise as an error.
     fn tolerate(&self, shortfall: String) -> Result<String> {
         ensure!(
@@ -176,7 +82,7 @@ impl RestoreOrder {
 /// Makes the first node of a new cluster in the directory `data`.
 ///
 /// # Errors
-/// As [`run`].
+/// When the requested point cannot be restored, or the data directory is not empty.
 pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restored> {
     NewDirectory::check(data)?;
     let mut restored = match &order.from {
@@ -186,7 +92,7 @@ pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restore
     let count = restored.report.difference_count;
     if count > 0 {
         restored.warnings.push(format!(
-            "{count} counters differ from their sets: run `yin verify` after the start"
+            "{count} counters are wrong: run `yin verify` after starting the node"
         ));
     }
     Ok(restored)
@@ -197,9 +103,11 @@ async fn from_backup(
     location: &BackupLocation,
     order: &RestoreOrder,
 ) -> Result<Restored> {
-    let pace = order.mib_per_s.map_or_else(Pace::unlimited, Pace::new);
+    let throttle = order
+        .mib_per_s
+        .map_or_else(Throttle::unlimited, Throttle::new);
     (order.tell)(&format!("verifying the backup in {location} …"));
-    let plan = plan::plan(&order.access.open(location)?, &order.selection, &pace).await?;
+    let plan = plan::plan(&order.access.open(location)?, &order.selection, &throttle).await?;
     let Plan {
         store,
         name,
@@ -216,7 +124,7 @@ async fn from_backup(
     }
     if order.videos == Videos::Verify {
         for file in manifest.blobs(store).await? {
-            if let Err(error) = store.check(&file, &pace).await {
+            if let Err(error) = store.check(&file, &throttle).await {
                 warnings.push(order.tolerate(format!(
                     "{error:#}. It is the copy of {}: if you delete it, the next backup copies that again",
                     file.path
@@ -235,7 +143,7 @@ async fn from_backup(
     disk_space::check_room(data, manifest.bytes(), order.spare_bytes)?;
     let directory = NewDirectory::begin(data)?;
     for file in &manifest.files {
-        copy(store, file, &directory.0.state(), &pace).await?;
+        copy(store, file, &directory.0.state(), &throttle).await?;
     }
     let owner = DirectoryOwner {
         cluster_id: manifest.cluster_id.clone(),
@@ -261,7 +169,12 @@ async fn from_backup(
 }
 
 /// Copies a file of the state, and checks what was written.
-async fn copy(store: &BackupStore, file: &StoredFile, state: &Path, pace: &Pace) -> Result<()> {
+async fn copy(
+    store: &BackupStore,
+    file: &StoredFile,
+    state: &Path,
+    throttle: &Throttle,
+) -> Result<()> {
     let path = Path::new(&file.path);
     let is_below = |part: Component<'_>| matches!(part, Component::Normal(_));
     ensure!(
@@ -270,7 +183,7 @@ async fn copy(store: &BackupStore, file: &StoredFile, state: &Path, pace: &Pace)
         file.path
     );
     let mut sum = Checksum::default();
-    let chunks = pace.slow(store.read(&file.name()).await?);
+    let chunks = throttle.slow(store.read(&file.name()).await?);
     let chunks = chunks.inspect_ok(|chunk| sum.update(chunk));
     store::write_file(&state.join(path), chunks).await?;
     ensure!(
@@ -304,7 +217,7 @@ async fn copy_videos(
     Ok(missing.first().map(|first| {
         format!(
             "{} videos and covers are neither in the bucket nor intact in a backup, so they will not play. After \
-             the start, `yin verify --blobs` names them. The first one is {first:#}",
+             the start, `yin verify --blobs` lists them. The first one is {first:#}",
             missing.len()
         )
     }))
@@ -359,7 +272,9 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     let source = DataDirectory::lock(&copy)?;
     let mut identity = match source.identity()? {
         Some(identity) if identity.is_established => identity,
-        _ => bail!("{shown} holds no node that ever ran: name the data directory of one that did"),
+        _ => bail!(
+            "{shown} contains no node that has ever run: specify the data directory of one that has"
+        ),
     };
     level::check(identity.level).map_err(|Fault(why)| anyhow!(why))?;
     let (config, files) = (Config::default(), OpenFiles::claim(0));
@@ -371,7 +286,7 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     };
     let extent = quorum_recovery::extent(&*stores.log, &*stores.state)?;
     (order.tell)(&format!(
-        "node {}: all up to log entry {}. Other nodes or a backup may have writes after entry {}",
+        "the log of node {} ends at entry {}. Other nodes or a backup may have writes after entry {}",
         identity.node, extent.last_index, extent.committed_index
     ));
     drop(block_in_place(|| {
@@ -419,7 +334,7 @@ fn copy_node(node: &Path, copy: &Path, spare_bytes: u64) -> Result<()> {
     let mut files = vec![("identity.json".to_owned(), 0)];
     for folder in ["log", "state"].map(|name| node.join(name)) {
         files.extend(
-            make::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
+            create::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
         );
     }
     disk_space::check_room(
@@ -439,40 +354,4 @@ fn copy_node(node: &Path, copy: &Path, spare_bytes: u64) -> Result<()> {
         copying().with_context(|| format!("copying {}", from.display()))?;
     }
     Ok(())
-}
-
-fn describe(restored: &Restored) -> String {
-    let Restored {
-        cluster_id,
-        moment,
-        left_out,
-        report,
-        ..
-    } = restored;
-    let left_out = left_out.map(|entry| {
-        let time = entry
-            .time
-            .map(|time| format!(", written {}", calendar_time(time.0)));
-        format!(
-            "\nThe first one that was left out: {}{}",
-            entry.index,
-            time.unwrap_or_default()
-        )
-    });
-    let verdict = if report.difference_count == 0 {
-        "; every counter equals its set"
-    } else {
-        ""
-    };
-    format!(
-        "cluster {cluster_id}: all up to {moment}{}\n\
-         Recounted: {} users, {} videos, {} comments, {} follows, {} favorites, {} messages{verdict}",
-        left_out.unwrap_or_default(),
-        report.users,
-        report.videos,
-        report.comments,
-        report.follows,
-        report.favorites,
-        report.messages
-    )
 }

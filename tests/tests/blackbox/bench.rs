@@ -61,7 +61,7 @@ fn has_figures(url: &str) -> bool {
     arguments.extend(flags.split_whitespace().map(str::to_owned));
     let (status, output, errors) = run(&arguments);
     assert!(status.success(), "{errors}");
-    assert!(errors.contains("This writes"), "{errors}");
+    assert!(errors.contains("This benchmark creates"), "{errors}");
     let all: Vec<Value> = serde_json::from_str(&output).expect("JSON");
     assert_eq!(all.len(), 4, "{output}");
     for figures in &all {

@@ -32,6 +32,7 @@ mod growth;
 mod hostile;
 mod https;
 mod idempotency;
+mod jobs;
 mod load;
 mod logins;
 mod logs;

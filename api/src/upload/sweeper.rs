@@ -1,0 +1,133 @@
+//! Deletes orphaned blobs, which interrupted uploads can leave behind. It runs periodically on the leader.
+//!
+//! A log entry retires each key before the blob is deleted, so that a late `Publish` of that key is rejected.
+//!
+//! Only blobs that certainly belong to this cluster are deleted: those under its id, provided that no other cluster
+//! with the same id has left a mark there ([`marks`]). Blobs without a cluster id are deleted only after an
+//! operator has claimed them.
+mod audit;
+mod marks;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use model::command::{Operation, Reply, RequestId};
+use model::sweep::RetireBlob;
+use model::{bucket, level};
+use raft::interface::{self, Consistency, Proposal, Reading};
+use raft::replica::Replica;
+use storage::blob::{self, Blobs};
+
+pub use self::audit::BlobAudit;
+use crate::seam::{self, Random};
+use crate::upload::blob_key::{self, BlobKind, OLD_FOLDERS};
+
+/// The time limit of one read or write of the replica.
+const WITHIN: Duration = Duration::from_secs(10);
+
+/// Sweeps orphaned blobs.
+#[derive(Clone)]
+pub struct Sweeper {
+    /// The cluster's id.
+    pub cluster: String,
+    pub replica: Replica,
+    pub blobs: Arc<dyn Blobs>,
+    pub random: Arc<dyn Random>,
+    /// Younger blobs may belong to an unfinished upload.
+    pub age_min: Duration,
+}
+
+/// The result of a sweep.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Swept {
+    /// Keys that were checked.
+    pub seen: u64,
+    pub deleted: u64,
+}
+
+/// Why a sweep ended early. What it deleted stays deleted, and the next one goes on.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Blob(#[from] blob::Error),
+    #[error(transparent)]
+    Replica(#[from] interface::Error),
+    #[error(transparent)]
+    Fault(#[from] model::error::Fault),
+    #[error("the command was rejected: {0}")]
+    Rejected(#[from] model::error::Rejection),
+    #[error(
+        "a cluster that was started from a copy of this one's data uses the same bucket, so nothing in \
+         it is deleted: once that cluster is gone for good, run `yin bucket claim`"
+    )]
+    Shared,
+}
+
+impl Sweeper {
+    /// Goes through the bucket once. Does nothing before feature level 1.
+    ///
+    /// # Errors
+    /// [`Error`] when the bucket or the log does not answer, or another cluster's mark is found.
+    pub async fn sweep(&self) -> Result<Swept, Error> {
+        let mut swept = Swept::default();
+        if level::of(&self.read(Consistency::Local).await?.view)? < level::BUCKET_MARKS {
+            return Ok(swept);
+        }
+        self.mark().await?;
+        let is_claimed = self.check_marks().await?;
+        for folder in self.folders(is_claimed) {
+            let mut keys = self.blobs.list(&folder);
+            while let Some(entry) = keys.next().await {
+                let (key, age_s) = entry?;
+                swept.seen += 1;
+                if Duration::from_secs(age_s) >= self.age_min && self.retire(&key).await? {
+                    self.blobs.delete(&key).await?;
+                    swept.deleted += 1;
+                    tracing::info!(key, age_s, "an orphaned blob was deleted");
+                }
+            }
+        }
+        Ok(swept)
+    }
+
+    /// Returns the folders that only this cluster uses.
+    fn folders(&self, is_claimed: bool) -> Vec<String> {
+        let own =
+            [BlobKind::Video, BlobKind::Cover].map(|kind| blob_key::folder(&self.cluster, kind));
+        let old = OLD_FOLDERS.iter().filter(|_| is_claimed);
+        own.into_iter()
+            .chain(old.map(|folder| (*folder).to_owned()))
+            .collect()
+    }
+
+    /// Retires the key, unless a video names it. True if the blob may be deleted.
+    async fn retire(&self, key: &str) -> Result<bool, Error> {
+        // Most blobs belong to a video. For those no log entry is needed.
+        if bucket::is_used(&self.read(Consistency::Local).await?.view, key)? {
+            return Ok(false);
+        }
+        let key = key.to_owned();
+        let reply = self
+            .write(Operation::RetireBlob(RetireBlob { key }))
+            .await?;
+        Ok(matches!(reply, Reply::Swept { removed } if removed > 0))
+    }
+
+    async fn read(&self, consistency: Consistency) -> Result<Reading, Error> {
+        Ok(self.replica.read(consistency, WITHIN).await?)
+    }
+
+    async fn write(&self, operation: Operation) -> Result<Reply, Error> {
+        let proposal = Proposal {
+            request: RequestId(seam::random(&*self.random)),
+            issued: None,
+            actor: None,
+            operation,
+        };
+        match self.replica.write(proposal, WITHIN).await?.reply {
+            Reply::Rejected(no) => Err(no.into()),
+            reply => Ok(reply),
+        }
+    }
+}
