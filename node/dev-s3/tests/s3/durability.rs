@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use dev_s3::{Disk, InjectedFault, Server, SystemDisk};
 use http::Method;
 use object_store::ObjectStoreExt;
 use parking_lot::Mutex;
-use s3::{Disk, InjectedFault, Server, SystemDisk};
 use storage::blob::Blobs;
 
 use crate::{BUCKET, Running, options, pattern};

@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Runs chaos profiles for one minute each. A run that is inconclusive because the machine was too busy, or in which the
+# harness failed, is retried once with the next seed if there is time.
+#
+#   tests/scripts/chaos-profiles.sh [--short] JEPSEN [flags of `jepsen chaos` except --profile, --seconds and --seed]
+#
+# By default, all seven profiles run. With --short, three do: `all`, `power`, and one that the seed selects (seed.sh).
+#
+# Exit status: 1 if a run found a violation, otherwise 3 if the harness failed, otherwise 2 if a profile remained
+# inconclusive, otherwise 0. With CHAOS_UNKNOWN_PASSES=1, an inconclusive profile counts as 0; make cannot pass on
+# the distinction.
+set -uo pipefail
+
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh" || exit 3
+source "$YIN_ROOT/tests/scripts/seed.sh" || exit 3
+
+others=(none partition kill links operator)
+if [ "${1:-}" = --short ]; then
+    shift
+    others=("${others[YIN_SEED % ${#others[@]}]}")
+fi
+profiles=(all power "${others[@]}")
+
+if [ $# -lt 1 ] || [ ! -x "$1" ]; then
+    echo "usage: tests/scripts/chaos-profiles.sh [--short] PATH_OF_JEPSEN [flags]; \`make build\` builds jepsen" >&2
+    exit 3
+fi
+jepsen=$1
+shift
+
+# A run takes about 75 s, so this leaves time for three retries.
+retries_until=$((75 * ${#profiles[@]} + 255))
+
+violations=() failures=() unknowns=() passes=()
+for profile in "${profiles[@]}"; do
+    for attempt in 1 2; do
+        echo "== chaos: profile $profile, attempt $attempt"
+        code=0
+        "$jepsen" chaos "$@" --profile "$profile" --seconds 60 --seed $((YIN_SEED + attempt - 1)) || code=$?
+        # A violation is never retried: it counts even if it does not recur.
+        if [ "$code" -le 1 ] || [ "$SECONDS" -ge "$retries_until" ]; then break; fi
+    done
+    case $code in
+    0) passes+=("$profile") ;;
+    1) violations+=("$profile") ;;
+    2) unknowns+=("$profile") ;;
+    *) failures+=("$profile") ;;
+    esac
+done
+
+echo "chaos: ${#passes[@]} of ${#profiles[@]} profiles passed${passes[*]:+: ${passes[*]}}"
+[ ${#unknowns[@]} -eq 0 ] || echo "chaos: INCONCLUSIVE: ${unknowns[*]}"
+[ ${#failures[@]} -eq 0 ] || echo "chaos: the harness FAILED: ${failures[*]}"
+[ ${#violations[@]} -eq 0 ] || echo "chaos: VIOLATION: ${violations[*]}"
+if [ ${#violations[@]} -gt 0 ]; then exit 1; fi
+if [ ${#failures[@]} -gt 0 ]; then exit 3; fi
+if [ ${#unknowns[@]} -gt 0 ] && [ -z "${CHAOS_UNKNOWN_PASSES:-}" ]; then exit 2; fi
