@@ -1,9 +1,10 @@
-//! [`Gossip`], through which other parts report, watch members and stop gossip.
+//! [`Gossip`]: the handle for publishing this node's report, watching members and stopping gossip.
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use transport::network::Network;
 
@@ -46,7 +47,7 @@ impl Default for Options {
 /// Why gossip cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("the network's messages were taken by someone else; gossip needs them all")]
+    #[error("the network's message queue already has a consumer; gossip must be the only one")]
     MessagesTaken,
     #[error("gossip cannot start: {0}")]
     Chitchat(anyhow::Error),
@@ -130,13 +131,12 @@ impl Gossip {
 
 /// Adds addresses up to [`SEEDS_MAX`].
 pub(crate) fn add(known: &Mutex<BTreeSet<SocketAddr>>, seeds: Vec<SocketAddr>) {
-    // Every change is one complete step, so the data of a poisoned lock is intact.
-    let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = known.lock();
     for seed in seeds {
         if known.len() < SEEDS_MAX {
             known.insert(seed);
         } else if !known.contains(&seed) {
-            tracing::warn!(%seed, limit = SEEDS_MAX, "too many seeds, this one is not used");
+            tracing::warn!(%seed, limit = SEEDS_MAX, "too many seeds; ignoring this one");
         }
     }
 }

@@ -1,6 +1,6 @@
-//! The state that all parts of one replica share.
+//! State shared by all components of a replica.
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use model::cluster;
@@ -8,6 +8,7 @@ use model::command::RequestId;
 use model::error::Fault;
 use model::level;
 use model::time::{self, Timestamp};
+use parking_lot::{Mutex, RwLock};
 use storage::log::LogStore;
 use storage::state::SharedView;
 use tokio::sync::{Semaphore, broadcast, mpsc, watch};
@@ -18,7 +19,7 @@ use crate::codec;
 use crate::interface::{Error, Reading, Status};
 use crate::leader_breaker::LeaderBreaker;
 use crate::members::member_survey::Survey;
-use crate::members::voter_check::Candidates;
+use crate::members::voter_check::VoterCheck;
 use crate::message::WriteOutcome;
 use crate::options::{Options, Parts};
 use crate::queued::{OutgoingWrite, QueuedRead, QueuedWrite};
@@ -75,7 +76,7 @@ pub(crate) struct Core {
     pub(crate) stamps: Stamps,
     pub(crate) starts: Starts,
     pub(crate) verified_term: VerifiedTerm,
-    pub(crate) candidates: Candidates,
+    pub(crate) candidates: VoterCheck,
     pub(crate) incoming_snapshots: IncomingSnapshots,
     pub(crate) outgoing_snapshots: Arc<OutgoingSnapshots>,
     pub(crate) applied: Arc<AppliedState>,
@@ -158,7 +159,7 @@ impl Core {
             stamps: Stamps::default(),
             starts,
             verified_term: VerifiedTerm::default(),
-            candidates: Candidates::default(),
+            candidates: VoterCheck::default(),
             incoming_snapshots: IncomingSnapshots::default(),
             outgoing_snapshots: Arc::default(),
             applied: Arc::new(applied),
@@ -206,7 +207,7 @@ impl Core {
     }
 
     pub(crate) fn raft(&self) -> Result<Raft, Error> {
-        let running = self.running.read().unwrap_or_else(PoisonError::into_inner);
+        let running = self.running.read();
         match &*running {
             Running::Raft(raft) => Ok(raft.clone()),
             Running::Restarting => Err(self.unavailable("this replica is restarting")),
@@ -215,11 +216,11 @@ impl Core {
     }
 
     pub(crate) fn set_running(&self, running: Running) {
-        *self.running.write().unwrap_or_else(PoisonError::into_inner) = running;
+        *self.running.write() = running;
     }
 
     pub(crate) fn stopped(&self) -> Option<String> {
-        match &*self.running.read().unwrap_or_else(PoisonError::into_inner) {
+        match &*self.running.read() {
             Running::Stopped(why) => Some(why.clone()),
             Running::Raft(_) | Running::Restarting => None,
         }
@@ -228,7 +229,7 @@ impl Core {
     /// Describes the damage on this node's disk, if there is any.
     pub(crate) fn damage(&self) -> Option<String> {
         let damage = self.applied.state.damage().or_else(|| self.log.damage());
-        damage.map(|what| format!("its data is damaged: {what}"))
+        damage.map(|what| format!("its data is corrupt: {what}"))
     }
 
     pub(crate) fn leader(&self) -> Leadership {
@@ -315,7 +316,7 @@ impl Core {
     }
 
     fn known_seal(&self) -> Option<Seal> {
-        *self.seal.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.seal.lock()
     }
 
     fn seal_of(&self, view: &SharedView) -> Result<Option<Seal>, Error> {
@@ -331,7 +332,7 @@ impl Core {
         });
         // The seal stays valid: restoring a cluster with another epoch starts its nodes anew.
         if seal.is_some() {
-            *self.seal.lock().unwrap_or_else(PoisonError::into_inner) = seal;
+            *self.seal.lock() = seal;
         }
         Ok(seal)
     }

@@ -365,7 +365,7 @@ async fn a_replica_on_damaged_data_stops_at_once() {
     let cluster = Cluster::of(3).await;
     let hit = cluster.leader().await;
     let node = cluster.node(hit);
-    *node.builds.damage.lock().unwrap() = Some("a wrong checksum".to_owned());
+    *node.builds.damage.lock() = Some("a wrong checksum".to_owned());
     until("stopped", &node.replica, |it| {
         it.stopped
             .as_ref()

@@ -1,7 +1,8 @@
 //! Polls each node's status twice a second for the report, and detects unexpected process exits.
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::evidence::{NodeStatus, Sample};
@@ -32,7 +33,7 @@ impl Watch {
 
     pub(super) fn end(self) -> Vec<Sample> {
         self.task.abort();
-        std::mem::take(&mut *self.samples.lock().expect("no holder panics"))
+        std::mem::take(&mut *self.samples.lock())
     }
 }
 
@@ -65,7 +66,7 @@ async fn look(world: &World, samples: &Mutex<Vec<Sample>>) {
         node: node.name.clone(),
         status: status.as_ref().map(NodeStatus::from),
     });
-    let mut samples = samples.lock().expect("no holder panics");
+    let mut samples = samples.lock();
     if samples.len() < KEPT_MAX {
         samples.extend(now);
     }

@@ -1,7 +1,9 @@
 //! Measures this machine's scheduling delay. An election caused by CPU starvation is not a violation.
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::evidence::Begun;
 
@@ -39,7 +41,7 @@ impl Probe {
 
     /// Returns the longest stall between two moments, in milliseconds.
     pub(crate) fn worst_ms(&self, from_ns: u64, until_ns: u64) -> u64 {
-        let stalls = self.shared.stalls.lock().expect("no holder panics");
+        let stalls = self.shared.stalls.lock();
         let within = stalls
             .iter()
             .filter(|(time, _)| (from_ns..=until_ns).contains(time));
@@ -53,7 +55,7 @@ impl Shared {
             return;
         }
         let stall_ms = u64::try_from(stall.as_millis()).unwrap_or(u64::MAX);
-        let mut stalls = self.stalls.lock().expect("no holder panics");
+        let mut stalls = self.stalls.lock();
         if stalls.len() < KEPT_MAX {
             stalls.push((begun.elapsed_ns(), stall_ms));
         }

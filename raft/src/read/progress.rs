@@ -1,10 +1,10 @@
-//! How far this replica has applied the log, and the callers that wait for a later index.
+//! Tracks this replica's applied index, and the callers that wait for a later one.
 //!
-//! A new index wakes only the callers that need no later one. A plain watch would wake all of them.
+//! A new index wakes only the callers that it satisfies. A plain watch channel would wake all of them.
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -59,7 +59,7 @@ impl Progress {
             waiting.waiters.insert(ticket, sender);
             (reached, ticket)
         };
-        let _forget = Forget {
+        let _forget = WaiterGuard {
             progress: self,
             ticket,
         };
@@ -67,18 +67,17 @@ impl Progress {
     }
 
     fn lock(&self) -> MutexGuard<'_, IndexWaiters> {
-        // Nothing under this lock can panic half way through a change.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 
 /// Removes a waiter when it stops waiting, for whatever reason.
-struct Forget<'a> {
+struct WaiterGuard<'a> {
     progress: &'a Progress,
     ticket: (u64, u64),
 }
 
-impl Drop for Forget<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         self.progress.lock().waiters.remove(&self.ticket);
     }

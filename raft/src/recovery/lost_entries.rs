@@ -1,8 +1,8 @@
-//! Detects a leader that lacks entries which this node has applied. Under Raft's rules, this happens only if
-//! a majority of the voters that had these entries has forgotten them.
+//! Detects a leader that lacks entries which this node has applied. In Raft, this happens only if a majority of
+//! the voters that stored these entries has lost them.
 //!
-//! openraft would panic on such a leader. Instead, this node comes back as a new learner, and its data with
-//! those entries is kept.
+//! openraft would panic on such a leader. Instead, this node rejoins as a new learner, and its old data,
+//! including those entries, is preserved.
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -94,9 +94,9 @@ fn id_at(core: &Core, index: u64) -> io::Result<Option<LogId>> {
 
 fn has_lost(core: &Core, applied: LogId) -> HandlerError {
     let why = format!(
-        "the cluster has lost entries that were acknowledged: this node has them up to entry {}, and \
-         the leader has others in their place. A majority of the voters must have been started from \
-         older copies",
+        "the cluster has lost acknowledged entries: this node has them up to entry {}, but the \
+         leader has different entries at those indexes. A majority of the voters must have been \
+         started from older copies of their data",
         applied.index()
     );
     core.applied.durability.note_damage(&why);

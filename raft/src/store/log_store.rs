@@ -1,4 +1,4 @@
-//! Implements openraft's log storage on top of our `LogStore` trait.
+//! Implements openraft's log storage on the `LogStore` trait.
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
@@ -85,7 +85,7 @@ fn decode_all(entries: &[(u64, Bytes)]) -> io::Result<Vec<Entry>> {
             }
             Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("entry {index} of the log says that it is {}", entry.index()),
+                format!("log entry {index} contains the index {}", entry.index()),
             ))
         })
         .collect()

@@ -1,10 +1,10 @@
-//! Prepares the stores before openraft starts: has the disk confirm the log, and reconciles log and state.
+//! Prepares the stores before openraft starts: syncs the log, and reconciles it with the state.
 //!
-//! The state can be ahead of the log. An entry is applied as soon as a quorum has synced it, and this node's
-//! own log may not be part of that quorum. If the process is then killed, the state keeps the entry, but the
-//! log loses what was waiting to be written. openraft treats such a state as an installed snapshot. It
-//! requires that the log has no different entry at that index, purges the log up to there, and needs a
-//! snapshot that reaches as far. So this file cuts off different entries, and takes the snapshot.
+//! The state can be ahead of the log. An entry is applied as soon as a quorum has synced it, and this node may
+//! not be part of that quorum. If the process is then killed, the state retains the entry, but the log loses
+//! its unwritten tail. openraft treats such a state as an installed snapshot: it requires that the log has no
+//! conflicting entry at that index, purges the log up to that index, and needs a snapshot that covers it. This
+//! module therefore truncates conflicting entries and builds that snapshot.
 use std::io;
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ pub(crate) async fn reconcile(durability: &Arc<Durability>, log: &dyn LogStore) 
     }
     tracing::info!(
         index = applied.index(),
-        "the state is ahead of the log: a snapshot takes the log's place"
+        "the state is ahead of the log; replacing the log with a snapshot"
     );
     let this = Arc::clone(durability);
     durability.work(move || this.cover(applied)).await
@@ -60,7 +60,8 @@ fn check_no_gap(durability: &Durability, log: &dyn LogStore, applied: u64) -> io
     if purged <= applied {
         return Ok(());
     }
-    let what = format!("the state ends at entry {applied}, and the log begins behind {purged}");
+    let what =
+        format!("the state ends at entry {applied}, but the log begins after entry {purged}");
     durability.note_damage(&what);
     Err(io::Error::new(io::ErrorKind::InvalidData, what))
 }
@@ -92,7 +93,7 @@ async fn cut_off_others(log: &dyn LogStore, applied: LogId) -> io::Result<()> {
     if codec::decode_entry(bytes)?.log_id != applied {
         tracing::warn!(
             index,
-            "the log differs from what is applied and is cut off there"
+            "the log conflicts with the applied state; truncating it"
         );
         log.truncate_from(index).await?;
     }

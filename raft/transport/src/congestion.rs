@@ -1,14 +1,14 @@
-//! Congestion control for lines that lose packets.
+//! Congestion control for lossy links.
 //!
-//! quinn's default, Cubic, takes each lost packet for a full line, and slows down. On a long line it recovers
-//! slowly. In a model of a line with 10 MB/s, a round trip of 180 ms and 1 % loss, it reaches 0.1 MB/s. Then a
-//! learner on another continent falls behind.
+//! Cubic, quinn's default, treats every lost packet as congestion and slows down. On a high-latency link it
+//! recovers slowly. On a simulated link with 10 MB/s, a round trip of 180 ms and 1 % loss, it reaches 0.1 MB/s,
+//! so a learner on another continent falls behind.
 //!
-//! So a loss only counts if the line seems to be full: more than 2 % of the packets get lost, or they take
-//! longer than on an empty line. Without the other losses, Cubic reaches 9 MB/s in the same model.
+//! Here a loss counts only if the link appears congested: more than 2 % of packets are lost, or latency is
+//! higher than on the idle link. With the other losses ignored, Cubic reaches 9 MB/s in the same simulation.
 //!
-//! quinn's BBR has the same aim. But its window grows without limit on a connection that is mostly idle, as
-//! ours are: a snapshot would then begin with a flood.
+//! quinn's BBR has the same goal, but its window grows without limit on a mostly idle connection such as ours.
+//! A snapshot transfer would then start with a large burst.
 use std::any::Any;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -33,7 +33,7 @@ impl ControllerFactory for LossTolerantConfig {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
         Box::new(LossTolerant {
             cubic: Arc::new(CubicConfig::default()).build(now, current_mtu),
-            line: Line::default(),
+            line: PathStats::default(),
         })
     }
 }
@@ -41,12 +41,12 @@ impl ControllerFactory for LossTolerantConfig {
 /// Cubic that does not hear of losses on a line with room.
 struct LossTolerant {
     cubic: Box<dyn Controller>,
-    line: Line,
+    line: PathStats,
 }
 
 /// What is known about a line.
 #[derive(Clone, Copy, Debug, Default)]
-struct Line {
+struct PathStats {
     /// Sent and lost bytes. Both are halved now and then, so that old ones count less.
     sent: u64,
     lost: u64,
@@ -57,7 +57,7 @@ struct Line {
     period: Option<(Instant, Duration)>,
 }
 
-impl Line {
+impl PathStats {
     fn note_round_trip(&mut self, now: Instant, time: Duration) {
         self.round_trip = time;
         let (begun, shortest) = self.period.unwrap_or((now, time));
@@ -169,16 +169,16 @@ mod tests {
 
     const PACKET: u64 = 1_450;
 
-    fn line(round_trip_ms: u64, round_trip_min_ms: u64) -> Line {
-        Line {
+    fn line(round_trip_ms: u64, round_trip_min_ms: u64) -> PathStats {
+        PathStats {
             round_trip: Duration::from_millis(round_trip_ms),
             round_trip_min: Duration::from_millis(round_trip_min_ms),
-            ..Line::default()
+            ..PathStats::default()
         }
     }
 
     /// Returns how many of 100 losses count, when one packet in `one_in` gets lost.
-    fn count(mut line: Line, one_in: u64) -> usize {
+    fn count(mut line: PathStats, one_in: u64) -> usize {
         let losses = (0..100).filter(|_| {
             (0..one_in).for_each(|_| line.note_sent(PACKET));
             line.is_full_after(PACKET)
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_route_that_got_longer_is_no_queue_after_half_a_minute() {
-        let (start, mut line) = (Instant::now(), Line::default());
+        let (start, mut line) = (Instant::now(), PathStats::default());
         let mut pass = |seconds: std::ops::Range<u64>, round_trip_ms| {
             for second in seconds {
                 let now = start + Duration::from_secs(second);

@@ -1,9 +1,10 @@
-//! One connection that this node dialled, and the requests that it sends over it.
+//! An outgoing connection, and the requests sent over it.
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quinn::{Connection, ConnectionError};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
@@ -141,7 +142,7 @@ impl PeerConnection {
     /// Closes a silent connection: several requests timed out in a row, and nothing at all arrived.
     /// A slow handler does not cause this, because acknowledgements still arrive.
     pub(crate) fn close_if_silent<T>(&self, started: Instant, answer: &Result<T, StreamError>) {
-        let mut silence = self.silence.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut silence = self.silence.lock();
         match answer {
             Ok(_) | Err(StreamError::Refused(_)) => {
                 silence.timeouts = 0;
@@ -162,7 +163,7 @@ impl PeerConnection {
         }
         silence.timeouts += 1;
         if silence.timeouts >= TIMEOUTS_MAX && now - silence.heard >= SILENCE_MIN {
-            tracing::warn!(peer = %self.peer, timeouts = silence.timeouts, "connection is silent, dropping it");
+            tracing::warn!(peer = %self.peer, timeouts = silence.timeouts, "closing an unresponsive connection");
             self.quic.close(close_codes::SILENT, b"no answer");
         }
     }
@@ -238,7 +239,7 @@ impl PeerConnection {
                     .increment(bytes as u64);
                 read_answer_frame(&frame)
             }
-            Ok(None) => Ok(Err(StreamError::Lost("the peer ended the stream".into()))),
+            Ok(None) => Ok(Err(StreamError::Lost("the peer closed the stream".into()))),
             Err(error) => Err(error),
         };
         answer.unwrap_or_else(|error| {
@@ -273,7 +274,7 @@ async fn in_time<T>(
 ) -> Result<T, StreamError> {
     timeout_at(deadline, step).await.unwrap_or_else(|_| {
         Err(StreamError::Unsent(
-            "its time was up before a stream was free".into(),
+            "timed out waiting for a free stream".into(),
         ))
     })
 }

@@ -1,16 +1,16 @@
-//! The [`Network`] over quinn. Each node has one UDP port, and every connection checks both
-//! identities by TLS 1.3.
+//! Implements [`Network`] with quinn. Each node has one UDP port, and every connection uses mutual TLS 1.3.
 //!
-//! A node sends requests over connections that it dialled ([`crate::connection_pool`],
-//! [`crate::connection`]). It answers on connections that it accepted ([`crate::serve`]). So two
-//! nodes that ask each other have two connections, and need no rule about which of them dials.
+//! A node sends requests over outgoing connections ([`crate::connection_pool`], [`crate::connection`]), and
+//! responds on incoming ones ([`crate::serve`]). Two nodes that send each other requests therefore have two
+//! connections, and need no rule about which of them connects.
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
@@ -67,9 +67,7 @@ pub enum BindError {
     },
     #[error("this node's identity is not usable: {0}")]
     Identity(String),
-    #[error(
-        "listening on {0} does not tell others where this node is: give the address to advertise"
-    )]
+    #[error("other nodes cannot connect to the listen address {0}: set the address to advertise")]
     NoAdvertise(SocketAddr),
 }
 
@@ -177,12 +175,11 @@ impl Endpoint {
     pub fn renew(&self, identity: &NodeIdentity) -> Result<(), String> {
         let dialler = &self.shared.dialler;
         if identity.peer != dialler.me || identity.cluster_id != dialler.cluster_id {
-            return Err("that is another node's identity".to_owned());
+            return Err("the identity belongs to another node".to_owned());
         }
         let configs = tls::quic_configs(identity)?;
         dialler.endpoint.set_server_config(Some(configs.server));
-        let config = dialler.config.write();
-        *config.unwrap_or_else(PoisonError::into_inner) = configs.client;
+        *dialler.config.write() = configs.client;
         // The peers refuse the old certificate after the next renewal.
         self.shared.pool.redial();
         Ok(())
@@ -190,7 +187,7 @@ impl Endpoint {
 
     /// Sets what decides on joins.
     pub fn set_admission(&self, admission: Arc<dyn Admission>) {
-        *self.shared.admission_mut() = Some(admission);
+        *self.shared.admission.write() = Some(admission);
     }
 }
 
@@ -262,8 +259,7 @@ impl Network for Endpoint {
     }
 
     fn messages(&self) -> Option<mpsc::Receiver<PeerMessage>> {
-        let reader = self.shared.inbox_reader.lock();
-        reader.unwrap_or_else(PoisonError::into_inner).take()
+        self.shared.inbox_reader.lock().take()
     }
 
     fn round_trip(&self, peer: PeerId) -> Option<Duration> {
@@ -290,7 +286,7 @@ impl Network for Endpoint {
         self.shared.stop();
         let told = self.shared.dialler.endpoint.wait_idle();
         if timeout(CLOSE_TIME, told).await.is_err() {
-            tracing::debug!("closed before every peer had confirmed it");
+            tracing::debug!("closed the endpoint before all peers acknowledged it");
         }
     }
 }
@@ -309,14 +305,7 @@ impl EndpointState {
     }
 
     pub(crate) fn admission(&self) -> Option<Arc<dyn Admission>> {
-        let admission = self.admission.read();
-        admission.unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn admission_mut(&self) -> RwLockWriteGuard<'_, Option<Arc<dyn Admission>>> {
-        self.admission
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.admission.read().clone()
     }
 
     /// Waits for the handlers; `None` once the endpoint is closed.
@@ -362,10 +351,10 @@ impl EndpointState {
         deadline: Instant,
     ) -> Result<Arc<PeerConnection>, StreamError> {
         if peer == self.dialler.me {
-            return Err(StreamError::Unsent("that is this node itself".into()));
+            return Err(StreamError::Unsent("the peer is this node".into()));
         }
         let entry = self.pool.of_peer(peer);
-        let entry = entry.ok_or_else(|| StreamError::Unsent("its address is not known".into()))?;
+        let entry = entry.ok_or_else(|| StreamError::Unsent("its address is unknown".into()))?;
         entry
             .connection(deadline)
             .await
@@ -388,14 +377,14 @@ impl EndpointState {
             return;
         };
         if body.len() >= MESSAGE_BYTES_MAX {
-            tracing::warn!(%address, bytes = body.len(), "message is too long, dropped");
+            tracing::warn!(%address, bytes = body.len(), "dropped an oversized message");
             self.counters.messages_unsent.increment(1);
             return;
         }
         let counters = self.counters.clone();
         self.runtime.spawn(async move {
             let sent = timeout(MESSAGE_TIME, post(&entry, body)).await;
-            match sent.unwrap_or_else(|_| Err("took too long".into())) {
+            match sent.unwrap_or_else(|_| Err("timed out".into())) {
                 Ok(()) => counters.messages_sent.increment(1),
                 Err(why) => {
                     tracing::debug!(%address, why, "message dropped");
@@ -409,10 +398,10 @@ impl EndpointState {
     fn stop(&self) {
         // Handlers may hold this network. Dropping them here ends that reference cycle.
         self.serving.send_replace(Serving::Never);
-        *self.admission_mut() = None;
+        *self.admission.write() = None;
         self.dialler
             .endpoint
-            .close(close_codes::BYE, b"the node stops");
+            .close(close_codes::BYE, b"the node is shutting down");
         self.pool.clear();
     }
 }

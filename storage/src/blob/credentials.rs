@@ -1,16 +1,17 @@
-//! Provides the keys that sign the requests to the bucket.
+//! Provides the credentials that sign requests to the bucket.
 //!
-//! Temporary keys expire. So they come from a source that is asked again: files that another program
-//! rewrites, or AWS's own services (a web identity, the role of a container or of a machine).
+//! Temporary credentials expire, so they are reloaded from their source: files that another program rewrites,
+//! or an AWS service (web identity, container role or instance role).
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use object_store::aws::{AmazonS3Builder, AwsCredential, AwsCredentialProvider};
 use object_store::client::{HttpClient, HttpConnector, ReqwestConnector};
 use object_store::{BackoffConfig, ClientOptions, CredentialProvider, RetryConfig};
+use parking_lot::Mutex;
 
 use super::config::{BucketConfig, check_word};
 use super::failure::why;
@@ -46,7 +47,7 @@ pub enum KeySource {
 
 /// No keys could be had, so no request was sent to the store.
 #[derive(Debug, thiserror::Error)]
-#[error("no keys for the bucket: {why}")]
+#[error("no credentials for the bucket: {why}")]
 pub(super) struct NoKeys {
     pub(super) why: String,
 }
@@ -143,8 +144,7 @@ impl KeysInFiles {
 
     /// Returns the newest keys. Reading some small files blocks for microseconds.
     fn newest(&self, now: Instant) -> Arc<AwsCredential> {
-        // The keys have no half-changed states, so a panic does no harm.
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if let Some(read) = &self.read
             && now.duration_since(known.read_at) >= READ_EVERY
         {
@@ -152,7 +152,10 @@ impl KeysInFiles {
             match read_and_check(read) {
                 Ok(keys) => known.credential = Arc::new(keys.into()),
                 // Perhaps the file is just being replaced.
-                Err(why) => tracing::warn!(why, "the bucket's keys stay as they were"),
+                Err(why) => tracing::warn!(
+                    why,
+                    "could not reload the bucket credentials; keeping the current ones"
+                ),
             }
         }
         known.credential.clone()

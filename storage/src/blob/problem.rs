@@ -1,7 +1,7 @@
-//! Explains which setting is wrong when a [check](super::bucket::S3Bucket::check) of the bucket fails.
+//! Diagnoses which setting is wrong when a [check](super::bucket::S3Bucket::check) of the bucket fails.
 //!
-//! For example, `403 SignatureDoesNotMatch` means that the secret key is wrong. A refused connection
-//! proves nothing yet: the store may still be starting.
+//! For example, `403 SignatureDoesNotMatch` means that the secret key is wrong. A refused connection is
+//! inconclusive, because the store may still be starting.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -133,12 +133,12 @@ impl Problem {
             RequestFailure::Certificate { why } => Self::Certificate { why },
             // Every S3 store can list a bucket, so this is another kind of server.
             RequestFailure::Missing if right == Right::ListBucket => Self::NotS3 {
-                why: "it has no such page (404)".into(),
+                why: "not found (404)".into(),
             },
             RequestFailure::Nonsense { why } if right == Right::ListBucket => Self::NotS3 { why },
             // The store restarted, or it shows new blobs late.
             RequestFailure::Missing => Self::Failing {
-                why: "what was just written is not there".into(),
+                why: "an object that was just written was not found".into(),
             },
             RequestFailure::Nonsense { why } => Self::Refused { right, why },
         }

@@ -1,4 +1,4 @@
-//! The index of the log in memory: the place of each entry, and the newest entries themselves.
+//! The log's in-memory index: the location of each entry, and a cache of the newest entries.
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
@@ -106,7 +106,7 @@ impl LogIndex {
         match self.next {
             Some(next) if next != index => Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                format!("entry {index} does not follow: the log goes on at {next}"),
+                format!("entry {index} is not contiguous: the next index of the log is {next}"),
             )),
             _ => Ok(()),
         }

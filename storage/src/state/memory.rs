@@ -1,19 +1,19 @@
-//! The state in memory, for tests and simulation.
+//! An in-memory state for tests and simulations.
 //!
-//! Like the real state, it knows which commits are durable. [`MemoryState::reopen`] returns the state
-//! after a normal close. [`MemoryState::crash`] returns the least that can be left after a kill or a
-//! power cut. Its snapshots have a format of their own: the real state cannot read them, and it cannot
-//! read those of the real state.
+//! Like the real state, it tracks which commits are durable. [`MemoryState::reopen`] returns the state after a
+//! clean shutdown. [`MemoryState::crash`] returns the minimum that survives a kill or a power failure. Its
+//! snapshot format is incompatible with that of the real state.
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::error::Fault;
 use model::overlay::Changes;
 use model::view::Pair;
+use parking_lot::{Mutex, MutexGuard};
 use sha2::{Digest as _, Sha256};
 
-use super::common::{lock, snapshot_cancelled};
+use super::common::snapshot_cancelled;
 use super::versioned_map::{VersionedMap, VersionedMapView};
 use super::{MarkedView, SnapshotInfo, SnapshotSink, StateStore, key};
 
@@ -78,9 +78,9 @@ impl MemoryState {
 
     fn reborn(&self, commits: u64) -> MemoryState {
         let mut inner = self.lock();
-        inner.end = Some("this state was left".to_owned());
+        inner.end = Some("this state was replaced by a reopened one".to_owned());
         let (marker, pairs) = {
-            let versions = lock(&inner.versions);
+            let versions = inner.versions.lock();
             let left = versions.durable.saturating_add(commits).min(versions.now);
             let marker = inner.markers.get(&left).unwrap_or(&inner.durable_marker);
             (marker.clone(), versions.pairs(left))
@@ -102,7 +102,7 @@ impl MemoryState {
     }
 
     fn lock(&self) -> MutexGuard<'_, MemoryStateInner> {
-        lock(&self.inner)
+        self.inner.lock()
     }
 
     fn alive(&self) -> Result<MutexGuard<'_, MemoryStateInner>, Fault> {
@@ -127,7 +127,7 @@ impl StateStore for MemoryState {
         key::check(&changes)?;
         let mut inner = self.alive()?;
         let version = {
-            let mut versions = lock(&inner.versions);
+            let mut versions = inner.versions.lock();
             versions.commit(changes);
             versions.now
         };
@@ -149,7 +149,7 @@ impl StateStore for MemoryState {
         }
         inner.make_durable();
         let pairs = {
-            let versions = lock(&inner.versions);
+            let versions = inner.versions.lock();
             versions.pairs(versions.now)
         };
         let stream = encode(&inner.marker, &pairs)?;
@@ -193,7 +193,7 @@ impl StateStore for MemoryState {
         let mut inner = self.alive()?;
         let snapshot = inner.find(id)?;
         let (_, pairs) = decode(&snapshot.stream)?;
-        lock(&inner.versions).replace(pairs);
+        inner.versions.lock().replace(pairs);
         inner.marker = snapshot.info.marker;
         inner.make_durable();
         Ok(())
@@ -202,7 +202,7 @@ impl StateStore for MemoryState {
 
 impl MemoryStateInner {
     fn make_durable(&mut self) {
-        let mut versions = lock(&self.versions);
+        let mut versions = self.versions.lock();
         versions.durable = versions.now;
         drop(versions);
         self.markers.clear();
@@ -214,7 +214,7 @@ impl MemoryStateInner {
         snapshots
             .find(|snapshot| snapshot.info.id == id)
             .cloned()
-            .ok_or_else(|| Fault(format!("there is no snapshot {id}")))
+            .ok_or_else(|| Fault(format!("snapshot {id} does not exist")))
     }
 
     fn keep(&mut self, snapshot: Snapshot) -> SnapshotInfo {
@@ -254,7 +254,7 @@ fn encode(marker: &[u8], pairs: &[Pair]) -> Result<Bytes, Fault> {
 }
 
 fn decode(stream: &[u8]) -> Result<(Snapshot, Vec<Pair>), Fault> {
-    let damaged = || Fault("the snapshot is damaged".to_owned());
+    let damaged = || Fault("the snapshot is corrupt".to_owned());
     let (hash, body) = stream
         .split_first_chunk::<HASH_BYTES>()
         .ok_or_else(damaged)?;

@@ -1,13 +1,13 @@
-//! Replaces the whole state by a snapshot in one atomic step.
+//! Atomically replaces the whole state with a snapshot.
 //!
-//! After a crash before the ingestion, the state is the old one; after it, the new one. The file
-//! `durable` accepts both while the installation runs.
+//! A crash before ingestion leaves the old state, and a crash after it leaves the new one. During installation,
+//! the file `durable` accepts both.
 use std::fs::{self, File};
 
 use bytes::Bytes;
 use model::error::Fault;
 
-use super::common::{fault, lock};
+use super::common::fault;
 use super::durable_file::CommitRecord;
 use super::engine::StateEngine;
 use super::flush;
@@ -22,15 +22,15 @@ pub(super) fn install(engine: &StateEngine, id: &str) -> Result<(), Fault> {
     if !snapshot.take_checked() {
         verify(engine, &snapshot)?;
     }
-    let mut durable = lock(&engine.durable);
-    let mut committed = lock(&engine.committed);
+    let mut durable = engine.durable.lock();
+    let mut committed = engine.committed.lock();
     let was_empty = committed.marker.is_empty();
     let record = CommitRecord {
         lineage: snapshot.manifest.lineage,
         commits: 0,
         marker: Bytes::copy_from_slice(&snapshot.manifest.marker),
     };
-    let failed = |error| fault("what is durable cannot be noted", &error);
+    let failed = |error| fault("the durable commit cannot be recorded", &error);
     durable.allow(record.commit_count()).map_err(failed)?;
     // From now on only views of the new state can use the cache.
     engine.cache.clear(engine.flusher.tree.version() + 1);
@@ -58,7 +58,7 @@ fn verify(engine: &StateEngine, snapshot: &StoredSnapshot) -> Result<(), Fault> 
             .and_then(checksum_of)
             .map_err(|error| fault("the snapshot cannot be read", &error))?;
         if found != *expected {
-            let what = format!("file {number} of snapshot {} is damaged", snapshot.info.id);
+            let what = format!("file {number} of snapshot {} is corrupt", snapshot.info.id);
             engine.snapshots.remove(&snapshot.info.id);
             return Err(Fault(what));
         }

@@ -1,5 +1,4 @@
-//! Receives the stream of a snapshot. Checks each file while it arrives, and syncs while more data
-//! arrives.
+//! Receives a snapshot stream. It verifies each file as it arrives, and syncs concurrently with receiving.
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::thread::{self, JoinHandle};
@@ -64,7 +63,7 @@ impl SnapshotSink for SnapshotReceiver {
                 body.syncs.end()?;
                 self.unfinished.finish(body.manifest, true)
             }
-            _ => Err(Fault("the snapshot ended too early".to_owned())),
+            _ => Err(Fault("the snapshot is truncated".to_owned())),
         }
     }
 }
@@ -77,7 +76,7 @@ impl Body {
                     Ok(())
                 } else {
                     Err(Fault(
-                        "the snapshot does not end where it should".to_owned(),
+                        "the snapshot does not have the expected length".to_owned(),
                     ))
                 };
             };
@@ -108,7 +107,7 @@ impl Body {
         };
         if checksum != expected {
             return Err(Fault(format!(
-                "file {} of the snapshot came damaged",
+                "file {} of the received snapshot is corrupt",
                 self.number
             )));
         }

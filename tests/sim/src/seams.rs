@@ -1,8 +1,8 @@
 //! Implements the API's injectable dependencies: random bytes come from the seed, and blocking work runs
 //! inline.
-use std::sync::{Mutex, PoisonError};
 
 use api::seam::{BlockingExecutor, Random};
+use parking_lot::Mutex;
 
 use harness::rng::Rng;
 
@@ -17,7 +17,7 @@ impl Seeded {
 
 impl Random for Seeded {
     fn fill(&self, bytes: &mut [u8]) {
-        let mut rng = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rng = self.0.lock();
         for part in bytes.chunks_mut(8) {
             part.copy_from_slice(&rng.next_u64().to_le_bytes()[..part.len()]);
         }

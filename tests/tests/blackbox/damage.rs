@@ -5,24 +5,25 @@ use std::process::Command;
 
 use harness::client::Outcome;
 use harness::process::{path, words};
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
+use tests::concurrency;
 use tests::damage::flip_bit;
-use tests::turns;
 
 use crate::flips::files;
 use crate::load::Load;
 
-/// Mounts need root. Without it the test fails, unless `YIN_WITHOUT_ROOT` allows to leave it out.
+/// Mounts need root. Without it the test fails, unless `YIN_WITHOUT_ROOT` is set.
 fn may_mount() -> bool {
     if rustix::process::geteuid().is_root() {
         return true;
     }
     assert!(
         std::env::var_os("YIN_WITHOUT_ROOT").is_some(),
-        "this test mounts file systems: run it as root, or set YIN_WITHOUT_ROOT=1 to leave it out"
+        "this test mounts file systems: run it as root, or set YIN_WITHOUT_ROOT=1 to skip it"
     );
-    eprintln!("left out: needs root");
+    tier::skip("needs root");
     false
 }
 
@@ -107,7 +108,7 @@ impl Drop for Mount {
 #[tokio::test]
 async fn power_cut_on_all_three_at_once() {
     // A node of another test may get a copy of all mounts. That copy would keep these disks mounted.
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     if !may_mount() {
         return;
     }
@@ -122,7 +123,7 @@ async fn power_cut_on_all_three_at_once() {
     for round in 0..2 {
         let mut load = Load::begin(&cluster, &format!("cut{round}")).await;
         wait::until("a hundred acknowledged writes", PATIENCE, || async {
-            let ledger = load.ledger.lock().expect("unpoisoned");
+            let ledger = load.ledger.lock();
             (ledger.acknowledged_at.len() >= 100).then_some(())
         })
         .await;
@@ -182,7 +183,7 @@ async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "flip").await;
     wait::until("fifty acknowledged writes", PATIENCE, || async {
-        let ledger = load.ledger.lock().expect("unpoisoned");
+        let ledger = load.ledger.lock();
         (ledger.acknowledged_at.len() >= 50).then_some(())
     })
     .await;
@@ -299,7 +300,10 @@ async fn a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
         let log = cluster.nodes[2].log()[before..].to_owned();
         let name = file.file_name().expect("a name").to_string_lossy();
         assert!(log.contains(&*name), "{kind} is not named: {log}");
-        assert!(!log.contains("corrupt"), "{kind}: {log}");
+        assert!(
+            !log.contains("damaged") && !log.contains("corrupt"),
+            "{kind}: {log}"
+        );
         permit(0o600);
     }
     assert!(!data.join("damaged-1").exists(), "nothing was set aside");

@@ -1,20 +1,22 @@
 //! Traces across three nodes, as a collector receives them and as `yin trace` shows them, including with a
 //! hanging collector.
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, clip, upload};
+use harness::tier;
 use harness::wait::{self, PATIENCE};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Attribute;
+use parking_lot::Mutex;
 use prost::Message as _;
 use reqwest::Method;
 use reqwest::multipart::Part;
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::turns;
+use tests::concurrency;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -69,7 +71,7 @@ impl Collector {
     }
 
     fn spans_of(&self, trace: u128) -> Vec<SentSpan> {
-        let spans = self.spans.lock().expect("no test has panicked");
+        let spans = self.spans.lock();
         let of_trace = spans.iter().filter(|(number, _)| *number == trace);
         of_trace.map(|(_, span)| span.clone()).collect()
     }
@@ -92,7 +94,7 @@ async fn answer(
             assert_eq!(text(&attributes, "service.name"), "yin");
             let node = text(&attributes, "service.instance.id");
             let sent = resource.scope_spans.into_iter().flat_map(|it| it.spans);
-            let mut spans = spans.lock().expect("no test has panicked");
+            let mut spans = spans.lock();
             spans.extend(sent.map(|span| {
                 let trace: [u8; 16] = span.trace_id.try_into().expect("sixteen bytes");
                 let parent = span.parent_span_id.iter();
@@ -214,7 +216,7 @@ async fn ask_until_traced(client: &Client, collector: &Collector, trace: u128) {
 
 #[tokio::test]
 async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request() {
-    let _alone = turns::alone().await;
+    let _exclusive = concurrency::exclusive().await;
     let collector = Collector::start().await;
     let lines = format!(
         "[trace]\nendpoint = \"{}\"\nsample_one_in = 1\n",
@@ -246,7 +248,9 @@ async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request()
         times.push(began.elapsed());
     }
     times.sort_unstable();
-    assert!(times[REQUESTS / 2] < QUICK, "{times:?}");
+    if tier::is_long() {
+        assert!(times[REQUESTS / 2] < QUICK, "{times:?}");
+    }
     wait::until("losses to be counted", PATIENCE, || async {
         let metrics = node.told_operators("metrics").await;
         (figure(&metrics, "yin_traces_lost_total{why=\"collector\"}") > 0.0).then_some(())

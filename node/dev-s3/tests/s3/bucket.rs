@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use dev_s3::InjectedFault;
 use futures_util::TryStreamExt;
 use http::Method;
 use object_store::ObjectStoreExt;
-use s3::InjectedFault;
 use storage::blob::bucket::S3Bucket;
 use storage::blob::config::BucketConfig;
 use storage::blob::credentials::{KeySource, Keys};
@@ -430,7 +430,7 @@ async fn fails_at_once(bucket: &S3Bucket) -> Option<Duration> {
     let start = Instant::now();
     for _ in 0..100 {
         match bucket.size("a").await {
-            Err(Error::Unavailable { why }) if why.contains("asked again in") => {}
+            Err(Error::Unavailable { why }) if why.contains("next attempt in") => {}
             Err(Error::Unavailable { .. }) => return None,
             other => panic!("{other:?}"),
         }

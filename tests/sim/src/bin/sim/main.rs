@@ -36,9 +36,6 @@ pub(crate) struct Flags {
     /// Number of concurrent processes.
     #[arg(long, default_value_t = 2)]
     jobs: usize,
-    /// Start no more seeds after this many seconds of real time.
-    #[arg(long)]
-    within: Option<u64>,
     /// Write a trace of all events to this file.
     #[arg(long)]
     trace: Option<PathBuf>,

@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# Renders the chart with real Helm and checks the result. The first time, it installs Kubernetes' schemas into
+# $YIN_CACHE/tools, and lets Go compile Helm there unless it is installed.
+#
+#   tests/scripts/chart-check.sh                          schemas and rules (chart/check.py)
+#   tests/scripts/chart-check.sh --if-installed           the same; does nothing without these tools
+#   tests/scripts/chart-check.sh --pods YIN [OLDER_YIN]   runs real nodes as the chart's pods (chart/accidents.py); needs root
+set -euo pipefail
+
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
+chart=$YIN_ROOT/deploy/chart
+
+helm=4.2.0
+kubernetes_validate=1.37.0
+tools=$YIN_CACHE/tools/chart-$helm-$kubernetes_validate
+if [ ! -e "$tools/done" ]; then
+    if [ "${1:-}" = --if-installed ]; then
+        echo "SKIPPED chart: Helm and the schemas are not installed; tests/scripts/chart-check.sh installs them"
+        exit
+    fi
+    rm -rf "$tools"
+    python3 -m venv "$tools"
+    "$tools/bin/pip" install --quiet "kubernetes-validate==$kubernetes_validate"
+    if command -v helm >/dev/null; then
+        cp "$(command -v helm)" "$tools/bin/helm"
+    else
+        CGO_ENABLED=0 GOBIN=$tools/bin go install "helm.sh/helm/v4/cmd/helm@v$helm"
+    fi
+    touch "$tools/done"
+fi
+if [ "${1:-}" = --pods ]; then
+    exec "$tools/bin/python" -u "$chart/accidents.py" "$tools/bin/helm" "${@:2}"
+fi
+"$chart/check-start.sh"
+"$tools/bin/python" -u "$chart/check.py" "$tools/bin/helm"
