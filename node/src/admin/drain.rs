@@ -92,7 +92,7 @@ pub(crate) async fn finish(departure: Option<Departure>, replica: &Replica, me: 
     }
     match server::write(replica, Operation::RetireNode(RetireNode { node: me })).await {
         Ok(Reply::Rejected(why)) => {
-            tracing::warn!(%why, "the cluster rejected this node's retirement")
+            tracing::warn!(%why, "the cluster rejected this node's retirement");
         }
         Ok(_) => tracing::info!(target: "audit", peer = me.0, "a node was retired"),
         Err(error) => tracing::warn!(
