@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::id::UserId;
+use model::video::BlobRef;
 use raft::clock::Clock;
 use storage::blob::Blobs;
 
@@ -71,6 +72,17 @@ impl Uploads {
         let _waiting = QueueTimer::start(UPLOADS);
         let place = self.by_client.slot_within(client, self.wait).await;
         place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
+    }
+
+    /// Re-encodes an uploaded image as an avatar, and stores it in the bucket, next to the covers.
+    pub(crate) async fn store_avatar(&self, image: &[u8]) -> Result<BlobRef, ApiError> {
+        if !(self.parts.room)() {
+            return Err(Code::DiskLow.into());
+        }
+        let (input, output) = (self.spool.scratch()?, self.spool.scratch()?);
+        tokio::fs::write(&input, image).await?;
+        let avatar = self.parts.pictures.make_avatar(&input, &output).await?;
+        video::put(self, &avatar, Duration::ZERO).await
     }
 
     /// Waits until this user may upload, from any address.

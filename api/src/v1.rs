@@ -1,15 +1,18 @@
 //! The `/v1` API: JSON resources, described by an OpenAPI document that is generated from the handlers.
 //!
 //! There is one file of handlers and types per resource. `docs/reference/v1.md` describes the conventions.
+mod account;
 mod call;
 mod comment;
 mod conversation;
 mod docs;
 mod feed;
+mod me;
 mod openapi;
 mod paging;
 pub(crate) mod problem;
 mod scalar;
+mod session;
 mod site;
 mod user;
 mod video;
@@ -21,7 +24,7 @@ use utoipa_axum::routes;
 
 use self::openapi::Auth::{Optional, Public, Required};
 use self::openapi::{Endpoint, endpoint};
-use crate::http::route::RouteClass::{File, Read, Upload, Write};
+use crate::http::route::RouteClass::{File, Login, Read, Upload, Write};
 use crate::http::route::{Row, Tag, row};
 use crate::service::app::App;
 
@@ -38,6 +41,20 @@ pub(crate) struct V1State {
 #[rustfmt::skip]
 static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Public,   routes!(site::get_site)),
+    endpoint(Login,  Public,   routes!(account::create_user)).tag(Tag::Registration),
+    endpoint(Read,   Required, routes!(me::get_me)),
+    endpoint(Write,  Required, routes!(me::update_me)),
+    endpoint(Upload, Required, routes!(me::set_avatar)),
+    endpoint(Write,  Required, routes!(me::delete_avatar)),
+    endpoint(Login,  Required, routes!(account::change_password)),
+    endpoint(Login,  Required, routes!(account::create_recovery_codes)),
+    endpoint(Login,  Required, routes!(account::set_email)),
+    endpoint(Login,  Public,   routes!(account::verify_email)),
+    endpoint(Login,  Public,   routes!(account::request_password_reset)),
+    endpoint(Login,  Public,   routes!(account::reset_password)),
+    endpoint(Login,  Public,   routes!(session::create_session)),
+    endpoint(Read,   Required, routes!(session::list_sessions)),
+    endpoint(Write,  Required, routes!(session::delete_session)),
     endpoint(Read,   Optional, routes!(user::find_users)),
     endpoint(Read,   Optional, routes!(user::get_user)),
     endpoint(Read,   Optional, routes!(user::list_followers)),

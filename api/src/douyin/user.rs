@@ -15,7 +15,7 @@ pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
         call.params.input("username")?,
         call.params.input("password")?,
     );
-    respond_with_session(service::user::register(&call, name, password).await?)
+    respond_with_session(service::user::register(&call, name, password, &mut Vec::new()).await?)
 }
 
 /// `POST /douyin/user/login/`
@@ -40,7 +40,7 @@ pub(crate) async fn profile(call: DouyinCall) -> HandlerResult {
     call.respond_with("user", |context, json| profile.write(context, json))
 }
 
-fn respond_with_session(NewSession { user, token }: NewSession) -> HandlerResult {
+fn respond_with_session(NewSession { user, token, .. }: NewSession) -> HandlerResult {
     #[derive(Serialize)]
     struct Session {
         user_id: UserId,

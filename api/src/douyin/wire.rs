@@ -20,8 +20,8 @@ mod shapes;
 /// The start of every successful answer.
 const SUCCESS: &str = r#"{"status_code":0,"status_msg":"success""#;
 
-/// Users cannot write one yet. Clients show it, so it is never empty.
-const SIGNATURE: &str = "Nothing written here yet.";
+/// The signature of a user without a bio, as JSON. Clients show it, so it is never empty.
+const NO_SIGNATURE: &str = r#""Nothing written here yet.""#;
 
 /// What shapes need besides the element.
 #[derive(Clone)]
@@ -65,16 +65,26 @@ fn write_user(
     json.raw(",\"is_follow\":");
     flag(json, profile.is_follow);
     json.raw(",\"avatar\":\"");
-    json.raw(base);
-    json.raw("/static/avatar/");
-    json.number(profile.id.0);
-    json.raw(".png\",\"background_image\":\"");
+    if profile.avatar.is_some() {
+        json.raw(&url::avatar(&context.base, profile));
+    } else {
+        // The same as `url::avatar`, without an allocation.
+        json.raw(base);
+        json.raw("/static/avatar/");
+        json.number(profile.id.0);
+        json.raw(".png");
+    }
+    json.raw("\",\"background_image\":\"");
     json.raw(base);
     json.raw("/static/background/");
     json.number(profile.id.0);
-    json.raw(".jpg\",\"signature\":\"");
-    json.raw(SIGNATURE);
-    json.raw("\",\"total_favorited\":");
+    json.raw(".jpg\",\"signature\":");
+    if profile.bio.is_empty() {
+        json.raw(NO_SIGNATURE);
+    } else {
+        json.text(&profile.bio);
+    }
+    json.raw(",\"total_favorited\":");
     json.number(profile.total_favorited);
     json.raw(",\"work_count\":");
     json.number(profile.work_count);

@@ -61,6 +61,8 @@ codes! {
     2009 InvalidCode           200 403 "the code is wrong, expired or already used";
     2010 TooManyCodes          200 429 "too many codes were requested for this account: use the latest one, or retry later";
     2011 SessionNotFound       200 404 "no such session";
+    2012 PasswordWrong         200 403 "the password is wrong";
+    2013 MailDisabled          200 403 "this site does not send mail: use a recovery code, or ask the operator";
     3001 UserNotFound          200 404 "no such user";
     3002 VideoNotFound         200 404 "no such video";
     3003 CommentNotFound       200 404 "no such comment on this video";
@@ -73,6 +75,7 @@ codes! {
     3010 RequestExpired        200 409 "the request expired before it was processed: send it again";
     3011 Administration        200 403 "this operation is reserved for the cluster's administrators";
     3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
+    3013 NotAnImage            200 400 "the file is not a supported image: send JPEG, PNG, WebP or GIF";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
@@ -88,6 +91,7 @@ codes! {
     5006 DiskLow               503 503 "this node is low on disk space: use another node or retry later";
     5007 Internal              500 500 "internal server error: retry, and report it to the operator";
     5008 UpgradeInProgress     503 503 "this feature is unavailable until all nodes are upgraded: retry later";
+    5009 MailFailed            503 503 "the mail could not be sent: check the address, or retry later";
 }
 
 const fn status(number: u16) -> StatusCode {

@@ -26,7 +26,7 @@ pub(crate) enum RouteClass {
     Read,
     /// An API endpoint that writes. Its error responses report the outcome of the write.
     Write,
-    /// Like [`RouteClass::Write`], but also hashes a password, which is slow.
+    /// Like [`RouteClass::Write`], but checks a password or a code. Hashing is slow, and guessing must be.
     Login,
     /// Like [`RouteClass::Write`], with separate limits for size and duration.
     Upload,
@@ -34,6 +34,14 @@ pub(crate) enum RouteClass {
     File,
     /// Must be served even under overload.
     Health,
+}
+
+impl RouteClass {
+    /// Returns whether `Idempotency-Key` has an effect. Commands with a password contain a fresh salt or code, so a
+    /// retry would not be recognized as the same request.
+    pub(crate) fn takes_idempotency_key(self) -> bool {
+        matches!(self, Self::Write | Self::Upload)
+    }
 }
 
 /// Marks a route that gets special treatment.

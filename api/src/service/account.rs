@@ -8,8 +8,9 @@ use model::account::{
 };
 use model::command::Reply;
 use model::id::UserId;
+use model::level;
 use model::time::Timestamp;
-use model::{level, user};
+use model::user::{self, Profile};
 use raft::interface::{Consistency, Written};
 
 use crate::http::error::{ApiError, Code};
@@ -20,7 +21,7 @@ use crate::service::codes;
 use crate::service::logins::{self, PendingLogin};
 use crate::service::session::Caller;
 use crate::service::text::Input;
-use crate::service::user::{PASSWORD_CHARACTERS_MAX, check_new_password, hash_password};
+use crate::service::user::{PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, named};
 
 /// The longest address that SMTP can carry (RFC 5321, section 4.5.3.1.3).
 const EMAIL_BYTES_MAX: usize = 254;
@@ -78,7 +79,6 @@ pub(crate) async fn set_email(
     if text.is_empty() {
         return set(None).await;
     }
-    let mailer = mailer(&call.app)?;
     let address = text.parse::<Address>().ok();
     let address = address
         .filter(|_| text.len() <= EMAIL_BYTES_MAX)
@@ -86,6 +86,7 @@ pub(crate) async fn set_email(
             let message = format!("{} is not an email address", email.field);
             ApiError::invalid(Code::TextInvalid, email.field, message)
         })?;
+    let mailer = mailer(&call.app)?;
     let _slot = mailer.reserve().ok_or(Code::Overloaded)?;
     let code = codes::generate(&*call.app.parts.random);
     let written = set(Some((text.to_owned(), codes::hash(&code)))).await?;
@@ -108,11 +109,11 @@ pub(crate) async fn verify_email(call: &Call, name: &str, code: Input<'_>) -> Re
 
 /// Mails a reset code if the account `name` has a verified address. The work is done in the background,
 /// so that neither the response nor its latency reveals that.
-pub(crate) async fn request_reset(call: &Call, name: &str) -> Result<(), ApiError> {
+pub(crate) async fn request_reset(call: &Call, name: String) -> Result<(), ApiError> {
     let mailer = mailer(&call.app)?.clone();
     call.require_level(level::ACCOUNTS).await?;
     let slot = mailer.reserve().ok_or(Code::Overloaded)?;
-    let (app, name) = (call.app.clone(), name.trim().to_owned());
+    let app = call.app.clone();
     tokio::spawn(async move {
         if let Err(error) = mail_reset_code(&app, &mailer, &name).await {
             tracing::warn!(error.message, "a password reset code could not be issued");
@@ -146,20 +147,20 @@ pub(crate) async fn reset_password(
 async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), ApiError> {
     let (replica, within) = (&app.parts.replica, app.options().write_timeout());
     let view = replica.read(Consistency::Session(None), within).await?.view;
-    let Some(user) = user::named(&view, name)? else {
+    let Some(Profile { id: user, name, .. }) = named(&view, None, name)? else {
         return Ok(());
     };
     let mailed_to = account::recovery(&view, user)?.email;
     let Some(Ok(address)) = mailed_to.as_deref().map(str::parse) else {
         return Ok(());
     };
-    let (name, code) = (name_of(&view, user)?, codes::generate(&*app.parts.random));
+    let code = codes::generate(&*app.parts.random);
     let issue = IssueResetCode {
         user,
         code: codes::hash(&code),
         mailed_to,
     };
-    if let Reply::Rejected(rejection) = replica.propose(issue, within).await?.reply {
+    if let Reply::Rejected(rejection) = replica.propose(issue.into(), within).await? {
         tracing::debug!(user = user.0, %rejection, "no password reset mail is sent");
     } else {
         mailer
@@ -212,12 +213,12 @@ async fn check_code(
     call.require_level(level::ACCOUNTS).await?;
     let view = call.read_behind_barrier().await?.view;
     let (hash, now) = (codes::hash(code.value), model::time::log_time(&view)?);
-    match user::named(&view, name.trim())? {
+    match named(&view, None, name)?.map(|profile| profile.id) {
         Some(user) if accepts(&account::recovery(&view, user)?, hash, now) => Ok((user, hash)),
         _ => Err(ApiError::invalid(
-            Code::CodeInvalid,
+            Code::InvalidCode,
             code.field,
-            Code::CodeInvalid.message(),
+            Code::InvalidCode.message(),
         )),
     }
 }

@@ -246,9 +246,7 @@ impl Call {
         operation: Operation,
     ) -> Result<Written, ApiError> {
         // An older leader could not even decode a newer command.
-        if !self.has_level(operation.level()).await? {
-            return Err(Code::UpgradeInProgress.into());
-        }
+        self.require_level(operation.level()).await?;
         let operation = self.with_key(actor, operation).await?;
         let parts = &self.app.parts;
         let proposal = Proposal {
@@ -332,6 +330,14 @@ impl Call {
             || level::of(&self.read_behind_barrier().await?.view)? >= needed)
     }
 
+    /// Fails with [`Code::UpgradeInProgress`] unless the cluster has reached the feature level `needed`.
+    pub(crate) async fn require_level(&self, needed: u32) -> Result<(), ApiError> {
+        let is_reached = self.has_level(needed).await?;
+        is_reached
+            .then_some(())
+            .ok_or(Code::UpgradeInProgress.into())
+    }
+
     /// For a reply that does not fit its command: this node and the leader run different versions.
     pub(crate) fn unexpected(&self, reply: &Reply) -> ApiError {
         tracing::error!(?reply, "unexpected reply to a command");
@@ -345,7 +351,9 @@ impl Call {
         actor: Option<TokenHash>,
         operation: Operation,
     ) -> Result<Operation, ApiError> {
-        let Some(key) = self.idempotency_key.filter(|_| actor.is_some()) else {
+        let route = self.trace.steps().route;
+        let applies = actor.is_some() && route.is_none_or(|it| it.class.takes_idempotency_key());
+        let Some(key) = self.idempotency_key.filter(|_| applies) else {
             return Ok(operation);
         };
         if !self.has_level(level::IDEMPOTENCY_KEYS).await? {

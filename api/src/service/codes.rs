@@ -29,7 +29,8 @@ pub(crate) fn recovery_set(random: &dyn Random) -> Vec<String> {
 /// 0 and 1 do not matter.
 #[must_use]
 pub fn hash(code: &str) -> CodeHash {
-    let folded = model::user::fold_name(code);
+    // Normalizing a long text is expensive, and no code is this long.
+    let folded = model::user::fold_name(&code.chars().take(100).collect::<String>());
     let symbols = folded.chars().filter(|symbol| symbol.is_alphanumeric());
     let canonical: String = symbols
         .map(|symbol| match symbol {

@@ -1,5 +1,4 @@
 //! Editing the caller's profile: display name, bio and avatar.
-use bytes::Bytes;
 use model::level;
 use model::profile::{EditProfile, SetAvatar};
 use raft::interface::Written;
@@ -41,12 +40,12 @@ pub(crate) async fn edit(
 pub(crate) async fn set_avatar(
     call: &Call,
     caller: Caller,
-    image: Bytes,
+    image: &[u8],
 ) -> Result<Written, ApiError> {
     call.require_level(level::ACCOUNTS).await?;
     let uploads = &call.app.uploads;
     let _slot = uploads.enter_as(caller.user).await?;
-    let image = Some(uploads.store_avatar(&image).await?);
+    let image = Some(uploads.store_avatar(image).await?);
     call.write(Some(caller.token), SetAvatar { image }.into())
         .await
 }

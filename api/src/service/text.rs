@@ -10,6 +10,12 @@ pub(crate) struct Input<'a> {
     pub(crate) value: &'a str,
 }
 
+impl<'a> Input<'a> {
+    pub(crate) fn new(field: &'static str, value: &'a str) -> Self {
+        Self { field, value }
+    }
+}
+
 /// Checks a text of one line. It must show something, and have no control characters.
 pub(crate) fn check_line(name: &str, text: &str, characters_max: usize) -> Result<(), ApiError> {
     check_characters(name, text, characters_max, &[])?;

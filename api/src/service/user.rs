@@ -5,6 +5,7 @@ use model::id::UserId;
 use model::level;
 use model::user::{self, Login, Profile, Register, SignIn, SignUp};
 use model::view::View;
+use raft::interface::Written;
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
@@ -25,6 +26,8 @@ const INPUT_BYTES_MAX: usize = 4 * PASSWORD_CHARACTERS_MAX;
 pub(crate) struct NewSession {
     pub(crate) user: UserId,
     pub(crate) token: String,
+    /// The write that began it.
+    pub(crate) written: Written,
 }
 
 /// Returns the profile of the user with this name, which may be any text from a client.
@@ -57,7 +60,7 @@ pub(crate) async fn register(
     // Names are never released, so even a stale view can save the cost of a hash.
     let known = call.read_locally().await?;
     if user::account(&known.view, name)?.is_some() {
-        return Err(Code::NameTaken.into());
+        return Err(ApiError::from(Code::NameTaken).about(field));
     }
     check_direction(field, name)?;
     // Names are rejected or accepted, never masked.
@@ -68,7 +71,7 @@ pub(crate) async fn register(
         password_hash: hash_password(call, password.value).await?,
         token: token.hash(),
     };
-    let operation = if level::of(&known.view)? < level::ACCOUNTS {
+    let operation = if !call.has_level(level::ACCOUNTS).await? {
         recovery_codes.clear();
         Operation::from(register)
     } else {
@@ -84,7 +87,11 @@ pub(crate) async fn register(
     };
     logins::registered(app, name, call.origin.address);
     let token = token.text(written.position);
-    Ok(NewSession { user, token })
+    Ok(NewSession {
+        user,
+        token,
+        written,
+    })
 }
 
 /// Verifies the password and begins a session. An unknown name and a wrong password produce the same error in the
@@ -158,7 +165,11 @@ async fn try_login(
         return Err(call.unexpected(&written.reply));
     };
     let token = token.text(written.position);
-    Ok(NewSession { user, token })
+    Ok(NewSession {
+        user,
+        token,
+        written,
+    })
 }
 
 /// Validates a password that is set through `/v1`.

@@ -418,7 +418,11 @@ fn key(uploads: &Uploads, kind: blob_key::BlobKind, extension: &str) -> String {
     blob_key::new(&parts.cluster, kind, now, &*parts.random, extension)
 }
 
-async fn put(uploads: &Uploads, cover: &Cover, bucket_wait: Duration) -> Result<BlobRef, ApiError> {
+pub(super) async fn put(
+    uploads: &Uploads,
+    cover: &Cover,
+    bucket_wait: Duration,
+) -> Result<BlobRef, ApiError> {
     let parts = &uploads.parts;
     let key = key(uploads, blob_key::BlobKind::Cover, cover.extension);
     let blob = BlobRef {

@@ -120,10 +120,7 @@ pub(super) async fn create_comment(call: V1Call) -> HandlerResult {
     let reply_to = reply_to
         .map(|id| parse_id("reply_to", &id).map(CommentId))
         .transpose()?;
-    let text = Input {
-        field: "text",
-        value: &text,
-    };
+    let text = Input::new("text", &text);
     let added = service::comment::add(&call, caller, video, reply_to, text).await;
     let item = added.map_err(|error| match error.code {
         Code::CommentNotFound | Code::ThreadFull => error.about("reply_to"),

@@ -65,7 +65,8 @@ pub(super) fn endpoint(
         .into_iter()
         .find_map(|(method, operation)| Some((method, operation.as_mut()?)));
     let (method, operation) = found.expect("a handler has a method");
-    complete(operation, &path, auth, method != Method::GET);
+    let takes_key = auth == Auth::Required && class.takes_idempotency_key();
+    complete(operation, &path, auth, takes_key);
     Endpoint {
         class,
         tag: None,
@@ -111,7 +112,7 @@ pub(super) fn parameter(place: ParameterIn, name: &str, description: Option<&str
 }
 
 /// Adds what all operations have in common.
-fn complete(operation: &mut Operation, path: &str, auth: Auth, is_write: bool) {
+fn complete(operation: &mut Operation, path: &str, auth: Auth, takes_key: bool) {
     let names = path
         .split('/')
         .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
@@ -119,7 +120,7 @@ fn complete(operation: &mut Operation, path: &str, auth: Auth, is_write: bool) {
         .map(|name| parameter(ParameterIn::Path, name, None).into())
         .collect();
     parameters.extend(operation.parameters.take().unwrap_or_default());
-    if is_write && auth == Auth::Required {
+    if takes_key {
         parameters.push(
             parameter(
                 ParameterIn::Header,

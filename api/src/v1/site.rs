@@ -4,15 +4,14 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::http::error::HandlerResult;
+use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 
-/// The minimum length of a new password, in characters.
-pub(super) const PASSWORD_CHARACTERS_MIN: usize = 8;
-
 /// The features that depend on the cluster's feature level.
-const FEATURES: [(&str, u32); 4] = [
+const FEATURES: [(&str, u32); 5] = [
     ("accounts", level::ACCOUNTS),
     ("conversations", level::UNREAD_COUNTS),
+    ("email", level::ACCOUNTS),
     ("replies", level::REPLIES),
     ("video_editing", level::VIDEO_EDITING),
 ];
@@ -34,7 +33,10 @@ struct Site {
 #[utoipa::path(get, path = "/v1/site", tag = "site", responses((status = 200, description = "The site", body = Site)))]
 pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let level = level::of(&call.read_locally().await?.view)?;
-    let features = FEATURES.iter().filter(|(_, needed)| level >= *needed);
+    let has_mail = call.app.parts.mailer.is_some();
+    let features = FEATURES
+        .iter()
+        .filter(|(name, needed)| level >= *needed && (has_mail || *name != "email"));
     Ok(ok(&Site {
         name: "yin",
         max_upload_bytes: call.app.options().upload.bytes_max,

@@ -12,6 +12,7 @@ use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service;
 use crate::service::call::Call;
 use crate::service::session::Reader;
+use crate::service::user::NewSession;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::Id;
@@ -66,6 +67,13 @@ impl User {
             followed: follows_you.map(|_| profile.is_follow),
             follows_you,
         }
+    }
+
+    /// Returns the user of a new session, as that user sees it.
+    pub(super) async fn logged_in(call: &Call, session: &NewSession) -> Result<Self, ApiError> {
+        let view = call.read_after(&session.written).await?.view;
+        let profile = user::profile(&view, None, session.user)?.ok_or(Code::UserNotFound)?;
+        Ok(Self::new(call, profile, Some(false)))
     }
 
     /// Converts a profile that was read for the viewer of `reader`.

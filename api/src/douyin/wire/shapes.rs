@@ -16,7 +16,7 @@ struct UserShape<'a> {
     is_follow: bool,
     avatar: String,
     background_image: String,
-    signature: &'static str,
+    signature: &'a str,
     total_favorited: u64,
     work_count: u64,
     favorite_count: u64,
@@ -80,9 +80,15 @@ fn user(profile: &Profile) -> UserShape<'_> {
         follow_count: profile.follow_count,
         follower_count: profile.follower_count,
         is_follow: profile.is_follow,
-        avatar: format!("{BASE}/static/avatar/{id}.png"),
+        avatar: match profile.avatar {
+            Some(tag) => format!("{BASE}/media/avatar/{id}-{tag:016x}.jpg"),
+            None => format!("{BASE}/static/avatar/{id}.png"),
+        },
         background_image: format!("{BASE}/static/background/{id}.jpg"),
-        signature: SIGNATURE,
+        signature: match profile.bio.as_str() {
+            "" => "Nothing written here yet.",
+            bio => bio,
+        },
         total_favorited: profile.total_favorited,
         work_count: profile.work_count,
         favorite_count: profile.favorite_count,
@@ -111,13 +117,13 @@ fn video(item: &VideoItem) -> VideoShape<'_> {
 
 fn any_profile() -> impl Strategy<Value = Profile> {
     let counts = any::<(u64, u64, u64, u64, u64)>();
-    (any::<u64>(), any::<String>(), counts, any::<bool>()).prop_map(
-        |(id, name, counts, is_follow)| Profile {
+    (any::<(u64, String, String, Option<u64>, bool)>(), counts).prop_map(
+        |((id, name, bio, avatar, is_follow), counts)| Profile {
             id: UserId(id),
             name,
             display_name: String::new(),
-            bio: String::new(),
-            avatar: None,
+            bio,
+            avatar,
             follow_count: counts.0,
             follower_count: counts.1,
             is_follow,

@@ -1,0 +1,188 @@
+//! Credentials: registration, passwords, recovery codes and the email address.
+use axum::response::IntoResponse;
+use http::StatusCode;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::http::error::HandlerResult;
+use crate::service::text::Input;
+use crate::service::{self, account, codes};
+use crate::v1::call::{V1Call, created};
+use crate::v1::me::respond_after;
+use crate::v1::user::User;
+
+/// An account to create.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewUser {
+    #[schema(min_length = 1, max_length = 32)]
+    name: String,
+    #[schema(min_length = 8, max_length = 128)]
+    password: String,
+}
+
+/// A new account, logged in.
+#[derive(Serialize, ToSchema)]
+struct Registration {
+    user: User,
+    token: String,
+    /// Each code can reset the password once. They are shown only here. Empty without the feature `accounts`.
+    recovery_codes: Vec<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PasswordChange {
+    old_password: String,
+    #[schema(min_length = 8, max_length = 128)]
+    new_password: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PasswordConfirmation {
+    password: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RecoveryCodes {
+    /// Each code can reset the password once. They are shown only here.
+    recovery_codes: Vec<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct EmailChange {
+    /// The new address. An empty string removes the address.
+    #[schema(max_length = 254)]
+    email: String,
+    password: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct EmailVerification {
+    name: String,
+    /// The code from the mail.
+    code: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PasswordResetRequest {
+    name: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PasswordReset {
+    name: String,
+    /// A recovery code, a mailed code, or a code from the operator.
+    code: String,
+    #[schema(min_length = 8, max_length = 128)]
+    new_password: String,
+}
+
+/// Create an account and log in
+#[utoipa::path(
+    post, path = "/v1/users", tag = "accounts", request_body = NewUser,
+    responses((status = 201, description = "The new account", body = Registration))
+)]
+pub(super) async fn create_user(call: V1Call) -> HandlerResult {
+    let NewUser { name, password } = call.json()?;
+    let (name, password) = (Input::new("name", &name), Input::new("password", &password));
+    service::user::check_new_password(password)?;
+    let mut recovery_codes = codes::recovery_set(&*call.app.parts.random);
+    let session = service::user::register(&call, name, password, &mut recovery_codes).await?;
+    Ok(created(&Registration {
+        user: User::logged_in(&call, &session).await?,
+        token: session.token,
+        recovery_codes,
+    }))
+}
+
+/// Change your password
+///
+/// Ends all other sessions. Requires the feature `accounts`.
+#[utoipa::path(
+    put, path = "/v1/me/password", tag = "accounts", request_body = PasswordChange,
+    responses((status = 204, description = "The password was changed"))
+)]
+pub(super) async fn change_password(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let change: PasswordChange = call.json()?;
+    let old = Input::new("old_password", &change.old_password);
+    let new = Input::new("new_password", &change.new_password);
+    account::change_password(&call, caller, old, new).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Replace your recovery codes
+///
+/// Requires the feature `accounts`.
+#[utoipa::path(
+    post, path = "/v1/me/recovery-codes", tag = "accounts", request_body = PasswordConfirmation,
+    responses((status = 201, description = "The new codes", body = RecoveryCodes))
+)]
+pub(super) async fn create_recovery_codes(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let PasswordConfirmation { password } = call.json()?;
+    let password = Input::new("password", &password);
+    let recovery_codes = account::replace_recovery_codes(&call, caller, password).await?;
+    Ok(created(&RecoveryCodes { recovery_codes }))
+}
+
+/// Set or remove your email address
+///
+/// Mails a code to the new address, which is `pending_email` until it is verified. Requires the feature `email`.
+#[utoipa::path(
+    put, path = "/v1/me/email", tag = "accounts", request_body = EmailChange,
+    responses((status = 200, description = "Your profile", body = super::me::Me))
+)]
+pub(super) async fn set_email(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let change: EmailChange = call.json()?;
+    let email = Input::new("email", &change.email);
+    let password = Input::new("password", &change.password);
+    let written = account::set_email(&call, caller, email, password).await?;
+    respond_after(&call, caller, &written).await
+}
+
+/// Verify an email address
+#[utoipa::path(
+    post, path = "/v1/email-verifications", tag = "accounts", request_body = EmailVerification,
+    responses((status = 204, description = "The address is verified"))
+)]
+pub(super) async fn verify_email(call: V1Call) -> HandlerResult {
+    let EmailVerification { name, code } = call.json()?;
+    account::verify_email(&call, &name, Input::new("code", &code)).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Request a password reset by mail
+///
+/// The response is the same whether or not the account exists and has an address. Requires the feature `email`.
+#[utoipa::path(
+    post, path = "/v1/password-reset-requests", tag = "accounts", request_body = PasswordResetRequest,
+    responses((status = 202, description = "A code is mailed if the account has a verified address"))
+)]
+pub(super) async fn request_password_reset(call: V1Call) -> HandlerResult {
+    let PasswordResetRequest { name } = call.json()?;
+    account::request_reset(&call, name).await?;
+    Ok(StatusCode::ACCEPTED.into_response())
+}
+
+/// Reset a password with a code
+///
+/// Ends all sessions. Requires the feature `accounts`.
+#[utoipa::path(
+    post, path = "/v1/password-resets", tag = "accounts", request_body = PasswordReset,
+    responses((status = 204, description = "The password was changed"))
+)]
+pub(super) async fn reset_password(call: V1Call) -> HandlerResult {
+    let reset: PasswordReset = call.json()?;
+    let code = Input::new("code", &reset.code);
+    let new = Input::new("new_password", &reset.new_password);
+    account::reset_password(&call, &reset.name, code, new).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}

@@ -1,0 +1,121 @@
+//! The caller's own profile.
+use axum::extract::{Request, State};
+use model::profile::SetAvatar;
+use model::{account, user};
+use raft::interface::Written;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::http::error::{Code, HandlerResult};
+use crate::service::profile::{self, AVATAR_BYTES_MAX};
+use crate::service::session::{Caller, Reader};
+use crate::service::text::Input;
+use crate::v1::V1;
+use crate::v1::call::{V1Call, ok};
+use crate::v1::user::User;
+
+/// Your profile, with the members that only you can see.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Me {
+    #[serde(flatten)]
+    user: User,
+    /// The verified address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    email: Option<String>,
+    /// An address that is not verified yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pending_email: Option<String>,
+    /// The number of unused recovery codes.
+    recovery_code_count: u64,
+}
+
+/// Absent members stay unchanged. An empty string clears one.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ProfileUpdate {
+    #[schema(max_length = 50, nullable = false)]
+    display_name: Option<String>,
+    #[schema(max_length = 300, nullable = false)]
+    bio: Option<String>,
+}
+
+/// A JPEG, PNG, WebP or GIF file of at most 10 MiB.
+#[derive(ToSchema)]
+#[schema(value_type = String, format = Binary)]
+#[expect(dead_code, reason = "only describes the body")]
+struct Image(Vec<u8>);
+
+fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
+    let profile = user::profile(&reader.view, None, caller.user)?.ok_or(Code::TokenInvalid)?;
+    let recovery = account::recovery(&reader.view, caller.user)?;
+    Ok(ok(&Me {
+        user: User::new(call, profile, Some(false)),
+        email: recovery.email,
+        pending_email: recovery.pending_email,
+        recovery_code_count: recovery.codes.len() as u64,
+    }))
+}
+
+/// Responds with the caller's profile as it is after `written`.
+pub(super) async fn respond_after(
+    call: &V1Call,
+    caller: Caller,
+    written: &Written,
+) -> HandlerResult {
+    respond(call, &call.read_on(caller, written).await?, caller)
+}
+
+/// Get your profile
+#[utoipa::path(get, path = "/v1/me", tag = "accounts", responses((status = 200, description = "Your profile", body = Me)))]
+pub(super) async fn get_me(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    respond(&call, &reader, caller)
+}
+
+/// Edit your profile
+///
+/// Requires the feature `accounts`.
+#[utoipa::path(
+    patch, path = "/v1/me", tag = "accounts", request_body = ProfileUpdate,
+    responses((status = 200, description = "Your profile", body = Me))
+)]
+pub(super) async fn update_me(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let ProfileUpdate { display_name, bio } = call.json()?;
+    let display_name = display_name
+        .as_deref()
+        .map(|it| Input::new("display_name", it));
+    let bio = bio.as_deref().map(|it| Input::new("bio", it));
+    let written = profile::edit(&call, caller, display_name, bio).await?;
+    respond_after(&call, caller, &written).await
+}
+
+/// Upload your avatar
+///
+/// The image is cropped to a square and re-encoded without its metadata. Requires the feature `accounts`.
+#[utoipa::path(
+    put, path = "/v1/me/avatar", tag = "accounts",
+    request_body(content = inline(Image), content_type = "application/octet-stream"),
+    responses((status = 200, description = "Your profile", body = Me))
+)]
+pub(super) async fn set_avatar(State(api): State<V1>, request: Request) -> HandlerResult {
+    let call = V1Call::receive(&api, request, AVATAR_BYTES_MAX).await?;
+    let caller = call.authenticate_writer().await?;
+    let written = profile::set_avatar(&call, caller, &call.body).await?;
+    respond_after(&call, caller, &written).await
+}
+
+/// Remove your avatar
+///
+/// Requires the feature `accounts`.
+#[utoipa::path(
+    delete, path = "/v1/me/avatar", tag = "accounts",
+    responses((status = 204, description = "You have the generated avatar again"))
+)]
+pub(super) async fn delete_avatar(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    call.write_and_respond(caller, SetAvatar { image: None })
+        .await
+}

@@ -1,0 +1,120 @@
+//! Logging in and out, and the list of the caller's sessions.
+use model::time::Timestamp;
+use model::token::{self, EndSession, SessionId, SessionItem};
+use model::user::Logout;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service;
+use crate::service::text::Input;
+use crate::v1::call::{V1Call, created, ok};
+use crate::v1::paging::{Paging, page};
+use crate::v1::scalar::Time;
+use crate::v1::user::User;
+
+/// A cursor holds 64 bits of the sort key: the expiry time, and this many leading bits of the id.
+const CURSOR_ID_BITS: u32 = 20;
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Credentials {
+    name: String,
+    password: String,
+}
+
+/// A session that has just begun.
+#[derive(Serialize, ToSchema)]
+struct Login {
+    user: User,
+    token: String,
+}
+
+/// A login on one device.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Session {
+    id: String,
+    /// Whether this request belongs to the session.
+    current: bool,
+    #[schema(value_type = String, format = DateTime)]
+    expires_at: Time,
+    /// Absent if the session is older than the feature `accounts`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
+    created_at: Option<Time>,
+    /// The `User-Agent` header of the login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    user_agent: Option<String>,
+}
+
+page!(SessionPage of Session);
+
+/// Log in
+#[utoipa::path(
+    post, path = "/v1/sessions", tag = "sessions", request_body = Credentials,
+    responses((status = 201, description = "The new session", body = Login))
+)]
+pub(super) async fn create_session(call: V1Call) -> HandlerResult {
+    let Credentials { name, password } = call.json()?;
+    let (name, password) = (Input::new("name", &name), Input::new("password", &password));
+    let session = service::user::login(&call, name, password).await?;
+    Ok(created(&Login {
+        user: User::logged_in(&call, &session).await?,
+        token: session.token,
+    }))
+}
+
+/// List your sessions
+#[utoipa::path(
+    get, path = "/v1/me/sessions", tag = "sessions", params(Paging),
+    responses((status = 200, description = "Latest expiry first", body = SessionPage))
+)]
+pub(super) async fn list_sessions(call: V1Call) -> HandlerResult {
+    let paging = Paging::of(&call)?;
+    let (reader, caller) = call.read_as_caller().await?;
+    let reader = paging.catch_up(reader).await?;
+    let id_shift = u64::BITS - CURSOR_ID_BITS;
+    let before = paging
+        .after
+        .map(|key| (Timestamp(key >> CURSOR_ID_BITS), SessionId(key << id_shift)));
+    let mut items = token::sessions(&reader.view, caller.user, before, paging.fetch())?;
+    let last = paging.trim(&mut items);
+    let key = last.map(|last| last.expires.0 << CURSOR_ID_BITS | last.id.0 >> id_shift);
+    let describe = |SessionItem {
+                        id,
+                        expires,
+                        origin,
+                    }| Session {
+        id: format!("{:016x}", id.0),
+        current: id == caller.token.into(),
+        expires_at: Time(expires),
+        created_at: origin.as_ref().map(|it| Time(it.created)),
+        user_agent: origin.map(|it| it.user_agent).filter(|it| !it.is_empty()),
+    };
+    Ok(ok(&SessionPage {
+        next_cursor: paging.cursor(&reader, key),
+        items: items.into_iter().map(describe).collect(),
+    }))
+}
+
+/// Log out, or end another of your sessions
+///
+/// The id `current` names the session of this request. Ending another one requires the feature `accounts`.
+#[utoipa::path(
+    delete, path = "/v1/me/sessions/{id}", tag = "sessions",
+    responses((status = 204, description = "The session has ended, on all nodes"))
+)]
+pub(super) async fn delete_session(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let session = match call.path("id")? {
+        "current" => {
+            return call
+                .write_and_respond(caller, Logout { everywhere: false })
+                .await;
+        }
+        id => u64::from_str_radix(id, 16).map(SessionId),
+    };
+    let session = session.map_err(|_| ApiError::from(Code::SessionNotFound))?;
+    call.write_and_respond(caller, EndSession { session }).await
+}
