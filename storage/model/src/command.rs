@@ -120,6 +120,15 @@ commands! {
     comment::AddReply since REPLIES,
     video::EditVideo since VIDEO_EDITING,
     conversation::MarkRead since UNREAD_COUNTS,
+    media::PublishVideo since RENDITIONS,
+    media::RecordCleaning since RENDITIONS,
+    media::ChooseCover since RENDITIONS,
+    job::AnnounceTranscoder since RENDITIONS,
+    job::ClaimJob since RENDITIONS,
+    job::RenewJob since RENDITIONS,
+    job::FinishJob since RENDITIONS,
+    job::SettleJobs since RENDITIONS,
+    replaced::HoldBlobs since RENDITIONS,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

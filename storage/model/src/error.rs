@@ -61,6 +61,8 @@ pub enum Rejection {
     SessionNotFound,
     #[error("this comment has the maximum number of replies: post a new comment instead")]
     ThreadFull,
+    #[error("this job is finished, or another worker has claimed it")]
+    JobTaken,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::{Operation, Reply};
 use crate::error::Rejection;
 use crate::key;
+use crate::media::PublishVideo;
 use crate::profile::SetAvatar;
 use crate::read::Read;
 use crate::slot;
@@ -88,7 +89,7 @@ impl Reply {
 fn fingerprint(operation: &Operation) -> u64 {
     let sent = match operation {
         // The entry node makes up the names of the files, and the cover.
-        Operation::Publish(it) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
+        Operation::Publish(it) | Operation::PublishVideo(PublishVideo { publish: it, .. }) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
         Operation::SetAvatar(SetAvatar { image: Some(it) }) => postcard::to_stdvec(&it.sha256),
         other => postcard::to_stdvec(other),
     };

@@ -16,11 +16,13 @@ use crate::command::{Reply, RequestId};
 use crate::error::Fault;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::{IdempotencyKey, KeyedReply};
+use crate::job::{Job, Task, Transcoders};
 use crate::profile::AvatarId;
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
     SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
 };
+use crate::replaced::Holds;
 use crate::time::Timestamp;
 use crate::timeline::Timeline;
 use crate::token::TokenHash;
@@ -222,6 +224,10 @@ keys! {
     0x0b Backups {} => BackupStatus;
     /// A backup that was started in this history, by its random id.
     0x0c OwnBackup { id: u64 } => ();
+    /// The oldest backup in each location, which keeps replaced blobs in the bucket.
+    0x0d BlobHolds {} => Holds;
+    /// The nodes that work on media jobs.
+    0x0e Transcoding {} => Transcoders;
 
     /// A user's public record.
     0x10 UserById { user: UserId } => User;
@@ -243,7 +249,7 @@ keys! {
     0x18 SessionStart { token: TokenHash } => SessionOrigin;
     /// A user's recovery codes, reset codes and email address; absent: none.
     0x19 RecoveryOf { user: UserId } => Recovery;
-    /// Each avatar that a user has had.
+    /// A user's avatar; before level 8, also the earlier ones.
     0x1a AvatarOf { user: UserId, tag: u64 } => BlobRef;
     /// A blob that is an avatar.
     0x1b UsedAvatar { key: String } => AvatarId;
@@ -260,6 +266,12 @@ keys! {
     0x24 UsedBlob { key: String } => VideoId;
     /// A blob that no video may ever name.
     0x25 RetiredBlob { key: String } => Timestamp;
+    /// A blob that only backups may still reference, and when it was replaced.
+    0x26 ReplacedBlob { key: String } => Timestamp;
+    /// A replaced file or cover of a video, so that its URL can redirect.
+    0x27 FormerFile { video: VideoId, tag: u64 } => ();
+    /// An unfinished media job.
+    0x28 QueuedJob { task: Task, author: UserId, video: VideoId } => Job;
 
     /// `user` likes `video`; the value is the edge's sequence.
     0x30 Favorite { video: VideoId, user: UserId } => u64;
@@ -366,6 +378,16 @@ impl KeyPart for Newest<u64> {
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
         u64::read(rest).map(|inverted| Self(!inverted))
+    }
+}
+
+impl KeyPart for Task {
+    fn write(&self, out: &mut KeyBytes) {
+        (*self as u64).write(out);
+    }
+    fn read(rest: &mut &[u8]) -> Option<Self> {
+        let number = usize::try_from(u64::read(rest)?).ok()?;
+        Self::ALL.get(number).copied()
     }
 }
 

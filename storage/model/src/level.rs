@@ -12,13 +12,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::{Operation, Reply};
 use crate::error::Fault;
+use crate::event::Event;
 use crate::key;
 use crate::read::Read;
+use crate::record::SettingChange;
+use crate::replaced::{BEFORE_UPGRADE, Holds};
+use crate::setting;
+use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The highest level that this build knows.
-pub const LATEST: u32 = ACCOUNTS;
+pub const LATEST: u32 = RENDITIONS;
 
 /// The level of a new cluster, and of the commands that every build knows.
 pub const INITIAL: u32 = 0;
@@ -75,6 +80,12 @@ pub const VIDEO_EDITING: u32 = 7;
 /// From this level on, new messages count as unread until their recipient marks them.
 pub const UNREAD_COUNTS: u32 = 7;
 
+/// From this level on, videos have renditions and jobs, and replaced blobs are swept.
+pub const RENDITIONS: u32 = 8;
+
+/// The cluster setting that limits the duration of uploads from [`RENDITIONS`] on.
+const DURATION_LIMIT: &str = "api.upload.duration_s_max";
+
 /// Raises the level to `to`. The leader proposes it when every member's build knows that level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaiseLevel {
@@ -130,7 +141,30 @@ impl RaiseLevel {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         check(self.to)?;
 
+        if at.totals.level < RENDITIONS && self.to >= RENDITIONS && at.totals.users > 0 {
+            upgrade_to_renditions(at)?;
+        }
         at.totals.level = at.totals.level.max(self.to);
         Ok(Reply::Done)
     }
+}
+
+/// Keeps the earlier backups of a cluster with users restorable, and its uploads unlimited in duration.
+fn upgrade_to_renditions(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let earlier = (BEFORE_UPGRADE.to_owned(), None);
+    at.db.put(&key::BlobHolds {}, &Holds([(earlier, Timestamp(0))].into()));
+    let name = DURATION_LIMIT.to_owned();
+    if !at.db.has(&key::Configured { name: name.clone() })? {
+        let change = SettingChange {
+            name,
+            old: None,
+            new: "0".to_owned(),
+            changed: at.stamp,
+            author: "yin".to_owned(),
+            reason: "the duration was unlimited before feature level 8".to_owned(),
+        };
+        setting::store(at, change);
+        at.emit(Event::SettingsChanged);
+    }
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! Editing a user's public profile: display name, bio and avatar.
 //!
-//! A replaced avatar is no longer served, but its blob stays referenced and is not swept. A restore
-//! to an earlier time therefore finds it in the bucket.
+//! A replaced avatar is no longer served. From level 8 on, its blob is swept once no backup
+//! references it: see [`crate::replaced`].
 use serde::{Deserialize, Serialize};
 
 use crate::bucket;
@@ -10,11 +10,16 @@ use crate::error::{Error, Fault};
 use crate::event::Event;
 use crate::id::UserId;
 use crate::key;
+use crate::level;
 use crate::read::Read;
 use crate::record;
+use crate::replaced;
 use crate::transaction::{RuleResult, Transaction};
 use crate::video::BlobRef;
 use crate::view::View;
+
+/// The most avatars that one command releases.
+const RELEASED_MAX: usize = 100;
 
 /// Identifies an avatar by its user and content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +81,7 @@ impl SetAvatar {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let (user, mut record) = actor_record(at)?;
         record.avatar = self.image.as_ref().map(avatar_tag);
-        // If the user had this image before, its first blob is used again and the new one is swept.
+        // If the user still has this image, its first blob is used again and the new one is swept.
         if let Some((image, tag)) = self.image.zip(record.avatar)
             && !at.db.has(&key::AvatarOf { user, tag })?
         {
@@ -85,10 +90,30 @@ impl SetAvatar {
             let used = key::UsedAvatar { key: image.key };
             at.db.put(&used, &AvatarId { user, tag });
         }
+        if at.totals.level >= level::RENDITIONS {
+            release_avatars(at, user, record.avatar)?;
+        }
         at.db.put(&key::UserById { user }, &record);
         at.emit(Event::ProfileEdited { user });
         Ok(Reply::Done)
     }
+}
+
+/// Marks the user's avatars other than `current` as replaced. Only level 7 left more than one.
+fn release_avatars(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    current: Option<u64>,
+) -> Result<(), Fault> {
+    let avatars = at.db.list::<key::AvatarOf>(user, None).take(RELEASED_MAX);
+    for (key, image) in avatars.collect::<Result<Vec<_>, _>>()? {
+        if Some(key.tag) != current {
+            at.db.delete(&key);
+            at.db.delete(&key::UsedAvatar { key: image.key.clone() });
+            replaced::add(at, image.key);
+        }
+    }
+    Ok(())
 }
 
 fn actor_record(at: &Transaction<'_, impl View>) -> Result<(UserId, record::User), Error> {

@@ -15,7 +15,10 @@ use crate::command::Reply;
 use crate::error::Fault;
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::idempotency::KeyedReply;
+use crate::job::{Job, Transcoders};
+use crate::media::Media;
 use crate::profile::AvatarId;
+use crate::replaced::Holds;
 use crate::time::Timestamp;
 use crate::timeline::Timeline;
 use crate::traffic::Traffic;
@@ -88,8 +91,8 @@ macro_rules! records {
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
     Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
-    BackupStatus, Timeline, Token, Traffic, UserCounts, Video, VideoCounts,
-    AvatarId, BlobRef, Recovery, SessionOrigin, Unread,
+    BackupStatus, Timeline, Token, Traffic, UserCounts, VideoCounts,
+    AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
 }
 
 /// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type
@@ -276,6 +279,29 @@ pub struct Video {
     pub video: BlobRef,
     pub cover: BlobRef,
     pub published: Timestamp,
+    /// `None` until the file has been cleaned. This field came with version 2.
+    pub media: Option<Media>,
+}
+
+/// Version 1 is written while `media` is `None`. Unlike `extended_record!`, this reads it without a copy:
+/// feeds read many of these records, which are too long for the stack buffer.
+impl Record for Video {
+    const VERSION: u8 = 2;
+
+    fn encode(&self) -> Vec<u8> {
+        if self.media.is_some() {
+            return encode_as(Self::VERSION, self);
+        }
+        encode_as(1, &(self.author, &self.title, &self.video, &self.cover, self.published))
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        if version != 1 {
+            return Err(unknown_version(version, Self::VERSION));
+        }
+        let (author, title, video, cover, published) = read_body(body)?;
+        Ok(Self { author, title, video, cover, published, media: None })
+    }
 }
 
 /// Each is the size of a set that is stored as well.

@@ -9,6 +9,7 @@ use crate::event::Event;
 use crate::key::{self, Key};
 use crate::read::Read;
 use crate::record::{Expiring, Token};
+use crate::replaced;
 use crate::token;
 use crate::traffic;
 use crate::transaction::{RuleResult, Transaction};
@@ -25,7 +26,8 @@ pub struct Sweep {
 }
 
 /// Permanently retires a blob key. A late `Publish` of that key is then rejected, so the blob can
-/// be deleted. If a video uses the blob, nothing changes and the reply is `Swept { removed: 0 }`.
+/// be deleted. If the blob is in use or held for a backup, nothing changes and the reply is
+/// `Swept { removed: 0 }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireBlob {
     pub key: String,
@@ -34,8 +36,11 @@ pub struct RetireBlob {
 impl RetireBlob {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let key = self.key;
-        if bucket::is_used(&at.db, &key)? {
+        if bucket::is_used(&at.db, &key)? || replaced::is_held(&at.db, &key)? {
             return Ok(Reply::Swept { removed: 0 });
+        }
+        if replaced::since(&at.db, &key)?.is_some() {
+            at.db.delete(&key::ReplacedBlob { key: key.clone() });
         }
         // A retired key gets the same reply again: the sweeper may have stopped before it deleted
         // the blob.

@@ -7,6 +7,7 @@ mod accounts;
 mod conversations;
 mod cursor;
 mod imports;
+mod media;
 mod sessions;
 mod threads;
 mod totals;
@@ -73,6 +74,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     threads::recount(&mut audit)?;
     sessions::recount(&mut audit)?;
     accounts::recount(&mut audit)?;
+    media::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;

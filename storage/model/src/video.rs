@@ -5,11 +5,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket;
 use crate::command::Reply;
-use crate::error::{Fault, Rejection};
+use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::{UserId, VideoId};
-use crate::key::{self, Newest};
+use crate::key::{self, Key as _, Newest};
 use crate::marks;
+use crate::media::{self, Media, Status};
 use crate::read::{MultiGet, Read};
 use crate::record;
 use crate::slot;
@@ -56,6 +57,21 @@ pub struct VideoItem {
     pub favorite_count: u64,
     pub comment_count: u64,
     pub is_favorite: bool,
+    /// `None` until the file has been cleaned.
+    pub media: Option<Media>,
+}
+
+impl VideoItem {
+    /// Returns the best file that plays everywhere, or the uploaded one if there is none.
+    #[must_use]
+    pub fn playable(&self) -> &BlobRef {
+        media::playable(&self.video, self.media.as_ref())
+    }
+
+    #[must_use]
+    pub fn status(&self) -> &Status {
+        self.media.as_ref().map_or(&Status::Ready, |it| &it.status)
+    }
 }
 
 /// Returns the video `id` as `viewer` sees it.
@@ -108,6 +124,24 @@ pub fn blobs(view: &impl View, id: VideoId) -> Result<Option<(BlobRef, BlobRef)>
     Ok(record.map(|record| (record.video, record.cover)))
 }
 
+/// Returns the record of a video.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn record(view: &impl View, video: VideoId) -> Result<Option<record::Video>, Fault> {
+    view.read(&key::VideoById { video })
+}
+
+/// Returns the records of the videos after `after`, in the order of publication.
+pub fn records(
+    view: &impl View,
+    after: VideoId,
+) -> impl Iterator<Item = Result<(VideoId, record::Video), Fault>> {
+    let from = key::VideoById::prefix(after.0.saturating_add(1));
+    let listed = view.list_from::<key::VideoById>((), from);
+    listed.map(|entry| entry.map(|(key, record)| (key.video, record)))
+}
+
 pub(crate) fn exists(view: &impl View, video: VideoId) -> Result<bool, Fault> {
     view.has(&key::VideoById { video })
 }
@@ -153,6 +187,7 @@ pub(crate) fn named_items(
                 favorite_count: counts.favorite_count,
                 comment_count: counts.comment_count,
                 is_favorite,
+                media: record.media,
             }
         })
         .collect())
@@ -160,6 +195,16 @@ pub(crate) fn named_items(
 
 impl Publish {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (video, published) = self.insert(at, None)?;
+        Ok(Reply::Published { video, published })
+    }
+
+    /// Stores the video. Returns its id and publish time.
+    pub(crate) fn insert(
+        self,
+        at: &mut Transaction<'_, impl View>,
+        media: Option<Media>,
+    ) -> Result<(VideoId, Timestamp), Error> {
         let author = at.actor()?;
         for blob in [&self.video, &self.cover] {
             bucket::check_unreferenced(&at.db, &blob.key)?;
@@ -204,11 +249,12 @@ impl Publish {
             video: bytes,
             cover,
             published,
+            media,
         };
         at.db.put(&key::VideoById { video }, &record);
         at.emit(Event::VideoPublished { video, author });
         at.count_user(author, |counts| up(&mut counts.work_count))?;
-        Ok(Reply::Published { video, published })
+        Ok((video, published))
     }
 }
 

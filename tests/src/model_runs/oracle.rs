@@ -2,6 +2,7 @@
 //! indexes or counters. It shares only types with the model, and predicts the reply to every command.
 mod accounts;
 mod cluster;
+mod media;
 mod social;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +11,7 @@ use model::command::{Command, Operation, Reply, RequestId};
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::idempotency::{IdempotencyKey, Idempotent};
+use model::media::PublishVideo;
 use model::slot;
 use model::time::Timestamp;
 use model::token::TokenHash;
@@ -37,6 +39,10 @@ pub(super) struct Video {
     pub(super) author: UserId,
     pub(super) published: Timestamp,
     pub(super) title: String,
+    pub(super) file: String,
+    /// The current one is the last.
+    pub(super) covers: Vec<String>,
+    pub(super) media: Option<model::media::Media>,
 }
 
 #[derive(Debug)]
@@ -100,6 +106,7 @@ pub(super) struct Oracle {
     follows: Vec<(UserId, UserId)>,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
+    processing: media::Processing,
     /// By id, counted from 1: is it retired?
     members: Vec<bool>,
     is_founded: bool,
@@ -208,18 +215,12 @@ impl Oracle {
             Operation::Follow(it) => self.follow(actor?, it.user, true),
             Operation::Unfollow(it) => self.follow(actor?, it.user, false),
             Operation::SendMessage(it) => self.send(actor?, it, stamp),
-            Operation::RetireBlob(it) => {
-                let is_free = !self.used.contains(&it.key);
-                if is_free {
-                    self.retired.insert(it.key.clone());
-                }
-                Ok(Reply::Swept {
-                    removed: u64::from(is_free),
-                })
-            }
+            Operation::RetireBlob(it) => Ok(self.retire(&it.key)),
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
-            other => self.act_on_account(other, command.actor, actor, now),
+            other => self
+                .act_on_media(other, &actor, (stamp, now, request_time))
+                .unwrap_or_else(|| self.act_on_account(other, command.actor, actor, now)),
         }
     }
 
@@ -370,7 +371,10 @@ impl Oracle {
 /// Has the client sent the same? Each upload of a video gets new names and a new cover.
 fn is_same(one: &Operation, other: &Operation) -> bool {
     match (one, other) {
-        (Operation::Publish(one), Operation::Publish(other)) => {
+        (
+            Operation::Publish(one) | Operation::PublishVideo(PublishVideo { publish: one, .. }),
+            Operation::Publish(other) | Operation::PublishVideo(PublishVideo { publish: other, .. }),
+        ) => {
             one.title == other.title && one.video.sha256 == other.video.sha256
         }
         (Operation::SetAvatar(one), Operation::SetAvatar(other)) => {

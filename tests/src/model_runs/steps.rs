@@ -1,5 +1,7 @@
 //! Chooses the next command: any operation, mostly about the same few objects, sometimes an earlier
 //! request again. Clocks jump and disagree.
+mod media;
+
 use harness::rng::Rng;
 use model::account::{
     ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
@@ -94,6 +96,8 @@ impl Steps {
         }) {
             let me = actor.and_then(|token| oracle.user_of(token));
             self.level_7_operation(rng, oracle, me.unwrap_or(UserId(1)))
+        } else if rng.in_thousand(if oracle.level() >= level::RENDITIONS { 350 } else { 5 }) {
+            self.media_operation(rng, oracle)
         } else {
             self.operation(rng, oracle)
         };
@@ -183,7 +187,7 @@ impl Steps {
             11 => Operation::Logout(Logout {
                 everywhere: rng.in_thousand(200),
             }),
-            12..21 => self.publish(rng),
+            12..21 => self.publish(rng).into(),
             21..36 => Operation::Like(Like { video }),
             36..44 => Operation::Unlike(Unlike { video }),
             44..54 => Operation::AddComment(AddComment {
@@ -303,14 +307,10 @@ impl Steps {
         }
     }
 
-    fn publish(&mut self, rng: &mut Rng) -> Operation {
+    fn publish(&mut self, rng: &mut Rng) -> Publish {
         let (video, cover) = (self.blob(rng), self.blob(rng));
         let title = format!("{}", rng.below(1000));
-        Operation::Publish(Publish {
-            title,
-            video,
-            cover,
-        })
+        Publish { title, video, cover }
     }
 
     /// Mostly a new one.

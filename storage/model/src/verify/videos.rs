@@ -3,7 +3,9 @@ use super::cursor::Cursor;
 use super::{Audit, DIFFERENCES_MAX, threads};
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, VideoId};
+use crate::job::Task;
 use crate::key::{self, Newest};
+use crate::media::Status;
 use crate::read::Read;
 use crate::record::{Video, VideoCounts};
 use crate::view::View;
@@ -63,13 +65,7 @@ fn one_video<'v, V: View>(
     record: Video,
 ) -> Result<(), Fault> {
     let video = key.video;
-    let Video {
-        author,
-        published,
-        video: bytes,
-        cover,
-        ..
-    } = record;
+    let Video { author, published, .. } = record;
     audit.expect(
         key,
         &key::Feed {
@@ -85,8 +81,16 @@ fn one_video<'v, V: View>(
         },
         (),
     )?;
-    audit.expect(key, &key::UsedBlob { key: bytes.key }, video)?;
-    audit.expect(key, &key::UsedBlob { key: cover.key }, video)
+    for blob in record.blobs() {
+        let blob = blob.key.clone();
+        audit.expect(key, &key::UsedBlob { key: blob }, video)?;
+    }
+    if record.media.is_some_and(|media| media.status == Status::Processing) {
+        let task = Task::Transcode;
+        let job = key::QueuedJob { task, author, video };
+        audit.expect_that(key, &job, "the job of a processing video", |_| true)?;
+    }
+    Ok(())
 }
 
 fn compare_counts<V: View>(
@@ -139,7 +143,7 @@ fn blobs<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             &key,
             &record,
             "a video that references this blob",
-            move |record| record.video.key == blob || record.cover.key == blob,
+            move |record| record.blobs().any(|it| it.key == blob),
         )?;
         let retired = key::RetiredBlob { key: key.key };
         let what = key::describe(&key::Key::encode(&retired));

@@ -12,7 +12,10 @@ use model::id::{NodeId, UserId, VideoId};
 use model::idempotency::Idempotent;
 use model::import::{Import, OldRecord, OldUser};
 use model::key::{self, Key, TABLE};
+use model::job::{AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, Task};
 use model::level;
+use model::media::{Need, RecordCleaning};
+use model::replaced::HoldBlobs;
 use model::memory::Memory;
 use model::message::SendMessage;
 use model::overlay::Changes;
@@ -67,7 +70,37 @@ fn world() -> World {
     })];
     world.run("", Operation::Import(Import { records }));
     add_level_7_data(&mut world, videos[5]);
+    add_level_8_data(&mut world, users[2], videos[5]);
     world
+}
+
+/// Cleans a video of `author` and gives it a rendition, and adds a video that is processing.
+fn add_level_8_data(world: &mut World, author: UserId, video: VideoId) {
+    let (node, lease, task) = (NodeId(1), 1, Task::Backfill);
+    let job = JobId { task, author, video };
+    let cleaned = Some(crate::samples::blob("cleaned", "video/mp4"));
+    let properties = crate::samples::properties(Need::Smaller);
+    let result = JobResult::Renditions(vec![crate::samples::rendition("small")]);
+    for operation in [
+        RecordCleaning { video, cleaned, properties }.into(),
+        ClaimJob { job, node, lease, lease_ms: 9 }.into(),
+        FinishJob { job, lease, result }.into(),
+        AnnounceTranscoder { node, is_available: true }.into(),
+        crate::samples::publish_video().into(),
+        HoldBlobs { location: "/b".to_owned(), node: None, oldest: Some(Timestamp(9)) }.into(),
+    ] {
+        world.run("carol", operation);
+    }
+}
+
+#[test]
+fn a_replaced_blob_that_is_in_use_or_retired_is_found() {
+    let memory = world().memory;
+    for key in ["cleaned", "face", "gone"] {
+        let replaced = key::ReplacedBlob { key: key.to_owned() };
+        let change = (replaced.encode(), Some(Timestamp(9).encode()));
+        assert!(found(&memory, change).is_none(), "{key}");
+    }
 }
 
 /// Adds a thread with two replies, an avatar, and a session and recovery codes for a new user.
@@ -146,18 +179,22 @@ fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
 
 /// Kinds that the recount has nothing to compare with: facts that are stored only once, and what is
 /// remembered for an hour.
-const ALONE: [&str; 12] = [
+const ALONE: [&str; 16] = [
     "Backups",
+    "BlobHolds",
     "BucketKnown",
     "FavoriteEnded",
     "FeedTraffic",
     "FollowEnded",
+    "FormerFile",
     "Founded",
     "Imported",
     "OwnBackup",
     "Renewed",
+    "ReplacedBlob",
     "Request",
     "RetiredBlob",
+    "Transcoding",
     "UsedKey",
 ];
 
@@ -179,7 +216,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let report = world.recount();
     let expected = Report {
         users: 5,
-        videos: 6,
+        videos: 7,
         comments: 20,
         follows: 6,
         favorites: 18,
@@ -235,6 +272,7 @@ fn every_changed_number_is_found() {
         "Reply",
         "Renewal",
         "KeyedReply",
+        "Job",
     ];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();

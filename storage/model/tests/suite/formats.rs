@@ -11,7 +11,7 @@ use model::key::{TABLE, row};
 use model::record::{self, Record, read_body};
 use model::time::Timestamp;
 use model::user::fold_name;
-use model::{backup, level, timeline};
+use model::{backup, job, level, media, replaced, timeline};
 use serde::{Deserialize, Serialize};
 
 use crate::samples;
@@ -100,6 +100,7 @@ fn records_are_encoded_as_ever() {
     things(&mut out);
     backups(&mut out);
     level_7(&mut out);
+    level_8(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -169,6 +170,27 @@ fn level_7(out: &mut String) {
             count: 2,
         },
     );
+}
+
+fn level_8(out: &mut String) {
+    let (time, node) = (Timestamp(9), NodeId(3));
+    let video = record::Video {
+        author: UserId(1025),
+        title: "t".to_owned(),
+        video: samples::blob("v", "video/mp4"),
+        cover: samples::blob("c", "image/jpeg"),
+        published: time,
+        media: Some(media::Media {
+            original: samples::properties(media::Need::Playable),
+            status: media::Status::Failed("f".to_owned()),
+            renditions: vec![samples::rendition("r")],
+        }),
+    };
+    line(out, "Video", &video);
+    let lease = job::Lease { id: 300, node, length_ms: 8, expires: time, percent: 40 };
+    line(out, "Job", &job::Job { queued: time, cover_ms: Some(7), attempts: 2, lease: Some(lease) });
+    line(out, "Transcoders", &job::Transcoders([(node, time)].into()));
+    line(out, "Holds", &replaced::Holds([(("/b".to_owned(), Some(node)), time)].into()));
 }
 
 fn people(out: &mut String) {
@@ -272,6 +294,7 @@ fn things(out: &mut String) {
         video: samples::blob("v", "video/mp4"),
         cover: samples::blob("c", "image/jpeg"),
         published: Timestamp(9),
+        media: None,
     };
     line(out, "Video", &video);
     line(

@@ -188,6 +188,10 @@ proptest! {
         round_trip(&key::AvatarOf { user, tag: c })?;
         round_trip(&key::ReplyTo { video, parent: CommentId(a), reply: CommentId(c) })?;
         round_trip(&key::UnreadFrom { user, peer: UserId(b) })?;
+        round_trip(&key::FormerFile { video, tag: c })?;
+        for task in model::job::Task::ALL {
+            round_trip(&key::QueuedJob { task, author: user, video })?;
+        }
         round_trip(&key::Imported { noun: a, old: b })?;
     }
 }

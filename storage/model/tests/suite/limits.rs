@@ -260,3 +260,29 @@ fn a_damaged_record_stops_the_replica_and_names_its_kind() {
     let Fault(why) = model::user::profile(&world.memory, None, alice).unwrap_err();
     assert!(why.starts_with("UserById: "), "{why}");
 }
+
+/// One author's many uploads delay another author's upload by one job at most.
+#[test]
+fn authors_take_turns_in_the_job_queue() {
+    use model::job::{self, ClaimJob, Task};
+
+    let mut world = World::at(1000);
+    world.run("", model::level::raise(model::level::RENDITIONS));
+    let [alice, bob] = ["alice", "bob"].map(|name| world.register(name));
+    for (number, name) in ["alice", "alice", "alice", "bob", "bob"].into_iter().enumerate() {
+        let mut publish = crate::samples::publish_video();
+        publish.publish.video.key = format!("v{number}");
+        publish.publish.cover.key = format!("c{number}");
+        world.run(name, publish.into());
+    }
+    let mut served = vec![alice];
+    for lease in 0..5 {
+        let next = job::next(&world.memory, Task::Backfill, *served.last().unwrap());
+        let (job, node) = (next.unwrap().unwrap(), model::id::NodeId(1));
+        let claim = ClaimJob { job, node, lease, lease_ms: 60_000 };
+        assert_eq!(world.run("", claim.into()), Reply::Done);
+        served.push(job.author);
+    }
+    assert_eq!(served[1..], [bob, alice, bob, alice, alice]);
+    assert_eq!(job::next(&world.memory, Task::Backfill, bob), Ok(None));
+}

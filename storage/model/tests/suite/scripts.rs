@@ -20,6 +20,7 @@ use model::key;
 use crate::samples;
 
 mod line;
+mod media;
 mod player;
 
 use line::Line;
@@ -160,6 +161,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
     let unset = [
         ", display_name: \"\", bio: \"\", avatar: None",
         ", reply_to: None, reply_count: 0",
+        ", media: None",
     ];
     unset
         .iter()

@@ -14,7 +14,7 @@ pub(in super::super) struct Account {
     pub(in super::super) display_name: String,
     pub(in super::super) bio: String,
     pub(in super::super) avatar: Option<u64>,
-    avatars: Vec<u64>,
+    avatars: Vec<(u64, String)>,
     pub(in super::super) codes: Vec<CodeHash>,
     resets: Vec<(CodeHash, u64)>,
     pub(in super::super) email: Option<String>,
@@ -66,7 +66,7 @@ impl Oracle {
                     .clone();
                 own.bio = it.bio.as_ref().unwrap_or(&own.bio).clone();
             }
-            Operation::SetAvatar(it) => self.set_avatar(actor?, it.image.as_ref())?,
+            Operation::SetAvatar(it) => self.set_avatar(actor?, it.image.as_ref(), now)?,
             Operation::ChangePassword(it) => {
                 let user = actor?;
                 self.verified(user, &it.verified_hash)?
@@ -150,17 +150,20 @@ impl Oracle {
         Reply::SessionsEnded { sessions }
     }
 
-    fn set_avatar(&mut self, user: UserId, image: Option<&BlobRef>) -> Result<(), Rejection> {
+    fn set_avatar(&mut self, user: UserId, image: Option<&BlobRef>, now: u64) -> Result<(), Rejection> {
         let tag = image
             .and_then(|it| it.sha256.first_chunk().copied())
             .map(u64::from_be_bytes);
         if let Some((image, tag)) = image.zip(tag)
-            && !self.user(user)?.account.avatars.contains(&tag)
+            && self.user(user)?.account.avatars.iter().all(|it| it.0 != tag)
         {
-            if self.retired.contains(&image.key) || !self.used.insert(image.key.clone()) {
-                return Err(Rejection::BlobRetired);
-            }
-            self.user(user)?.account.avatars.push(tag);
+            self.take_blob(&image.key)?;
+            self.user(user)?.account.avatars.push((tag, image.key.clone()));
+        }
+        if self.level >= 8 {
+            let avatars = &mut self.user(user)?.account.avatars;
+            let old: Vec<_> = avatars.extract_if(.., |it| Some(it.0) != tag).collect();
+            self.processing.replaced.extend(old.into_iter().map(|it| (it.1, now)));
         }
         self.user(user)?.account.avatar = tag;
         Ok(())

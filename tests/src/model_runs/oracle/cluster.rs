@@ -45,6 +45,10 @@ impl Oracle {
             }
             Operation::ChangeSettings(it) => self.change_settings(it),
             Operation::RaiseLevel(it) => {
+                if self.level < 8 && it.to >= 8 && !self.users.is_empty() {
+                    self.processing.holds.insert("before-upgrade".to_owned(), 0);
+                    self.set("api.upload.duration_s_max", Some("0"));
+                }
                 self.level = self.level.max(it.to);
                 Ok(Reply::Done)
             }

@@ -27,6 +27,9 @@ impl Oracle {
             author,
             published,
             title: it.title.clone(),
+            file: it.video.key.clone(),
+            covers: vec![it.cover.key.clone()],
+            media: None,
         });
         Ok(Reply::Published { video, published })
     }

@@ -338,7 +338,12 @@ impl Player {
                 up_to: args.words.get(1).and_then(|it| nth(&self.messages, it)),
             }
             .into(),
-            _ => self.cluster_operation(word, args),
+            _ => {
+                let record = video::record(&self.world.memory, video).unwrap();
+                let author = record.map_or(UserId(999), |it| it.author);
+                super::media::operation(word, args, video, author)
+                    .unwrap_or_else(|| self.cluster_operation(word, args))
+            }
         }
     }
 

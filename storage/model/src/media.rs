@@ -1,0 +1,228 @@
+//! What is known about a video's files: dimensions, processing status and renditions.
+//!
+//! A video from before [`crate::level::RENDITIONS`], or an imported one, has no [`Media`] until its
+//! file has been cleaned of private metadata ([`RecordCleaning`]).
+use serde::{Deserialize, Serialize};
+
+use crate::command::Reply;
+use crate::error::{Error, Fault, Rejection};
+use crate::event::Event;
+use crate::id::VideoId;
+use crate::job::{self, JobId, Task};
+use crate::read::Read;
+use crate::transaction::{RuleResult, Transaction};
+use crate::video::{BlobRef, Publish};
+use crate::view::View;
+use crate::{bucket, key, record, replaced};
+
+/// The number of hash bytes in a file's [`tag`].
+const TAG_BYTES: usize = 6;
+
+/// The properties of an uploaded file. Width and height are in pixels as displayed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Properties {
+    pub width: u32,
+    pub height: u32,
+    pub duration_ms: u64,
+    pub need: Need,
+}
+
+/// Which renditions an uploaded file needs. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Need {
+    Nothing,
+    /// It plays everywhere, but is too large for slow connections.
+    Smaller,
+    /// Some clients cannot play it.
+    Playable,
+}
+
+/// The order of variants is a stored format: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Status {
+    Ready,
+    /// The video has a [`Task::Transcode`] job.
+    Processing,
+    /// The reason is shown to the author.
+    Failed(String),
+}
+
+/// An H.264/AAC MP4 version of a video.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rendition {
+    pub file: BlobRef,
+    pub width: u32,
+    pub height: u32,
+}
+
+/// The part of a video's record that describes its files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Media {
+    pub original: Properties,
+    pub status: Status,
+    /// The largest first.
+    pub renditions: Vec<Rendition>,
+}
+
+/// Publishes a cleaned file, and queues the jobs that it needs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PublishVideo {
+    pub publish: Publish,
+    pub properties: Properties,
+    /// The cover is a placeholder, which a job should replace.
+    pub needs_cover: bool,
+}
+
+/// Records that the file of a video without [`Media`] is clean, and queues the jobs that it needs.
+/// The video stays ready meanwhile.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordCleaning {
+    pub video: VideoId,
+    /// Replaces the file. `None` if that was already clean.
+    pub cleaned: Option<BlobRef>,
+    pub properties: Properties,
+}
+
+/// The author requests the frame at `time_ms` as the cover. This supersedes an unfinished request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChooseCover {
+    pub video: VideoId,
+    pub time_ms: u64,
+}
+
+/// Returns the best file that plays everywhere, or `original` if there is none.
+#[must_use]
+pub fn playable<'a>(original: &'a BlobRef, media: Option<&'a Media>) -> &'a BlobRef {
+    let media = media.filter(|media| media.original.need == Need::Playable);
+    let best = media.and_then(|media| media.renditions.first());
+    best.map_or(original, |best| &best.file)
+}
+
+/// Returns the 48 bits of a file's hash that identify it among the files of its video.
+#[must_use]
+pub fn tag(file: &BlobRef) -> u64 {
+    let bytes = file.sha256.iter().take(TAG_BYTES);
+    bytes.fold(0, |tag, byte| tag << 8 | u64::from(*byte))
+}
+
+/// Returns whether the video had a file or cover with this [`tag`] that was replaced.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn is_former(view: &impl View, video: VideoId, tag: u64) -> Result<bool, Fault> {
+    view.has(&key::FormerFile { video, tag })
+}
+
+impl record::Video {
+    /// Returns the uploaded file, followed by its renditions.
+    pub fn sources(&self) -> impl Iterator<Item = &BlobRef> {
+        let renditions = self.media.iter().flat_map(|media| &media.renditions);
+        std::iter::once(&self.video).chain(renditions.map(|it| &it.file))
+    }
+
+    /// Returns every blob that the video references.
+    pub fn blobs(&self) -> impl Iterator<Item = &BlobRef> {
+        self.sources().chain([&self.cover])
+    }
+}
+
+/// Makes `video` the owner of a new blob.
+pub(crate) fn attach(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    file: &BlobRef,
+) -> Result<(), Error> {
+    bucket::check_unreferenced(&at.db, &file.key)?;
+    let key = file.key.clone();
+    at.db.put(&key::UsedBlob { key }, &video);
+    Ok(())
+}
+
+/// Replaces `current`, a file or the cover of `video`.
+pub(crate) fn replace(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    current: &mut BlobRef,
+    new: BlobRef,
+) -> Result<(), Error> {
+    attach(at, video, &new)?;
+    let old = std::mem::replace(current, new);
+    let (key, tag) = (old.key.clone(), tag(&old));
+    at.db.delete(&key::UsedBlob { key });
+    at.db.put(&key::FormerFile { video, tag }, &());
+    replaced::add(at, old.key);
+    Ok(())
+}
+
+impl PublishVideo {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let author = at.actor()?;
+        let (status, task) = match self.properties.need {
+            Need::Nothing => (Status::Ready, None),
+            Need::Playable if job::has_transcoder(&at.db, at.request_time)? => {
+                (Status::Processing, Some(Task::Transcode))
+            }
+            Need::Playable | Need::Smaller => (Status::Ready, Some(Task::Backfill)),
+        };
+        let media = Media {
+            original: self.properties,
+            status,
+            renditions: Vec::new(),
+        };
+
+        let (video, published) = self.publish.insert(at, Some(media))?;
+        for task in task.into_iter().chain(self.needs_cover.then_some(Task::Cover)) {
+            job::enqueue(at, JobId { task, author, video }, None);
+        }
+        Ok(Reply::Published { video, published })
+    }
+}
+
+impl RecordCleaning {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self { video, cleaned, properties } = self;
+        let key = key::VideoById { video };
+        let mut record = at.db.read(&key)?.ok_or(Rejection::VideoNotFound)?;
+        if record.media.is_some() {
+            return Err(Rejection::JobTaken.into());
+        }
+        let author = record.author;
+        let id = |task| JobId { task, author, video };
+        let is_cover_chosen = at.db.has(&id(Task::Cover).key())?
+            || at.db.list::<key::FormerFile>(video, None).next().transpose()?.is_some();
+
+        // Earlier builds gave such files a poster, or a cover with wrong colours.
+        if properties.need == Need::Playable && !is_cover_chosen {
+            job::enqueue(at, id(Task::Cover), None);
+        }
+        if properties.need != Need::Nothing {
+            job::enqueue(at, id(Task::Backfill), None);
+        }
+        if let Some(cleaned) = cleaned {
+            replace(at, video, &mut record.video, cleaned)?;
+        }
+        record.media = Some(Media {
+            original: properties,
+            status: Status::Ready,
+            renditions: Vec::new(),
+        });
+        at.db.put(&key, &record);
+        at.emit(Event::VideoEdited { video });
+        Ok(Reply::Done)
+    }
+}
+
+impl ChooseCover {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self { video, time_ms } = self;
+        let author = at.actor()?;
+        let record = at.db.read(&key::VideoById { video })?;
+        if record.ok_or(Rejection::VideoNotFound)?.author != author {
+            return Err(Rejection::NotTheAuthor.into());
+        }
+
+        let task = Task::Cover;
+        job::enqueue(at, JobId { task, author, video }, Some(time_ms));
+        Ok(Reply::Done)
+    }
+}

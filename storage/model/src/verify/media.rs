@@ -1,0 +1,51 @@
+//! Checks media jobs, former files and replaced blobs.
+use super::Audit;
+use crate::error::Fault;
+use crate::job::{ATTEMPTS_MAX, Job, Task};
+use crate::key::{self, Key};
+use crate::media::Status;
+use crate::read::Read;
+use crate::view::View;
+
+pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::QueuedJob { task, author, video }, job): (_, Job) = entry?;
+        let is_valid = job.queued <= audit.totals.request_time
+            && job.attempts <= ATTEMPTS_MAX
+            && job.lease.is_some() == (job.attempts > 0);
+        audit.compare(|| key::describe(&key.encode()) + " is valid", &is_valid, &true);
+        let claim = "a video of this author that needs the job";
+        audit.expect_that(&key, &key::VideoById { video }, claim, move |record| {
+            let pending = record.media.as_ref().filter(|it| it.renditions.is_empty());
+            let status = pending.map(|it| &it.status);
+            record.author == author
+                && match task {
+                    Task::Transcode => status == Some(&Status::Processing),
+                    Task::Backfill => status == Some(&Status::Ready),
+                    Task::Cover => true,
+                }
+        })?;
+    }
+    for entry in audit.view.list::<key::FormerFile>((), None) {
+        let (key, ()) = entry?;
+        let video = key::VideoById { video: key.video };
+        audit.expect_that(&key, &video, "a video", |_| true)?;
+    }
+    for entry in audit.view.list::<key::ReplacedBlob>((), None) {
+        let (key::ReplacedBlob { key }, _) = entry?;
+        absent(audit, &key::UsedBlob { key: key.clone() })?;
+        absent(audit, &key::UsedAvatar { key: key.clone() })?;
+        absent(audit, &key::RetiredBlob { key })?;
+    }
+    Ok(())
+}
+
+fn absent<V: View>(audit: &mut Audit<'_, V>, key: &impl Key) -> Result<(), Fault> {
+    let what = key::describe(&key.encode());
+    audit.lookup(key, move |audit, stored| {
+        if stored.is_some() {
+            audit.differ(what, "stored".to_owned(), "nothing: the blob was replaced".to_owned());
+        }
+        Ok(())
+    })
+}

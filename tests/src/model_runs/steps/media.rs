@@ -1,0 +1,51 @@
+//! Chooses commands about renditions, jobs and replaced blobs.
+use harness::rng::Rng;
+use model::command::Operation;
+use model::id::{NodeId, UserId};
+use model::job::{
+    AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
+};
+use model::media::{ChooseCover, Need, Properties, PublishVideo, RecordCleaning, Rendition};
+use model::replaced::{BEFORE_UPGRADE, HoldBlobs};
+use model::sweep::RetireBlob;
+use model::time::Timestamp;
+
+use super::{MINUTE_MS, Oracle, Steps, video};
+
+impl Steps {
+    /// There are so few nodes and lease ids that they often match.
+    pub(super) fn media_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
+        let (video, file) = (video(rng, oracle), self.blob(rng));
+        let (width, height) = (16, 9);
+        let need = [Need::Nothing, Need::Smaller, Need::Playable, Need::Playable][rng.index(4)];
+        let properties = Properties { width, height, duration_ms: 1, need };
+        let (task, author) = (Task::Cover, UserId(1));
+        let job = rng.choose(&oracle.jobs()).copied();
+        let job = job.unwrap_or(JobId { task, author, video });
+        let (node, lease, is_so) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
+        match rng.below(24) {
+            0..3 => PublishVideo { publish: self.publish(rng), properties, needs_cover: !is_so }.into(),
+            3..5 => RecordCleaning { video, cleaned: is_so.then_some(file), properties }.into(),
+            5 => ChooseCover { video, time_ms: 1 }.into(),
+            6..8 => AnnounceTranscoder { node, is_available: is_so }.into(),
+            8..14 => ClaimJob { job, node, lease, lease_ms: [0, 100, MINUTE_MS][rng.index(3)] }.into(),
+            14..16 => RenewJob { job, lease, percent: 50 }.into(),
+            16..20 => {
+                let result = match rng.below(5) {
+                    0 => JobResult::Failed("why".to_owned()),
+                    1 | 2 => JobResult::Cover(file),
+                    _ => JobResult::Renditions(vec![Rendition { file, width, height }]),
+                };
+                FinishJob { job, lease, result }.into()
+            }
+            20 => SettleJobs {}.into(),
+            21 => HoldBlobs {
+                location: [BEFORE_UPGRADE, "/b"][rng.index(2)].to_owned(),
+                node: None,
+                oldest: is_so.then_some(Timestamp(self.now)),
+            }
+            .into(),
+            _ => RetireBlob { key: rng.choose(&oracle.replaced()).cloned().unwrap_or(file.key) }.into(),
+        }
+    }
+}
