@@ -40,7 +40,7 @@ pub use crate::server::tuner::Tuner;
 pub use crate::service::app::{Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor};
 pub use crate::service::{codes, import, logins};
-pub use crate::upload::sweeper;
+pub use crate::upload::{processing, sweeper};
 
 /// Returns the router for all HTTP requests of a node; serve it with [`serve`].
 ///

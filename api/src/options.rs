@@ -91,6 +91,8 @@ pub struct PasswordOptions {
 pub struct UploadOptions {
     /// The largest video.
     pub bytes_max: u64,
+    /// The longest video, in seconds; 0: no limit.
+    pub duration_s_max: u64,
     /// Uploads at the same time; one client address, and one user, gets as many as are free.
     pub parallel_max: usize,
     /// How long an upload may be queued before it gets 503.
@@ -228,6 +230,7 @@ impl Default for UploadOptions {
     fn default() -> Self {
         Self {
             bytes_max: 512 << 20,
+            duration_s_max: 600,
             parallel_max: 64,
             wait_ms: 5_000,
             stall_ms: 15_000,

@@ -14,6 +14,7 @@ pub(crate) mod problem;
 mod scalar;
 mod session;
 mod site;
+mod source;
 mod user;
 mod video;
 
@@ -64,6 +65,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Upload, Required, routes!(video::upload_video)),
     endpoint(Read,   Optional, routes!(video::get_video)),
     endpoint(Write,  Required, routes!(video::update_video)),
+    endpoint(Write,  Required, routes!(video::choose_cover)),
     endpoint(Write,  Required, routes!(video::like_video)),
     endpoint(Write,  Required, routes!(video::unlike_video)),
     endpoint(Read,   Optional, routes!(video::list_user_videos)),

@@ -328,6 +328,16 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 32m
         exp_samples: [{ labels: '{alertname="YinBackupFails"}', value: 1 }]
+  - name: YinTranscodingBacklog
+    interval: 1m
+    input_series:
+      - { series: 'yin_media_job_age_seconds{job="yin",instance="n1",task="transcode"}', values: '0+60x45' }
+      - { series: 'yin_media_job_age_seconds{job="yin",instance="n1",task="backfill"}', values: '9000+60x45' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 40m
+        exp_samples: [{ labels: '{alertname="YinTranscodingBacklog"}', value: 1 }]
   - name: YinPasswordsGuessed
     interval: 1m
     input_series:

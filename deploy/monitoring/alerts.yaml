@@ -287,6 +287,15 @@ groups:
           summary: "Backups fail at {{ $labels.instance }}"
           description: "`yin status` at this node says why."
 
+      # Backfills and covers do not count: their videos are already published.
+      - alert: YinTranscodingBacklog
+        expr: max by (job) (yin_media_job_age_seconds{task="transcode"}) > 1800
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An upload to {{ $labels.job }} has been processing for {{ $value | humanizeDuration }}"
+          description: "`yin jobs` shows the backlog. Add a node with ffmpeg, or raise media.jobs_max."
+
       - alert: YinPasswordsGuessed
         expr: sum by (job) (increase(yin_http_limited_total{scope="wrong_passwords"}[10m])) > 100
         labels: { severity: warning }

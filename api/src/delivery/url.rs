@@ -4,14 +4,12 @@
 use std::borrow::Cow;
 
 use model::id::VideoId;
+use model::media::TAG_BYTES;
 use model::user::Profile;
 use model::video::BlobRef;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::http::base_url::BaseUrl;
-
-/// How many bytes of a blob's hash its URL contains.
-const TAG_BYTES: usize = 6;
 
 /// Returns the part of a blob's hash that its URL contains, as hexadecimal digits.
 pub(crate) fn tag(blob: &BlobRef) -> [u8; 2 * TAG_BYTES] {
@@ -28,6 +26,17 @@ pub(crate) fn write(base: &BaseUrl, kind: &str, id: VideoId, blob: &BlobRef, out
     out.extend_from_slice(b"/media/");
     out.extend_from_slice(kind.as_bytes());
     out.push(b'/');
+    write_file_name(id, blob, out);
+}
+
+/// Returns the last segment of a blob's URL.
+pub(crate) fn file_name(id: VideoId, blob: &BlobRef) -> String {
+    let mut name = Vec::new();
+    write_file_name(id, blob, &mut name);
+    String::from_utf8(name).expect("a URL is UTF-8")
+}
+
+fn write_file_name(id: VideoId, blob: &BlobRef, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(id.0).as_bytes());
     out.push(b'-');
     out.extend_from_slice(&tag(blob));

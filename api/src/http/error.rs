@@ -76,6 +76,7 @@ codes! {
     3011 Administration        200 403 "this operation is reserved for the cluster's administrators";
     3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
     3013 NotAnImage            200 400 "the file is not a supported image: send JPEG, PNG, WebP or GIF";
+    3014 VideoTooLong          200 400 "the video is too long: shorten it and upload it again";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
@@ -247,6 +248,7 @@ impl From<Rejection> for ApiError {
             Rejection::InvalidJoinToken
             | Rejection::NodeNotFound
             | Rejection::AlreadyFounded
+            | Rejection::JobTaken
             | Rejection::InvalidSetting(_)
             | Rejection::LeapTooLong => Code::Administration,
         };

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequestParts, Path, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use futures_util::TryStreamExt;
 use http::header::{
     ACCEPT_RANGES, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY,
@@ -42,7 +42,8 @@ const NOSNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 const NO_SCRIPTS: HeaderValue =
     HeaderValue::from_static("default-src 'none'; media-src 'self'; style-src 'unsafe-inline'");
 
-/// `GET|HEAD /media/{video|cover|avatar}/{id}-{tag}.{extension}`
+/// `GET|HEAD /media/{video|cover|avatar}/{id}-{tag}.{extension}`. The URL of a replaced video file or cover
+/// redirects to the current one.
 pub(crate) async fn media(
     State(app): State<App>,
     permit: RequestPermit,
@@ -54,9 +55,13 @@ pub(crate) async fn media(
     let (id, tag) = name(&file).ok_or(Code::FileNotFound)?;
     let blob = match kind.as_str() {
         "video" | "cover" => {
-            let (video, cover) = find(&app, |view| video::blobs(view, VideoId(id))).await?;
-            let blob = if kind == "video" { video } else { cover };
-            Some(blob).filter(|blob| url::tag(blob) == tag.as_bytes())
+            match find(&app, |view| locate(view, &kind, VideoId(id), tag)).await? {
+                Located::Current(blob) => Some(blob),
+                Located::ReplacedBy(blob) => {
+                    let name = url::file_name(VideoId(id), &blob);
+                    return Ok(Redirect::temporary(&name).into_response());
+                }
+            }
         }
         "avatar" => {
             let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
@@ -78,6 +83,30 @@ pub(crate) async fn media(
         &blob.ok_or(Code::FileNotFound)?,
     )
     .await
+}
+
+enum Located {
+    Current(BlobRef),
+    ReplacedBy(BlobRef),
+}
+
+/// Finds the file of a video that a URL names; `kind` is `video` or `cover`.
+fn locate(view: &SharedView, kind: &str, id: VideoId, tag: &str) -> Result<Option<Located>, Fault> {
+    let Some(record) = video::record(view, id)? else {
+        return Ok(None);
+    };
+    let is_named = |blob: &&BlobRef| url::tag(blob) == tag.as_bytes();
+    let (found, best) = if kind == "cover" {
+        (Some(&record.cover).filter(is_named), &record.cover)
+    } else {
+        let best = model::media::playable(&record.video, record.media.as_ref());
+        (record.sources().find(is_named), best)
+    };
+    Ok(match (found, u64::from_str_radix(tag, 16)) {
+        (Some(blob), _) => Some(Located::Current(blob.clone())),
+        (None, Ok(tag)) if model::media::is_former(view, id, tag)? => Some(Located::ReplacedBy(best.clone())),
+        (None, _) => None,
+    })
 }
 
 /// `GET|HEAD /static/{avatar|background}/{id}.{extension}`

@@ -30,6 +30,7 @@ pub(crate) async fn video(
             video::item(view, None, VideoId(id))
         });
         let (_, item) = found.await?.ok_or(Code::VideoNotFound)?;
+        let file = item.playable().clone();
         Ok(vec![
             ("type", "video.other".to_owned()),
             ("title", item.title),
@@ -41,9 +42,9 @@ pub(crate) async fn video(
             ),
             (
                 "video",
-                url::blob(call.base(), "video", item.id, &item.video),
+                url::blob(call.base(), "video", item.id, &file),
             ),
-            ("video:type", item.video.content_type),
+            ("video:type", file.content_type),
         ])
     };
     respond(&app, &head, Some("../"), tags.await)

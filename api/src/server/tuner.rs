@@ -6,6 +6,7 @@ use crate::server::routes;
 use crate::service::app::App;
 use crate::service::health::Health;
 use crate::service::import::Importer;
+use crate::upload::processing::MediaProcessor;
 
 impl Options {
     /// Validates the settings.
@@ -56,6 +57,12 @@ impl Tuner {
     #[must_use]
     pub fn importer(&self) -> Importer {
         Importer::new(self.0.clone())
+    }
+
+    /// Returns what the media jobs of this node use to process videos.
+    #[must_use]
+    pub fn processor(&self) -> MediaProcessor {
+        MediaProcessor(self.0.clone())
     }
 
     /// Measures how long requests wait for a thread, until the API is dropped. Without it, no request is rejected

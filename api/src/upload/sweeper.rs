@@ -1,4 +1,5 @@
-//! Deletes orphaned blobs, which interrupted uploads can leave behind. It runs periodically on the leader.
+//! Deletes orphaned blobs, which interrupted uploads can leave behind, and replaced ones that no backup
+//! references. It runs periodically on the leader.
 //!
 //! A log entry retires each key before the blob is deleted, so that a late `Publish` of that key is rejected.
 //!
@@ -14,10 +15,11 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use model::command::{Operation, Reply, RequestId};
 use model::sweep::RetireBlob;
-use model::{bucket, level};
+use model::{bucket, level, replaced, time};
 use raft::interface::{self, Consistency, Proposal, Reading};
 use raft::replica::Replica;
 use storage::blob::{self, Blobs};
+use storage::state::SharedView;
 
 pub use self::audit::BlobAudit;
 use crate::seam::{self, Random};
@@ -101,10 +103,22 @@ impl Sweeper {
             .collect()
     }
 
-    /// Retires the key, unless a video names it. True if the blob may be deleted.
+    /// Returns whether the state or a backup references a blob. A recently replaced one may still be playing.
+    fn is_needed(&self, view: &SharedView, key: &str) -> Result<bool, Error> {
+        if bucket::is_used(view, key)? {
+            return Ok(true);
+        }
+        let Some(since) = replaced::since(view, key)? else {
+            return Ok(false);
+        };
+        let age = Duration::from_millis(time::log_time(view)?.0.saturating_sub(since.0));
+        Ok(age < self.age_min || replaced::is_held(view, key)?)
+    }
+
+    /// Retires the key, unless its blob is needed. True if the blob may be deleted.
     async fn retire(&self, key: &str) -> Result<bool, Error> {
         // Most blobs belong to a video. For those no log entry is needed.
-        if bucket::is_used(&self.read(Consistency::Local).await?.view, key)? {
+        if self.is_needed(&self.read(Consistency::Local).await?.view, key)? {
             return Ok(false);
         }
         let key = key.to_owned();

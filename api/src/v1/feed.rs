@@ -25,6 +25,8 @@ pub(super) type FirstPages = PageCache<(BaseUrl, BaseUrl, usize), FirstPage>;
 pub(super) struct FirstPage {
     videos: Vec<VideoId>,
     authors: Vec<UserId>,
+    /// The authors of the videos that this page omits because they are not ready. They get their own page.
+    unlisted: Vec<UserId>,
     /// The response without a viewer.
     text: Bytes,
     /// For each video, the offset in `text` of the `}}` that closes its author and itself.
@@ -48,23 +50,26 @@ pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
         let last = paging.trim(&mut items).map(|last| last.published.0);
         Ok::<_, Fault>((items, paging.cursor(&reader, last)))
     };
-    if paging.after.is_some() {
-        let (items, next_cursor) = read(reader.viewer())?;
-        return video::respond(&call, &reader, items, next_cursor);
+    if paging.after.is_none() {
+        let key = (call.base().clone(), call.site().clone(), paging.limit);
+        let page = call.api.first_pages.get(reader.position, &key, || {
+            let (items, next_cursor) = read(None)?;
+            Ok(FirstPage::render(&call, items, next_cursor))
+        })?;
+        match reader.viewer() {
+            None => return Ok(json(page.text.clone())),
+            Some(viewer) if page.unlisted.contains(&viewer) => {}
+            Some(viewer) => return Ok(json(page.for_viewer(&reader.view, viewer)?)),
+        }
     }
-    let key = (call.base().clone(), call.site().clone(), paging.limit);
-    let page = call.api.first_pages.get(reader.position, &key, || {
-        let (items, next_cursor) = read(None)?;
-        Ok(FirstPage::render(&call, items, next_cursor))
-    })?;
-    Ok(json(match reader.viewer() {
-        Some(viewer) => page.for_viewer(&reader.view, viewer)?,
-        None => page.text.clone(),
-    }))
+    let (items, next_cursor) = read(reader.viewer())?;
+    video::respond(&call, &reader, items, next_cursor)
 }
 
 impl FirstPage {
-    fn render(call: &Call, items: Vec<VideoItem>, next_cursor: Option<String>) -> Self {
+    fn render(call: &Call, mut items: Vec<VideoItem>, next_cursor: Option<String>) -> Self {
+        let unlisted = items.extract_if(.., |item| !video::is_listed(item, None));
+        let unlisted = unlisted.map(|item| item.author.id).collect();
         let (videos, authors) = items.iter().map(|item| (item.id, item.author.id)).unzip();
         let mut text = Vec::with_capacity((items.len() + 1) << 10);
         let mut ends = Vec::with_capacity(items.len());
@@ -85,6 +90,7 @@ impl FirstPage {
         Self {
             videos,
             authors,
+            unlisted,
             text: text.into(),
             ends,
         }

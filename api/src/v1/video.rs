@@ -1,10 +1,14 @@
 //! Videos and likes.
 use axum::extract::{Request, State};
+use axum::response::IntoResponse;
 use bytes::Bytes;
+use http::StatusCode;
 use model::command::Reply;
 use model::error::Fault;
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
+use model::job::{self, JobId, Task};
+use model::media::{ChooseCover, Status};
 use model::video::{self, EditVideo, VideoItem};
 use raft::interface::Written;
 use serde::{Deserialize, Serialize};
@@ -20,6 +24,7 @@ use crate::v1::V1;
 use crate::v1::call::{V1Call, created, not_utf8, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, Time};
+use crate::v1::source::{Source, sources};
 use crate::v1::user::{User, follows_viewer};
 
 /// A published video.
@@ -31,8 +36,32 @@ pub(super) struct Video {
     title: String,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
-    /// The video file. It supports range requests.
+    /// This, `width` and `height` are absent until a video from an earlier release or an import has been examined.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    duration_ms: Option<u64>,
+    /// Of the upload, in pixels as displayed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    width: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    height: Option<u64>,
+    /// Known values: `processing`, `ready`, `failed`. Lists show a video to other users only if it is `ready`.
+    status: &'static str,
+    /// From 0 to 100. Only while `processing`, and not in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    progress_percent: Option<u64>,
+    /// Why processing has `failed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    failure_reason: Option<String>,
+    /// The best file that plays everywhere, or the original if there is none yet. It supports range requests.
+    /// This URL may change; earlier ones keep working.
     play_url: String,
+    /// The original, followed by the renditions, the largest first.
+    sources: Vec<Source>,
     cover_url: String,
     /// The public page of this video.
     share_url: String,
@@ -55,7 +84,7 @@ page!(VideoPage of Video);
     reason = "only describes the form, which is parsed as a stream"
 )]
 struct NewVideo {
-    /// MP4, MOV or WebM, of at most the site's `max_upload_bytes`.
+    /// MP4, MOV or WebM, of at most the site's `max_upload_bytes` and `max_duration_ms`.
     #[schema(format = Binary)]
     file: String,
     /// One line.
@@ -71,14 +100,35 @@ struct VideoUpdate {
     title: Option<String>,
 }
 
+/// The frame to use as a video's cover.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct CoverChoice {
+    /// From the start of the video; at most its `duration_ms`.
+    time_ms: u64,
+}
+
 impl Video {
     /// `follows_you` is about the author, and `None` if there is no viewer.
     pub(super) fn new(call: &Call, item: VideoItem, follows_you: Option<bool>) -> Self {
+        let original = item.media.as_ref().map(|media| media.original);
+        let (status, failure_reason) = match item.status() {
+            Status::Ready => ("ready", None),
+            Status::Processing => ("processing", None),
+            Status::Failed(why) => ("failed", Some(why.clone())),
+        };
         Self {
             id: Id(item.id.0),
-            title: item.title,
             created_at: Time(item.published),
-            play_url: url::blob(call.base(), "video", item.id, &item.video),
+            duration_ms: original.map(|it| it.duration_ms),
+            width: original.map(|it| it.width.into()),
+            height: original.map(|it| it.height.into()),
+            status,
+            progress_percent: None,
+            failure_reason,
+            play_url: url::blob(call.base(), "video", item.id, item.playable()),
+            sources: sources(call, &item),
+            title: item.title,
             cover_url: url::blob(call.base(), "cover", item.id, &item.cover),
             share_url: url::video_page(call.site(), item.id),
             like_count: item.favorite_count,
@@ -92,7 +142,13 @@ impl Video {
         let follows_you = follows_viewer(reader, &[item.author.id], |id| *id)?
             .next()
             .flatten();
-        Ok(Self::new(call, item, follows_you))
+        let mut progress_percent = None;
+        if *item.status() == Status::Processing {
+            let (task, author, video) = (Task::Transcode, item.author.id, item.id);
+            let job = job::get(&reader.view, JobId { task, author, video })?;
+            progress_percent = Some(job.and_then(|it| it.lease).map_or(0, |it| it.percent.into()));
+        }
+        Ok(Self { progress_percent, ..Self::new(call, item, follows_you) })
     }
 
     /// Reads the video `id` after the caller has written it.
@@ -108,13 +164,19 @@ impl Video {
     }
 }
 
-/// Responds with a page of videos that were read for the viewer of `reader`.
+/// Returns whether lists show a video to `viewer`.
+pub(super) fn is_listed(item: &VideoItem, viewer: Option<UserId>) -> bool {
+    *item.status() == Status::Ready || viewer == Some(item.author.id)
+}
+
+/// Responds with a page of videos that were read for the viewer of `reader`, without those that are not listed.
 pub(super) fn respond(
     call: &Call,
     reader: &Reader,
-    items: Vec<VideoItem>,
+    mut items: Vec<VideoItem>,
     next_cursor: Option<String>,
 ) -> HandlerResult {
+    items.retain(|item| is_listed(item, reader.viewer()));
     let marks = follows_viewer(reader, &items, |item| item.author.id)?;
     let items = items.into_iter().zip(marks);
     let items = items
@@ -204,6 +266,29 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         .write(Some(caller.token), EditVideo { video, title }.into())
         .await?;
     Ok(ok(&Video::written(&call, caller, &written, video).await?))
+}
+
+/// Choose the cover of one of your videos
+///
+/// `cover_url` changes once a transcoding node has extracted the frame. While the site lacks the feature
+/// `transcoding`, the request stays queued.
+#[utoipa::path(
+    put, path = "/v1/videos/{id}/cover", tag = "videos", request_body = CoverChoice,
+    responses((status = 202, description = "The cover will be replaced"))
+)]
+pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let video = call.id("id", VideoId)?;
+    let CoverChoice { time_ms } = call.json()?;
+    let found = call.find(Code::VideoNotFound, |view, _| video::record(view, video));
+    if let Some(media) = found.await?.1.media
+        && time_ms > media.original.duration_ms
+    {
+        let message = format!("time_ms must be at most {}", media.original.duration_ms);
+        return Err(ApiError::invalid(Code::NumberInvalid, "time_ms", message));
+    }
+    call.write(Some(caller.token), ChooseCover { video, time_ms }.into()).await?;
+    Ok(StatusCode::ACCEPTED.into_response())
 }
 
 /// Like a video

@@ -1,6 +1,7 @@
 //! Background jobs: the [`Job`] trait, the [`Runner`] that schedules jobs and tracks their status, and the
-//! jobs that both the node and the simulator run ([`sweeps`]).
+//! jobs that both the node and the simulator run ([`sweeps`], [`media`]).
 mod job;
+pub mod media;
 mod runner;
 mod status;
 pub mod sweeps;

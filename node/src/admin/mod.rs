@@ -15,6 +15,7 @@ pub(crate) mod imports;
 pub(crate) mod jobs;
 pub(crate) mod limits;
 pub(crate) mod logs;
+pub(crate) mod media;
 pub(crate) mod page;
 pub(crate) mod port;
 pub(crate) mod protocol;

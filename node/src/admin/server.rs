@@ -327,6 +327,8 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/logs", post(logs::show))
         .route("/log-level", get(logs::level).post(logs::set_level))
         .route("/jobs", get(super::jobs::list))
+        .route("/jobs/backlog", get(super::media::backlog))
+        .route("/backup/forget", post(super::media::forget))
         .route("/trace", get(traces::show))
         .merge(imports::routes())
         .layer(middleware::from_fn_with_state(stop.clone(), end_with_node))

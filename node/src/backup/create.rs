@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use storage::blob::{self, ByteRange};
 use tokio::sync::watch;
 
-use crate::backup::catalog::{BACKUPS, BEGUN, BackupName};
+use crate::backup::catalog::{BACKUPS, BEGUN, BackupName, Catalog};
 use crate::backup::manifest::{self, BackupManifest};
 use crate::backup::ownership::{self, OwnedLocation};
 use crate::backup::retention::{self, Retention};
@@ -184,7 +184,7 @@ pub(crate) async fn check_is_complete(
     Ok(())
 }
 
-/// Commits a random id for the backup. An operator may also make a backup without a quorum. The schedule must
+/// Commits a random id for the backup, and its hold on replaced blobs. An operator may also make a backup without a quorum. The schedule must
 /// not: it could not record the result, and its repeated backups would displace the older ones.
 async fn announce(
     source: &BackupSource,
@@ -195,7 +195,11 @@ async fn announce(
         return Ok(0);
     }
     let id = u64::from_ne_bytes(random::bytes());
-    match source.report(vec![BackupEvent::Started { id }]).await {
+    let announced = async {
+        source.report(vec![BackupEvent::Started { id }]).await?;
+        retention::hold_blobs(source, &order.to, &owned.catalog, true).await
+    };
+    match announced.await {
         Err(error) if order.is_scheduled => return Err(error),
         Err(error) => tracing::warn!(%error, "creating a backup without a quorum"),
         Ok(()) => {}
@@ -293,6 +297,11 @@ impl BackupWriter<'_> {
         if let Some(retention) = order.retention {
             let pruned = retention::prune(&owned, retention).await;
             self.warn(retention::FAILED, pruned.err());
+            let released = async {
+                let left = Catalog::load(store).await?;
+                retention::hold_blobs(source, &order.to, &left, false).await
+            };
+            self.warn("replaced files stay in the bucket for now", released.await.err());
         }
         Ok(())
     }

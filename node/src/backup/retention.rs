@@ -2,15 +2,24 @@
 //!
 //! Age is measured by timeline and log index only, so a wrong clock deletes nothing.
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
+use model::level;
+use model::replaced::{self, HoldBlobs};
+use model::time::{self, Timestamp};
 use model::timeline::TimelineId;
+use raft::interface::Consistency;
 
-use crate::backup::catalog::{BACKUPS, BEGUN, BackupName};
+use crate::backup::catalog::{BACKUPS, BEGUN, BackupName, Catalog};
 use crate::backup::manifest::BackupManifest;
 use crate::backup::ownership::OwnedLocation;
 use crate::backup::store::BackupStore;
+use crate::backup::source::BackupSource;
 use crate::backup::stored_file::FILES;
+use crate::config::backup_location::BackupLocation;
+
+const READ_WITHIN: Duration = Duration::from_secs(10);
 
 /// Begins the warning after a failure of [`prune`].
 pub(crate) const FAILED: &str = "old backups cannot be deleted";
@@ -74,6 +83,34 @@ pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result
     Ok(())
 }
 
+/// Keeps the blobs in the bucket that the backups in `location` may reference: see [`model::replaced`]. With
+/// `is_starting`, this includes a backup that is about to begin.
+///
+/// # Errors
+/// When there is no quorum.
+pub(crate) async fn hold_blobs(
+    source: &BackupSource,
+    location: &BackupLocation,
+    catalog: &Catalog,
+    is_starting: bool,
+) -> Result<()> {
+    let view = source.replica.read(Consistency::Local, READ_WITHIN).await?.view;
+    let names = catalog.backups.iter().chain(&catalog.begun);
+    let times = names.map(|name| Timestamp(name.written_s * 1_000));
+    let now = Timestamp(time::last_stamp(&view)?.0 / 1_000 * 1_000);
+    let oldest = times.chain(is_starting.then_some(now)).min();
+    // Another node may have other backups under the same path.
+    let node = matches!(location, BackupLocation::Directory(_)).then_some(source.me);
+    let location = location.to_string();
+    let held = replaced::holds(&view)?.0.remove(&(location.clone(), node));
+    if level::of(&view)? < level::RENDITIONS || oldest.is_none() || oldest == held {
+        return Ok(());
+    }
+    drop(view);
+    let hold = HoldBlobs { location, node, oldest };
+    source.write(hold.into()).await.context("keeping replaced files for the backups")
+}
+
 /// Returns the place in the catalog of the oldest backup that is retained.
 fn first_retained(owned: &OwnedLocation, retention: Retention) -> usize {
     let (count, only_scheduled) = match retention {
@@ -111,7 +148,6 @@ mod tests {
     use model::timeline::Timeline;
 
     use super::*;
-    use crate::backup::catalog::Catalog;
     use crate::backup::manifest;
     use crate::backup::stored_file::Checksum;
 

@@ -10,11 +10,11 @@ use model::timeline::TimelineId;
 use raft::refounding::ReplayTarget;
 use storage::state::SharedView;
 
-use crate::backup::catalog::{BackupName, Moment};
+use crate::backup::catalog::{BackupName, Catalog, Moment};
 use crate::backup::create::{self, BackupOrder};
 use crate::backup::manifest::BackupManifest;
 use crate::backup::ownership::{self, NotOwner, OwnedLocation};
-use crate::backup::retention::Retention;
+use crate::backup::retention::{self, Retention};
 use crate::backup::source::BackupSource;
 use crate::backup::throttle::Throttle;
 use crate::backup::{archive, plan};
@@ -50,6 +50,8 @@ pub(crate) struct Survey {
     scheduled: Option<BackupName>,
     /// What an operator has to acknowledge with `yin backup claim`.
     incident: Option<&'static str>,
+    /// The location's backups, without its segments.
+    catalog: Catalog,
 }
 
 /// Archives the log, and checks the latest backup.
@@ -85,6 +87,7 @@ pub(crate) async fn archive_log(
             .or(backups.last())
             .cloned(),
         incident: incident(&owned),
+        catalog: Catalog { backups: backups.clone(), begun: owned.catalog.begun.clone(), ..Catalog::default() },
     };
     let Some(newest) = history.backups.last() else {
         survey.defect = Some("the location has no complete backup of this cluster".to_owned());
@@ -197,7 +200,11 @@ pub(crate) async fn report_archiving(
             })
         }));
     }
-    report(source, events).await
+    report(source, events).await?;
+    match result {
+        Ok(survey) => retention::hold_blobs(source, location, &survey.catalog, false).await,
+        Err(_) => Ok(()),
+    }
 }
 
 /// Describes an error of [`archive_log`] for operators.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Args, ValueEnum};
+use model::replaced::BEFORE_UPGRADE;
 
 use crate::admin::backups::BackupRequest;
 use crate::backup::create::BackupProgress;
@@ -54,6 +55,10 @@ pub(crate) enum BackupAction {
     Claim,
     /// Writes a new encryption key to --key-file.
     Keygen,
+    /// Declares that the backups in --to are no longer needed, so that the replaced videos and images which only
+    /// they reference are deleted from the bucket. `--to before-upgrade` means all backups by builds below
+    /// feature level 8.
+    Forget,
 }
 
 /// Flags for accessing backups and videos without a running node.
@@ -108,12 +113,27 @@ impl AccessArgs {
     }
 }
 
+async fn forget(flags: &BackupArgs) -> Result<()> {
+    let data = flags.data.as_deref();
+    let data = data.context("specify the data directory of a running node with --data")?;
+    let location = match flags.to.as_deref().context("specify the backup location with --to")? {
+        BEFORE_UPGRADE => BEFORE_UPGRADE.to_owned(),
+        location => BackupLocation::from_argument(location)?.to_string(),
+    };
+    client::post::<()>(data, "/backup/forget", &location).await?;
+    if flags.output == Output::Table {
+        println!("replaced files are no longer kept for the backups in {location}");
+    }
+    Ok(())
+}
+
 /// # Errors
 /// When the backup fails, or the location is unreachable.
 pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
     match flags.action {
         Some(BackupAction::List) => return list(flags).await,
         Some(BackupAction::Keygen) => return keygen(flags),
+        Some(BackupAction::Forget) => return forget(flags).await,
         Some(BackupAction::Claim) | None => {}
     }
     ensure!(

@@ -1,14 +1,57 @@
-//! `yin jobs`: lists the background jobs of one node.
+//! `yin jobs`: lists the background jobs of one node, and the cluster's backlog of media jobs.
 use anyhow::Result;
+use clap::Args;
 use jobs::{JobState, JobStatus, Placement};
 
 use crate::admin::jobs::time;
+use crate::admin::media::Backlog;
 use crate::cli::client::{self, AdminArgs};
-use crate::cli::output::{self, table};
+use crate::cli::output::{self, Output, table};
 
-pub(crate) async fn run(args: &AdminArgs) -> Result<()> {
-    let jobs: Vec<JobStatus> = client::get(&args.data, "/jobs").await?;
-    output::print(args, &jobs, |jobs| text(jobs))
+#[derive(Debug, Args)]
+pub(crate) struct JobsArgs {
+    #[command(flatten)]
+    admin: AdminArgs,
+    /// Shows only the cluster's media jobs. JSON output includes them only with this flag.
+    #[arg(long)]
+    backlog: bool,
+}
+
+pub(crate) async fn run(JobsArgs { admin, backlog }: &JobsArgs) -> Result<()> {
+    if !backlog {
+        let jobs: Vec<JobStatus> = client::get(&admin.data, "/jobs").await?;
+        output::print(admin, &jobs, |jobs| text(jobs) + "\n")?;
+        if admin.output == Output::Json {
+            return Ok(());
+        }
+    }
+    let backlog: Backlog = client::recount(&admin.data, "/jobs/backlog").await?;
+    output::print(admin, &backlog, backlog_text)
+}
+
+fn backlog_text(backlog: &Backlog) -> String {
+    let header = ["media jobs", "waiting", "running", "oldest (s)"].map(str::to_owned);
+    let rows = backlog.queues.iter().map(|it| {
+        let [waiting, running, age] = [it.waiting, it.running, it.oldest_age_s].map(|n| n.to_string());
+        [it.task.clone(), waiting, running, age]
+    });
+    let nodes: Vec<_> = backlog.transcoders.iter().map(u64::to_string).collect();
+    let nodes = if nodes.is_empty() {
+        "none, so videos are published as uploaded".to_owned()
+    } else {
+        nodes.join(", ")
+    };
+    let mut lines = vec![
+        table(std::iter::once(header).chain(rows)),
+        format!("transcoding nodes: {nodes}"),
+        format!("videos not yet cleaned: {}", backlog.uncleaned_videos),
+        format!("replaced files in the bucket: {}", backlog.replaced_blobs),
+    ];
+    lines.extend(backlog.holds.iter().map(|hold| match hold.oldest_ms {
+        0 => format!("  all are kept until you run `yin backup forget --to {}`", hold.location),
+        oldest => format!("  those replaced after {} are kept for the backups in {}", time(oldest), hold.location),
+    }));
+    lines.join("\n")
 }
 
 fn text(jobs: &[JobStatus]) -> String {

@@ -67,8 +67,8 @@ pub(crate) enum CliCommand {
     Status(status::StatusArgs),
     /// Lists the members as this node sees them.
     Members(AdminArgs),
-    /// Lists the background jobs of this node, with their last success and last error.
-    Jobs(AdminArgs),
+    /// Lists the background jobs of this node, with their last success and last error, and the cluster's media jobs.
+    Jobs(jobs::JobsArgs),
     /// Prints the logs of all nodes, merged by time.
     Logs(logs::LogsArgs),
     /// Shows this node's log filter, or changes it until the node restarts.

@@ -75,7 +75,7 @@ const fn breaker_rule(
 }
 
 /// All of them, by name.
-pub(crate) static SETTINGS: [SettingRow; 51] = [
+pub(crate) static SETTINGS: [SettingRow; 52] = [
     api_option(
         "api.cdn_url",
         SettingKind::Text { bytes_max: 1_000 },
@@ -225,6 +225,12 @@ pub(crate) static SETTINGS: [SettingRow; 51] = [
         number(1 << 20, 1 << 40),
         "bytes",
         "Maximum size of an uploaded video.",
+    ),
+    api_option(
+        "api.upload.duration_s_max",
+        number(0, 86_400),
+        "s",
+        "Maximum duration of an uploaded video. 0 disables the limit, and is set when an older cluster is upgraded.",
     ),
     api_option(
         "api.words.comments",

@@ -38,6 +38,7 @@ fn describe() {
     );
     describe_feeds();
     describe_cluster();
+    describe_media();
     describe_machine();
     counter!("yin_leader_moves_total").absolute(0);
     counter!("yin_backup_failures_total").absolute(0);
@@ -133,6 +134,25 @@ fn describe_cluster() {
         Unit::Seconds,
         "Unix time at which this node's certificate expires. It is renewed after 30 of its 90 days. If \
          fewer than 50 days remain, renewal is failing, and yin jobs gives the reason"
+    );
+}
+
+fn describe_media() {
+    describe_gauge!(
+        "yin_media_transcoders",
+        Unit::Count,
+        "Nodes of the cluster that transcode. With 0, videos are published as uploaded"
+    );
+    describe_gauge!(
+        "yin_media_jobs",
+        Unit::Count,
+        "Unfinished media jobs of the cluster, by task (transcode, cover or backfill), counted up to 10,000 each"
+    );
+    describe_gauge!(
+        "yin_media_job_age_seconds",
+        Unit::Seconds,
+        "Age of the cluster's oldest unfinished media job, by task. For transcode, this is how long an uploader \
+         has been waiting"
     );
 }
 

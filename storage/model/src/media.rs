@@ -16,7 +16,7 @@ use crate::view::View;
 use crate::{bucket, key, record, replaced};
 
 /// The number of hash bytes in a file's [`tag`].
-const TAG_BYTES: usize = 6;
+pub const TAG_BYTES: usize = 6;
 
 /// The properties of an uploaded file. Width and height are in pixels as displayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,6 +12,7 @@ use api::sweeper::Sweeper;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
+use jobs::media::MediaJobs;
 use jobs::sweeps::{BlobSweep, BucketStatus, ExpirySweep};
 use jobs::{Job, Runner};
 use media::worker::CoverWorker;
@@ -32,6 +33,7 @@ use transport::network::{Network, PeerId};
 use super::clock::{self, WallClock};
 use super::disk::Disk;
 use super::network::{Net, Plug};
+use super::processor::FakeProcessor;
 use super::seams::{InPlace, Seeded};
 use super::shape::Shape;
 
@@ -291,11 +293,20 @@ impl Boot {
         Ok(Running { replica, front })
     }
 
-    /// Starts the production sweeps, with short intervals. They end with the runtime.
+    /// Starts the production sweeps and media jobs, with short intervals. They end with the runtime.
     fn spawn_jobs(&self, replica: &Replica) {
         let purpose = format!("jobs {} {}", self.id, self.life);
         let random = Arc::new(Seeded::new(self.ground.seed, &purpose));
-        let jobs: Vec<Box<dyn Job>> = vec![
+        let media = MediaJobs {
+            node: NodeId(self.id),
+            replica: replica.clone(),
+            processor: Arc::new(FakeProcessor { blobs: self.ground.blobs.clone(), random: random.clone() }),
+            random: random.clone(),
+            // Shorter than many jobs and most faults, so that leases are renewed and expire.
+            lease: Duration::from_millis(800),
+            interval: Duration::from_millis(250),
+        };
+        let mut jobs: Vec<Box<dyn Job>> = vec![
             Box::new(ExpirySweep {
                 replica: replica.clone(),
                 interval: Duration::from_millis(200),
@@ -315,6 +326,7 @@ impl Boot {
                 is_shared: Arc::default(),
             }),
         ];
+        jobs.extend(media.all(1));
         let runner = Runner::new(replica.clone(), self.clock.clone());
         runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
     }

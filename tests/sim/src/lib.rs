@@ -31,6 +31,7 @@ pub mod invariants;
 mod ledger;
 mod network;
 pub mod panics;
+mod processor;
 mod record;
 mod seams;
 pub mod shape;

@@ -163,6 +163,7 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
             favorite_count: counts.0,
             comment_count: counts.1,
             is_favorite: counts.2,
+            media: None,
         })
 }
 

@@ -1,14 +1,18 @@
 //! Passes the components of a running node to the HTTP API, the admin socket and the background jobs.
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::Https;
+use api::seam::SystemRandom;
 use jobs::Job;
+use jobs::media::MediaJobs;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
 use raft::leader_placement::LeaderPlacement;
 
 use super::RunningNode;
+use crate::admin::media;
 use crate::admin::server::AdminContext;
 use crate::backup::job::BackupJob;
 use crate::backup::source::BackupSource;
@@ -132,11 +136,27 @@ impl RunningNode {
                 draining: self.draining.subscribe(),
             }),
         ];
+        jobs.extend(self.media_jobs(config, http_api));
+        jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
         jobs
+    }
+
+    fn media_jobs(&self, config: &Config, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
+        let processor = http_api.tuner.processor();
+        let workers = if processor.has_ffmpeg() { config.media.jobs_max.unwrap_or(1) } else { 0 };
+        let jobs = MediaJobs {
+            node: NodeId(self.identity.node),
+            replica: self.replica.clone(),
+            processor: Arc::new(processor),
+            random: Arc::new(SystemRandom),
+            lease: Duration::from_secs(20),
+            interval: Duration::from_secs(1),
+        };
+        jobs.all(workers.into())
     }
 
     fn membership(&self) -> Membership {

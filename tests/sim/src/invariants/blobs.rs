@@ -8,7 +8,7 @@ pub(super) fn check(node: u64, view: &SharedView, stored: &[String]) -> Result<(
     for pair in view.scan(&key::VideoById::prefix(()), &[]) {
         let (_, value) = pair.map_err(|fault| fault.to_string())?;
         let video = model::record::Video::decode(&value).map_err(|fault| fault.to_string())?;
-        for blob in [&video.video.key, &video.cover.key] {
+        for blob in video.blobs().map(|blob| &blob.key) {
             if !stored.contains(blob) {
                 return Err(format!(
                     "on node {node} a video names {blob}, which is not there"

@@ -6,6 +6,7 @@ pub(crate) mod clocks;
 mod counters;
 pub(crate) mod levels;
 mod log_matching;
+mod jobs;
 mod once;
 mod one_leader;
 mod quorum;
@@ -46,6 +47,8 @@ pub struct Coverage {
     pub memberships: u64,
     /// Changes of a setting of the cluster.
     pub settings: u64,
+    /// Videos that got their renditions.
+    pub transcodes: u64,
     /// Nodes that were started on an older copy of their disk.
     pub copies: u64,
     pub applied: u64,
@@ -73,6 +76,7 @@ struct Inner {
     applied: applied::Applied,
     same_state: same_state::SameState,
     once: once::Once,
+    jobs: jobs::Jobs,
     /// When a node last told another of its start.
     told: BTreeMap<(u64, u64), u64>,
 }
@@ -218,6 +222,9 @@ impl Watch {
         }
         let judged = inner.once.on_commit(node, from, to.index, round.changes);
         inner.judge("a request is applied at most once", judged);
+        let judged = inner.jobs.on_commit(round.changes);
+        inner.judge("a job completes at most once", judged);
+        inner.coverage.transcodes = inner.jobs.finished();
         let judged = inner.same_state.at(node, to.index, hash);
         inner.judge("equal index, equal state", judged);
     }

@@ -1,0 +1,298 @@
+//! The jobs that process videos: workers for the replicated queue ([`model::job`]), its upkeep, and the cleaning
+//! of videos from earlier builds.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use api::processing::{ProcessError, Processor};
+use api::seam::Random;
+use async_trait::async_trait;
+use model::command::{Operation, Reply};
+use model::error::Rejection;
+use model::id::{NodeId, UserId, VideoId};
+use model::job::{
+    self, AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
+};
+use model::media::RecordCleaning;
+use model::{level, time, video};
+use raft::interface::{Consistency, Reading};
+use raft::replica::Replica;
+use tokio::time::{Instant, sleep};
+
+use crate::job::{Job, Progress, Spec};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// A lease is renewed this often within its length, which also updates the progress.
+const RENEWALS: u32 = 8;
+/// How often a result is proposed while there is no leader.
+const COMMIT_TRIES: usize = 6;
+/// How many records one run of [`CleanVideos`] examines.
+const SCANNED_MAX: usize = 1_000;
+/// Videos that could not be cleaned are tried again after this time.
+const RECLEAN_AFTER: Duration = Duration::from_secs(6 * 3_600);
+
+/// What the media jobs of one node share.
+#[derive(Clone)]
+pub struct MediaJobs {
+    pub node: NodeId,
+    pub replica: Replica,
+    pub processor: Arc<dyn Processor>,
+    pub random: Arc<dyn Random>,
+    /// The length of a job's first lease.
+    pub lease: Duration,
+    /// How often an idle job looks for work.
+    pub interval: Duration,
+}
+
+impl MediaJobs {
+    /// Returns the jobs of a node that works on up to `workers` media jobs concurrently. With 0, the node does
+    /// not transcode.
+    #[must_use]
+    pub fn all(self, workers: usize) -> Vec<Box<dyn Job>> {
+        let spec = |spec: Spec| spec.from_level(level::RENDITIONS).every(self.interval);
+        let (announcer, settler) = (self.clone(), self.clone());
+        let mut jobs = vec![
+            spec(Spec::every_node("announce-transcoder")).run(move || announcer.clone().announce(workers > 0)),
+            spec(Spec::leader("settle-media-jobs")).run(move || settler.clone().settle()),
+            Box::new(CleanVideos {
+                spec: spec(Spec::leader("clean-videos")),
+                shared: self.clone(),
+                after: VideoId(0),
+                retry: None,
+            }),
+        ];
+        for number in 1..=workers {
+            jobs.push(Box::new(Worker {
+                spec: spec(Spec::every_node(format!("transcode-{number}").leak())),
+                shared: self.clone(),
+                served: [UserId(0); Task::ALL.len()],
+                previous: Task::Cover,
+            }));
+        }
+        jobs
+    }
+
+    /// Keeps this node's entry in the list of transcoders current.
+    async fn announce(self, is_available: bool) -> Result<()> {
+        let (seen, now) = {
+            let view = self.read().await?.view;
+            let now = time::request_time(&view)?;
+            (job::transcoders(&view, now)?.0.remove(&self.node), now)
+        };
+        let is_due = match seen {
+            Some(seen) => !is_available || now.0 - seen.0 >= job::TRANSCODER_MS / 3,
+            None => is_available,
+        };
+        if is_due {
+            let node = self.node;
+            self.propose(AnnounceTranscoder { node, is_available }).await?;
+        }
+        Ok(())
+    }
+
+    /// While videos are processing, this command also keeps the cluster's time current, by which leases and
+    /// transcoders expire.
+    async fn settle(self) -> Result<()> {
+        let view = self.read().await?.view;
+        let waiting = job::list(&view, Task::Transcode, UserId(0)).next().transpose()?;
+        drop(view);
+        if waiting.is_some()
+            && let Some(Reply::Swept { removed: videos @ 1.. }) = self.propose(SettleJobs {}).await?
+        {
+            tracing::warn!(videos, "no node transcodes: videos are published as uploaded");
+        }
+        Ok(())
+    }
+
+    async fn read(&self) -> Result<Reading> {
+        Ok(self.replica.read(Consistency::Local, TIMEOUT).await?)
+    }
+
+    /// Returns `None` if the job belongs to another worker, or is finished.
+    async fn propose(&self, operation: impl Into<Operation>) -> Result<Option<Reply>> {
+        match self.replica.propose(operation.into(), TIMEOUT).await? {
+            Reply::Rejected(Rejection::JobTaken) => Ok(None),
+            Reply::Rejected(rejection) => bail!(rejection),
+            reply => Ok(Some(reply)),
+        }
+    }
+}
+
+/// Works on one media job at a time.
+struct Worker {
+    spec: Spec,
+    shared: MediaJobs,
+    /// For each task, the author of the latest job.
+    served: [UserId; Task::ALL.len()],
+    previous: Task,
+}
+
+#[async_trait]
+impl Job for Worker {
+    fn spec(&self) -> Spec {
+        self.spec
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        // Without a bucket or disk space, this node would only use up the attempts of every job.
+        if !self.shared.processor.is_ready() {
+            return Ok(Progress::Done);
+        }
+        let Some(job) = self.next().await? else {
+            return Ok(Progress::Done);
+        };
+        let mut lease = [0; 8];
+        self.shared.random.fill_id(&mut lease);
+        let (node, lease) = (self.shared.node, u64::from_be_bytes(lease));
+        let lease_ms = self.shared.lease.as_millis().try_into()?;
+        let claimed = self.shared.propose(ClaimJob { job, node, lease, lease_ms }).await;
+        let (video, task) = (job.video.0, job.task.name());
+        match claimed.context("claiming a job")? {
+            Some(Reply::Done) => {}
+            Some(_) => {
+                tracing::warn!(video, task, "a media job has failed: all attempts are used up");
+                return Ok(Progress::More);
+            }
+            None => return Ok(Progress::More),
+        }
+        (self.served[job.task as usize], self.previous) = (job.author, job.task);
+
+        let percent = AtomicU8::new(0);
+        let is_committed = tokio::select! {
+            biased;
+            ran = self.run(job, lease, &percent) => ran.with_context(|| format!("{task} of video {video}"))?,
+            () = self.renew(job, lease, &percent) => false,
+        };
+        if is_committed {
+            tracing::info!(video, task, "a media job is finished");
+        } else {
+            tracing::info!(video, task, "a media job no longer belongs to this node");
+        }
+        Ok(Progress::More)
+    }
+}
+
+impl Worker {
+    /// Users wait for transcodes and covers, so these alternate, and both precede backfills.
+    async fn next(&self) -> Result<Option<JobId>> {
+        let view = self.shared.read().await?.view;
+        let mut tasks = Task::ALL;
+        if self.previous == Task::Transcode {
+            tasks.swap(0, 1);
+        }
+        for task in tasks {
+            if let Some(job) = job::next(&view, task, self.served[task as usize])? {
+                return Ok(Some(job));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether this node committed the result. After an error, the lease expires and the job is tried
+    /// again. Files that no result references are left to the sweep.
+    async fn run(&self, job: JobId, lease: u64, percent: &AtomicU8) -> Result<bool> {
+        let view = self.shared.read().await?.view;
+        let found = job::get(&view, job)?.zip(video::record(&view, job.video)?);
+        drop(view);
+        let Some((queued, video)) = found else {
+            return Ok(false);
+        };
+        let processor = &self.shared.processor;
+        let result = match job.task {
+            Task::Cover => processor.cover(&video, queued.cover_ms).await.map(JobResult::Cover),
+            Task::Transcode | Task::Backfill => {
+                processor.transcode(&video, percent).await.map(JobResult::Renditions)
+            }
+        };
+        let result = match result {
+            Ok(result) => result,
+            Err(ProcessError::Permanent(why)) => {
+                let (video, task) = (job.video.0, job.task.name());
+                tracing::warn!(video, task, why, "a media job has failed");
+                JobResult::Failed(why)
+            }
+            Err(error @ ProcessError::Transient(_)) => return Err(error.into()),
+        };
+        let finish = FinishJob { job, lease, result };
+        // A repeat is harmless: once the result is committed, the lease is gone.
+        let mut tries = 1;
+        loop {
+            match self.shared.propose(finish.clone()).await {
+                Err(error) if tries < COMMIT_TRIES && !error.is::<Rejection>() => tries += 1,
+                committed => return committed.map(|reply| reply.is_some()),
+            }
+            sleep(self.shared.interval).await;
+        }
+    }
+
+    /// Renews the lease, and returns once it is lost.
+    async fn renew(&self, job: JobId, lease: u64, percent: &AtomicU8) {
+        loop {
+            sleep(self.shared.lease / RENEWALS).await;
+            let percent = percent.load(Ordering::Relaxed);
+            match self.shared.propose(RenewJob { job, lease, percent }).await {
+                Ok(Some(_)) => {}
+                Ok(None) => return,
+                // The lease stays this node's until another claims the job.
+                Err(error) => tracing::debug!(%error, "a lease was not renewed"),
+            }
+        }
+    }
+}
+
+/// Removes private metadata from videos that earlier builds stored, or that were imported, one at a time.
+///
+/// It needs no lease: the log accepts only the first result for a video.
+struct CleanVideos {
+    spec: Spec,
+    shared: MediaJobs,
+    /// Videos up to this one have been examined.
+    after: VideoId,
+    /// When to start again from the first video, because some were skipped.
+    retry: Option<Instant>,
+}
+
+#[async_trait]
+impl Job for CleanVideos {
+    fn spec(&self) -> Spec {
+        self.spec
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        if !self.shared.processor.is_ready() {
+            return Ok(Progress::Done);
+        }
+        let view = self.shared.read().await?.view;
+        let mut last = None;
+        for entry in video::records(&view, self.after).take(SCANNED_MAX) {
+            if last.insert(entry?).1.media.is_none() {
+                break;
+            }
+        }
+        drop(view);
+        let Some((video, record)) = last else {
+            if self.retry.take_if(|time| *time <= Instant::now()).is_some() {
+                self.after = VideoId(0);
+            }
+            return Ok(Progress::Done);
+        };
+        let mut progress = Progress::More;
+        if record.media.is_none() {
+            match self.shared.processor.clean(&record).await {
+                Ok((cleaned, properties)) => {
+                    let cleaning = RecordCleaning { video, cleaned, properties };
+                    self.shared.propose(cleaning).await.context("recording a cleaned video")?;
+                }
+                // One such video must not hold up the others.
+                Err(error) => {
+                    tracing::warn!(video = video.0, %error, "a video could not be cleaned: it is served unchanged");
+                    self.retry.get_or_insert(Instant::now() + RECLEAN_AFTER);
+                    progress = Progress::Done;
+                }
+            }
+        }
+        self.after = video;
+        Ok(progress)
+    }
+}

@@ -1,0 +1,138 @@
+//! The cluster's media jobs: `yin jobs --backlog`, its metrics, and `yin backup forget`.
+use std::time::Duration;
+
+use anyhow::Result;
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::Response;
+use jobs::{Job, Spec};
+use metrics::gauge;
+use model::command::Reply;
+use model::error::Fault;
+use model::id::{UserId, VideoId};
+use model::job::{self, Task};
+use model::read::Read as _;
+use model::replaced::{self, HoldBlobs};
+use model::{key, time, video};
+use raft::interface::Consistency;
+use raft::replica::Replica;
+use serde::{Deserialize, Serialize};
+use storage::state::SharedView;
+
+use crate::admin::server::{ReadyNode, failure, unavailable};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The metrics count at most this many jobs of each task, because they are updated often.
+const MEASURED_MAX: usize = 10_000;
+
+/// The media work of the whole cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Backlog {
+    /// The ids of the nodes that transcode.
+    pub(crate) transcoders: Vec<u64>,
+    pub(crate) queues: Vec<Queue>,
+    /// Videos that may still contain private metadata.
+    pub(crate) uncleaned_videos: u64,
+    /// Replaced blobs that are not swept yet.
+    pub(crate) replaced_blobs: u64,
+    /// The backup locations that keep replaced blobs in the bucket.
+    pub(crate) holds: Vec<Hold>,
+}
+
+/// The unfinished jobs of one task.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Queue {
+    pub(crate) task: String,
+    pub(crate) waiting: u64,
+    pub(crate) running: u64,
+    pub(crate) oldest_age_s: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Hold {
+    pub(crate) location: String,
+    /// The time of its oldest backup; 0 if unknown.
+    pub(crate) oldest_ms: u64,
+}
+
+pub(crate) async fn backlog(ReadyNode(admin): ReadyNode) -> Result<Json<Backlog>, Response> {
+    query(&admin.replica, count).await.map(Json).map_err(unavailable)
+}
+
+/// Removes the hold of a backup location.
+pub(crate) async fn forget(
+    ReadyNode(admin): ReadyNode,
+    Json(location): Json<String>,
+) -> Result<Json<()>, Response> {
+    let holds = query(&admin.replica, replaced::holds).await.map_err(unavailable)?;
+    if holds.0.keys().all(|(known, _)| *known != location) {
+        let why = format!("{location} holds no replaced files: `yin jobs` lists the locations that do");
+        return Err(failure(StatusCode::CONFLICT, why));
+    }
+    let hold = HoldBlobs { location: location.clone(), node: None, oldest: None };
+    let reply = admin.replica.propose(hold.into(), TIMEOUT).await.map_err(unavailable)?;
+    if let Reply::Rejected(rejection) = reply {
+        return Err(failure(StatusCode::CONFLICT, rejection.to_string()));
+    }
+    tracing::warn!(target: "audit", location, "an operator released the replaced files of a backup location");
+    Ok(Json(()))
+}
+
+/// Returns the job that updates the metrics of the backlog.
+pub(crate) fn metrics_job(replica: Replica) -> Box<dyn Job> {
+    let spec = Spec::every_node("media-metrics").every(Duration::from_secs(10));
+    spec.run(move || {
+        let replica = replica.clone();
+        async move { query(&replica, measure).await }
+    })
+}
+
+/// Runs a query that may scan many records.
+async fn query<T: Send + 'static>(
+    replica: &Replica,
+    query: fn(&SharedView) -> Result<T, Fault>,
+) -> Result<T> {
+    let view = replica.read(Consistency::Local, TIMEOUT).await?.view;
+    Ok(tokio::task::spawn_blocking(move || query(&view)).await??)
+}
+
+fn measure(view: &SharedView) -> Result<(), Fault> {
+    let transcoders = job::transcoders(view, time::request_time(view)?)?;
+    gauge!("yin_media_transcoders").set(transcoders.0.len() as f64);
+    for task in Task::ALL {
+        let (queue, task) = (queue(view, task, MEASURED_MAX)?, task.name());
+        gauge!("yin_media_jobs", "task" => task).set((queue.waiting + queue.running) as f64);
+        gauge!("yin_media_job_age_seconds", "task" => task).set(queue.oldest_age_s as f64);
+    }
+    Ok(())
+}
+
+fn queue(view: &SharedView, task: Task, limit: usize) -> Result<Queue, Fault> {
+    let now = time::request_time(view)?;
+    let mut queue = Queue { task: task.name().to_owned(), ..Queue::default() };
+    for entry in job::list(view, task, UserId(0)).take(limit) {
+        let (_, job) = entry?;
+        match job.valid_lease(now) {
+            Some(_) => queue.running += 1,
+            None => queue.waiting += 1,
+        }
+        let age_s = now.0.saturating_sub(job.queued.0) / 1_000;
+        queue.oldest_age_s = queue.oldest_age_s.max(age_s);
+    }
+    Ok(queue)
+}
+
+fn count(view: &SharedView) -> Result<Backlog, Fault> {
+    let transcoders = job::transcoders(view, time::request_time(view)?)?.0;
+    let queues = Task::ALL.into_iter().map(|task| queue(view, task, usize::MAX));
+    let uncleaned = video::records(view, VideoId(0)).map(|it| Ok(u64::from(it?.1.media.is_none())));
+    let replaced = view.list::<key::ReplacedBlob>((), None).map(|it| it.map(|_| 1_u64));
+    let holds = replaced::holds(view)?.0.into_iter();
+    Ok(Backlog {
+        transcoders: transcoders.into_keys().map(|node| node.0).collect(),
+        queues: queues.collect::<Result<_, _>>()?,
+        uncleaned_videos: uncleaned.sum::<Result<_, Fault>>()?,
+        replaced_blobs: replaced.sum::<Result<_, _>>()?,
+        holds: holds.map(|((location, _), oldest)| Hold { location, oldest_ms: oldest.0 }).collect(),
+    })
+}

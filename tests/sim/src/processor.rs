@@ -1,0 +1,57 @@
+//! Stands in for ffmpeg and the cleaner: it takes a random time, sometimes fails, and stores made-up files.
+use std::sync::Arc;
+use std::sync::atomic::AtomicU8;
+use std::time::Duration;
+
+use api::processing::{ProcessError, Processor};
+use api::seam::Random;
+use async_trait::async_trait;
+use model::media::{Need, Properties, Rendition};
+use model::record::Video;
+use model::video::BlobRef;
+use storage::blob::Blobs;
+use storage::blob::memory::MemoryBlobs;
+
+use crate::host::CLUSTER;
+
+pub(crate) struct FakeProcessor {
+    pub(crate) blobs: MemoryBlobs,
+    pub(crate) random: Arc<dyn Random>,
+}
+
+impl FakeProcessor {
+    /// Takes up to 255 times `step_ms`.
+    async fn store(&self, step_ms: u64) -> Result<BlobRef, ProcessError> {
+        let mut sha256 = [0; 32];
+        self.random.fill(&mut sha256);
+        let [time, luck, name @ ..] = sha256;
+        tokio::time::sleep(Duration::from_millis(u64::from(time) * step_ms)).await;
+        if luck < 25 {
+            return Err(ProcessError::Transient("bad luck".to_owned()));
+        }
+        let name: String = name[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+        let (key, content_type) = (format!("{CLUSTER}/v/{name}"), "video/mp4".to_owned());
+        self.blobs.put(&key, &content_type, "x".into()).await?;
+        Ok(BlobRef { key, bytes: 1, sha256, content_type })
+    }
+}
+
+#[async_trait]
+impl Processor for FakeProcessor {
+    fn is_ready(&self) -> bool {
+        true
+    }
+
+    async fn clean(&self, _: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError> {
+        let properties = Properties { width: 16, height: 9, duration_ms: 1, need: Need::Playable };
+        Ok((Some(self.store(1).await?), properties))
+    }
+
+    async fn transcode(&self, _: &Video, _: &AtomicU8) -> Result<Vec<Rendition>, ProcessError> {
+        Ok(vec![Rendition { file: self.store(8).await?, width: 16, height: 9 }])
+    }
+
+    async fn cover(&self, _: &Video, _: Option<u64>) -> Result<BlobRef, ProcessError> {
+        self.store(1).await
+    }
+}
