@@ -109,7 +109,7 @@ impl Mailer {
         }
         match (options.user.clone(), password) {
             (Some(user), Some(password)) => {
-                builder = builder.credentials(Credentials::new(user, password))
+                builder = builder.credentials(Credentials::new(user, password));
             }
             (None, None) => {}
             _ => {
