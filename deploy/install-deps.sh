@@ -4,7 +4,7 @@
 #   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make, curl, and
 #                                   Maven, which downloads RocksDB (deploy/rocksdb.sh)
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
-#                                   (test videos), Chromium and Node.js (web app)
+#                                   (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
 #   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini
 #   deploy/install-deps.sh --ci     for the tests, and the linters of .ci/run
 #
@@ -31,8 +31,9 @@ esac
 # The package maven includes a Java runtime, so a Maven that was installed by hand is enough.
 command -v mvn >/dev/null || packages+=(maven)
 
-# The same for what the web app's tests use. Some systems have it under other names.
 if [ $# -gt 0 ]; then
+    packages+=(python3-aiosmtpd)
+    # Programs for the web app's tests. Some systems have them in packages with other names.
     for program in chromium node npm; do
         command -v "$program" >/dev/null || packages+=("${program/%node/nodejs}")
     done

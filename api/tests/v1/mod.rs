@@ -1,4 +1,5 @@
 //! The `/v1` API: one story per resource, and checks of all operations in the OpenAPI document.
+mod accounts;
 mod conventions;
 mod cursors;
 mod stories;

@@ -1,4 +1,5 @@
 //! Black-box tests of the built binary: several nodes, real faults, the public API.
+mod accounts;
 mod admin;
 mod alerts;
 mod app;

@@ -1,0 +1,264 @@
+//! An account on three nodes: recovery by mail and through the operator, and its avatar in a backup.
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use harness::cluster::Node;
+use harness::ports::free_address;
+use harness::process::{Process, path};
+use harness::wait::{self, PATIENCE};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tests::cluster::Cluster;
+
+use crate::backups::{files_below, run, start};
+
+/// Sends `route`, such as `GET /me`, to `/v1`. Asserts the status, and returns the body.
+async fn call(node: &Node, token: &str, route: &str, body: Value, status: u16) -> Value {
+    let (method, path) = route.split_once(' ').expect("a method and a path");
+    let mut request = node
+        .client()
+        .raw(method.parse().expect("a method"), &format!("/v1{path}"));
+    if !token.is_empty() {
+        request = request.bearer_auth(token);
+    }
+    if !body.is_null() {
+        request = request.body(body.to_string());
+    }
+    let response = request.send().await.expect("a response");
+    let (got, text) = (response.status(), response.text().await.expect("a body"));
+    assert_eq!(got, status, "{route}: {text}");
+    serde_json::from_str(&text).unwrap_or_default()
+}
+
+async fn log_in(node: &Node, password: &str) -> String {
+    let body = json!({"name": "anna", "password": password});
+    let session = call(node, "", "POST /sessions", body, 201).await;
+    session["token"].as_str().expect("a token").to_owned()
+}
+
+/// Asserts that all nodes accept or reject `token`, in both APIs.
+async fn assert_valid(cluster: &Cluster, token: &str, is_valid: bool) {
+    for node in &cluster.nodes {
+        call(
+            node,
+            token,
+            "GET /me",
+            Value::Null,
+            if is_valid { 200 } else { 401 },
+        )
+        .await;
+        let douyin = node
+            .client()
+            .get("/douyin/user/", &[("token", token)])
+            .await;
+        assert_eq!(douyin["status_code"], if is_valid { 0 } else { 2002 });
+    }
+}
+
+/// Waits for a mail to anna with a link to the app's `page`, and returns its code.
+async fn mailed_code(maildir: &Path, page: &str) -> String {
+    let link = format!("https://yin.example/#/{page}?name=anna&code=");
+    wait::until(&format!("a mail with {link}"), PATIENCE, || async {
+        files_below(&maildir.join("new")).iter().find_map(|file| {
+            let mail = fs::read_to_string(file).expect("a mail");
+            assert!(mail.contains("X-RcptTo: anna@example.org"), "{mail}");
+            // Long lines are quoted-printable.
+            let mail = mail.replace("=\n", "").replace("=3D", "=");
+            Some(mail.split_once(&link)?.1.lines().next()?.to_owned())
+        })
+    })
+    .await
+}
+
+#[tokio::test]
+async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
+    let (dir, smtp) = (
+        tempfile::tempdir().expect("a directory"),
+        free_address().expect("a port"),
+    );
+    let maildir = dir.path().join("mail");
+    // Debian's interpreter has the package python3-aiosmtpd.
+    let mut server = Command::new("/usr/bin/python3");
+    server.args([
+        "-m",
+        "aiosmtpd",
+        "--nosetuid",
+        "--listen",
+        &smtp.to_string(),
+    ]);
+    server.args(["--class", "aiosmtpd.handlers.Mailbox", path(&maildir)]);
+    let mut server = Process::start(server, &dir.path().join("smtp.log")).expect("Python");
+    server.listening(smtp).await.expect("a mail server");
+    let config = format!(
+        "[api]\npublic_url = 'https://yin.example'\n\
+         [mail]\nhost = '127.0.0.1'\nport = {}\ntls = 'none'\nfrom = 'Yin <yin@example.org>'\n",
+        smtp.port()
+    );
+    let cluster = Cluster::start_configured(3, &config).await;
+    let [one, two, three] = &cluster.nodes[..] else {
+        unreachable!()
+    };
+    wait::until("the feature email", PATIENCE, || async {
+        let site = call(one, "", "GET /site", Value::Null, 200).await;
+        site["features"]
+            .as_array()?
+            .contains(&json!("email"))
+            .then_some(())
+    })
+    .await;
+    call(
+        one,
+        "",
+        "POST /users",
+        json!({"name": "anna", "password": "password 1"}),
+        201,
+    )
+    .await;
+    let token = log_in(two, "password 1").await;
+
+    let email = json!({"email": "anna@example.org", "password": "password 1"});
+    let me = call(one, &token, "PUT /me/email", email.clone(), 200).await;
+    assert_eq!(
+        [&me["pending_email"], &me["email"]],
+        [&email["email"], &Value::Null]
+    );
+    let code = mailed_code(&maildir, "verify-email").await;
+    call(
+        two,
+        "",
+        "POST /email-verifications",
+        json!({"name": "anna", "code": code}),
+        204,
+    )
+    .await;
+    for name in ["nobody", "anna"] {
+        call(
+            three,
+            "",
+            "POST /password-reset-requests",
+            json!({"name": name}),
+            202,
+        )
+        .await;
+    }
+    let reset = |code: &str, new: &str| json!({"name": "anna", "code": code, "new_password": new});
+    let code = mailed_code(&maildir, "reset-password").await;
+    assert_valid(&cluster, &token, true).await;
+    call(
+        one,
+        "",
+        "POST /password-resets",
+        reset(&code, "password 2"),
+        204,
+    )
+    .await;
+    assert_valid(&cluster, &token, false).await;
+
+    let code = run(&["user", "reset-password", "anna", "--data", path(&two.data)]).await;
+    let code = code.expect("a code");
+    let code = code.lines().next().expect("a line");
+    call(
+        three,
+        "",
+        "POST /password-resets",
+        reset(code, "password 3"),
+        204,
+    )
+    .await;
+    let token = log_in(one, "password 3").await;
+    assert_valid(&cluster, &token, true).await;
+    call(two, &token, "DELETE /me/sessions/current", Value::Null, 204).await;
+    assert_valid(&cluster, &token, false).await;
+
+    server.kill();
+    let token = log_in(one, "password 3").await;
+    let other = json!({"email": "other@example.org", "password": "password 3"});
+    assert_eq!(
+        call(one, &token, "PUT /me/email", other, 503).await["name"],
+        "mail_failed"
+    );
+    assert_eq!(
+        call(one, &token, "GET /me", Value::Null, 200).await["email"],
+        email["email"]
+    );
+    restores_the_avatar(&cluster, &token).await;
+    cluster.verify().await;
+}
+
+/// Uploads an avatar, and restores a backup into an empty bucket.
+async fn restores_the_avatar(cluster: &Cluster, token: &str) {
+    let (node, dir) = (&cluster.nodes[0], cluster.dir.path());
+    let image = include_bytes!("../../../docs/images/app-phone.jpg");
+    let upload = node
+        .client()
+        .raw(Method::PUT, "/v1/me/avatar")
+        .bearer_auth(token);
+    assert_eq!(
+        upload
+            .body(&image[..])
+            .send()
+            .await
+            .expect("a response")
+            .status(),
+        200
+    );
+    let avatar = async |node: &Node| {
+        let me = call(node, token, "GET /me", Value::Null, 200).await;
+        let url = me["avatar_url"]
+            .as_str()
+            .and_then(|url| url.strip_prefix("https://yin.example"));
+        let response = node
+            .client()
+            .raw(Method::GET, url.expect("a URL"))
+            .send()
+            .await;
+        let response = response.and_then(reqwest::Response::error_for_status);
+        response
+            .expect("an avatar")
+            .bytes()
+            .await
+            .expect("its bytes")
+    };
+    let (place, new) = (dir.join("backups"), dir.join("new"));
+    let backup = [
+        "backup",
+        "--with-blobs",
+        "--data",
+        path(&node.data),
+        "--to",
+        path(&place),
+    ];
+    run(&backup).await.expect("a backup");
+    fs::create_dir(dir.join("s3/other")).expect("a bucket");
+    let endpoint = format!("http://{}", cluster.s3.address);
+    let bucket = [
+        "--s3-bucket",
+        "other",
+        "--s3-endpoint",
+        &endpoint,
+        "--s3-path-style",
+    ];
+    let restore = [
+        "restore",
+        "--with-blobs",
+        "--from",
+        path(&place),
+        "--data",
+        path(&new),
+    ];
+    run(&[&restore[..], &bucket].concat())
+        .await
+        .expect("restored");
+    let restored = start(cluster, &new, &bucket[..2]).await;
+    assert_eq!(avatar(&restored).await, avatar(node).await);
+
+    let verify = ["verify", "--blobs", "--data", path(&new)];
+    run(&verify).await.expect("no difference");
+    let is_image = |file: &_| fs::read(file).expect("a file").starts_with(b"\xff\xd8");
+    let stored = files_below(&dir.join("s3/other"))
+        .into_iter()
+        .find(is_image);
+    fs::remove_file(stored.expect("the avatar")).expect("deleted");
+    run(&verify).await.expect_err("the avatar is missing");
+}
