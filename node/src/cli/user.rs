@@ -29,7 +29,7 @@ pub(crate) async fn run(command: &UserCommand) -> Result<()> {
     output::print(&flags.admin, &reset, |reset| reset.code.clone())?;
     // Not on standard output, so that a script gets only the code.
     eprintln!(
-        "give this code to the user, who enters it in the app under \"Forgot password?\" within {} hours",
+        "give this code to the user, who enters it in the app under \"Forgot your password?\" within {} hours",
         reset.expires_in_s / 3_600
     );
     if let Some(link) = &reset.link {

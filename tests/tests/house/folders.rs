@@ -15,7 +15,7 @@ const CRATES: &[(&str, Lines)] = &[
             &["service"],
             &["upload", "delivery", "edge"],
             &["http", "limits", "traces"],
-            &["options", "seam", "words"],
+            &["options", "seam", "words", "mail"],
         ],
     ),
     (
