@@ -146,8 +146,8 @@ pub fn replies(
         return Ok(None);
     }
     let after = after.map(|reply| reply_key(video, parent, reply));
-    let thread = view.list((video, parent), after.as_ref()).take(limit);
-    let listed = thread.map(|entry| {
+    let entries = view.list((video, parent), after.as_ref()).take(limit);
+    let listed = entries.map(|entry| {
         let id = entry?.0.reply;
         Ok((id, referenced(view, video, id)?))
     });
@@ -302,8 +302,8 @@ impl DeleteComment {
             at.db.delete(&reply_key(video, id, comment));
         }
         if record.reply_count > 0 {
-            let thread = at.db.list::<key::ReplyTo>((video, comment), None);
-            for (entry, ()) in thread.collect::<Result<Vec<_>, _>>()? {
+            let replies = at.db.list::<key::ReplyTo>((video, comment), None);
+            for (entry, ()) in replies.collect::<Result<Vec<_>, _>>()? {
                 at.db.delete(&entry);
                 remove(at, video, entry.reply)?;
             }

@@ -26,8 +26,8 @@ pub(super) fn comment<V: View>(
     }
     // A count that is wrongly zero is found from the thread's entries, which saves a scan per comment.
     if record.reply_count > 0 {
-        let mut thread = audit.view.list::<key::ReplyTo>((video, id), None);
-        let count = thread.try_fold(0, |count, entry| entry.map(|_| count + 1))?;
+        let mut replies = audit.view.list::<key::ReplyTo>((video, id), None);
+        let count = replies.try_fold(0, |count, entry| entry.map(|_| count + 1))?;
         audit.compare(
             || format!("comment {id} reply_count"),
             &record.reply_count,
