@@ -56,7 +56,7 @@ impl RunningNode {
         }
     }
 
-    pub(super) fn admin_context(&self, https: Option<Https>) -> AdminContext {
+    pub(super) fn admin_context(&self, config: &Config, https: Option<Https>) -> AdminContext {
         AdminContext {
             cluster_id: self.identity.cluster_id.clone(),
             me: NodeId(self.identity.node),
@@ -66,7 +66,7 @@ impl RunningNode {
             members: self.gossip.members(),
             bucket: self.bucket.clone(),
             sweeper: self.sweeper.clone(),
-            public_url: self.config.api.public_url.clone(),
+            public_url: config.api.public_url.clone(),
             reserve: self.reserve.clone(),
             ca_certificate: self.identity.ca_certificate.0.clone(),
             address: self.address.to_string(),
