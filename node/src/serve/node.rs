@@ -100,7 +100,7 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
     let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());
     let running = async {
         let node = RunningNode::start(&config, directory, bucket, identity, stores, tasks).await?;
-        admin_state.set_running(node.admin_context(config, https.clone()));
+        admin_state.set_running(node.admin_context(&config, https.clone()));
         let http = HttpServer {
             listener: startup.end().await,
             bounds: bounds.with_https(https),

@@ -71,194 +71,114 @@ async fn mailed_code(maildir: &Path, page: &str) -> String {
     .await
 }
 
-#[tokio::test]
-async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
-    let (dir, smtp) = (
-        tempfile::tempdir().expect("a directory"),
-        free_address().expect("a port"),
-    );
-    let maildir = dir.path().join("mail");
+/// Starts a mail server that stores mails in `maildir`. Returns it and the nodes' configuration.
+async fn start_mail_server(maildir: &Path) -> (Process, String) {
+    let address = free_address().expect("a port");
     // Debian's interpreter has the package python3-aiosmtpd.
     let mut server = Command::new("/usr/bin/python3");
-    server.args([
-        "-m",
-        "aiosmtpd",
-        "--nosetuid",
-        "--listen",
-        &smtp.to_string(),
-    ]);
-    server.args(["--class", "aiosmtpd.handlers.Mailbox", path(&maildir)]);
-    let mut server = Process::start(server, &dir.path().join("smtp.log")).expect("Python");
-    server.listening(smtp).await.expect("a mail server");
+    server.args(["-m", "aiosmtpd", "-n", "--listen", &address.to_string()]);
+    server.args(["--class", "aiosmtpd.handlers.Mailbox", path(maildir)]);
+    let mut server = Process::start(server, &maildir.with_extension("log")).expect("Python");
+    server.listening(address).await.expect("a mail server");
     let config = format!(
         "[api]\npublic_url = 'https://yin.example'\n\
          [mail]\nhost = '127.0.0.1'\nport = {}\ntls = 'none'\nfrom = 'Yin <yin@example.org>'\n",
-        smtp.port()
+        address.port()
     );
+    (server, config)
+}
+
+async fn reset_password(node: &Node, code: &str, password: &str) {
+    let body = json!({"name": "anna", "code": code, "new_password": password});
+    call(node, "", "POST /password-resets", body, 204).await;
+}
+
+#[tokio::test]
+async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let maildir = dir.path().join("mail");
+    let (mail_server, config) = start_mail_server(&maildir).await;
     let cluster = Cluster::start_configured(3, &config).await;
-    let [one, two, three] = &cluster.nodes[..] else {
-        unreachable!()
-    };
+    let [one, two, three] = [0, 1, 2].map(|n| &cluster.nodes[n]);
     wait::until("the feature email", PATIENCE, || async {
         let site = call(one, "", "GET /site", Value::Null, 200).await;
-        site["features"]
-            .as_array()?
-            .contains(&json!("email"))
-            .then_some(())
+        let features = site["features"].as_array()?;
+        features.contains(&json!("email")).then_some(())
     })
     .await;
-    call(
-        one,
-        "",
-        "POST /users",
-        json!({"name": "anna", "password": "password 1"}),
-        201,
-    )
-    .await;
+    let body = json!({"name": "anna", "password": "password 1"});
+    call(one, "", "POST /users", body, 201).await;
     let token = log_in(two, "password 1").await;
 
-    let email = json!({"email": "anna@example.org", "password": "password 1"});
-    let me = call(one, &token, "PUT /me/email", email.clone(), 200).await;
-    assert_eq!(
-        [&me["pending_email"], &me["email"]],
-        [&email["email"], &Value::Null]
-    );
-    let code = mailed_code(&maildir, "verify-email").await;
-    call(
-        two,
-        "",
-        "POST /email-verifications",
-        json!({"name": "anna", "code": code}),
-        204,
-    )
-    .await;
-    for name in ["nobody", "anna"] {
-        call(
-            three,
-            "",
-            "POST /password-reset-requests",
-            json!({"name": name}),
-            202,
-        )
-        .await;
+    let body = json!({"email": "anna@example.org", "password": "password 1"});
+    let me = call(one, &token, "PUT /me/email", body, 200).await;
+    assert_eq!(me["pending_email"], "anna@example.org");
+    assert!(me["email"].is_null());
+    let body = json!({"name": "anna", "code": mailed_code(&maildir, "verify-email").await});
+    call(two, "", "POST /email-verifications", body, 204).await;
+    for body in [json!({"name": "nobody"}), json!({"name": "anna"})] {
+        call(three, "", "POST /password-reset-requests", body, 202).await;
     }
-    let reset = |code: &str, new: &str| json!({"name": "anna", "code": code, "new_password": new});
     let code = mailed_code(&maildir, "reset-password").await;
     assert_valid(&cluster, &token, true).await;
-    call(
-        one,
-        "",
-        "POST /password-resets",
-        reset(&code, "password 2"),
-        204,
-    )
-    .await;
+    reset_password(one, &code, "password 2").await;
     assert_valid(&cluster, &token, false).await;
 
-    let code = run(&["user", "reset-password", "anna", "--data", path(&two.data)]).await;
-    let code = code.expect("a code");
-    let code = code.lines().next().expect("a line");
-    call(
-        three,
-        "",
-        "POST /password-resets",
-        reset(code, "password 3"),
-        204,
-    )
-    .await;
+    let command = ["user", "reset-password", "anna", "--data", path(&two.data)];
+    let printed = run(&command).await.expect("a code");
+    reset_password(three, printed.lines().next().expect("a line"), "password 3").await;
     let token = log_in(one, "password 3").await;
     assert_valid(&cluster, &token, true).await;
     call(two, &token, "DELETE /me/sessions/current", Value::Null, 204).await;
     assert_valid(&cluster, &token, false).await;
 
-    server.kill();
+    mail_server.kill();
     let token = log_in(one, "password 3").await;
-    let other = json!({"email": "other@example.org", "password": "password 3"});
-    assert_eq!(
-        call(one, &token, "PUT /me/email", other, 503).await["name"],
-        "mail_failed"
-    );
-    assert_eq!(
-        call(one, &token, "GET /me", Value::Null, 200).await["email"],
-        email["email"]
-    );
+    let body = json!({"email": "other@example.org", "password": "password 3"});
+    let problem = call(one, &token, "PUT /me/email", body, 503).await;
+    assert_eq!(problem["name"], "mail_failed");
+    let me = call(one, &token, "GET /me", Value::Null, 200).await;
+    assert_eq!(me["email"], "anna@example.org");
     restores_the_avatar(&cluster, &token).await;
     cluster.verify().await;
+}
+
+async fn download_avatar(node: &Node, token: &str) -> Vec<u8> {
+    let me = call(node, token, "GET /me", Value::Null, 200).await;
+    let url = me["avatar_url"].as_str().expect("a URL");
+    let path = url.trim_start_matches("https://yin.example");
+    let response = node.client().raw(Method::GET, path).send().await;
+    let response = response.and_then(reqwest::Response::error_for_status);
+    let bytes = response.expect("an avatar").bytes().await;
+    bytes.expect("its bytes").to_vec()
 }
 
 /// Uploads an avatar, and restores a backup into an empty bucket.
 async fn restores_the_avatar(cluster: &Cluster, token: &str) {
     let (node, dir) = (&cluster.nodes[0], cluster.dir.path());
-    let image = include_bytes!("../../../docs/images/app-phone.jpg");
-    let upload = node
-        .client()
-        .raw(Method::PUT, "/v1/me/avatar")
-        .bearer_auth(token);
-    assert_eq!(
-        upload
-            .body(&image[..])
-            .send()
-            .await
-            .expect("a response")
-            .status(),
-        200
-    );
-    let avatar = async |node: &Node| {
-        let me = call(node, token, "GET /me", Value::Null, 200).await;
-        let url = me["avatar_url"]
-            .as_str()
-            .and_then(|url| url.strip_prefix("https://yin.example"));
-        let response = node
-            .client()
-            .raw(Method::GET, url.expect("a URL"))
-            .send()
-            .await;
-        let response = response.and_then(reqwest::Response::error_for_status);
-        response
-            .expect("an avatar")
-            .bytes()
-            .await
-            .expect("its bytes")
-    };
+    let image = &include_bytes!("../../../docs/images/app-phone.jpg")[..];
+    let upload = node.client().raw(Method::PUT, "/v1/me/avatar");
+    let response = upload.bearer_auth(token).body(image).send().await;
+    assert_eq!(response.expect("a response").status(), 200);
+    let avatar = download_avatar(node, token).await;
+
     let (place, new) = (dir.join("backups"), dir.join("new"));
-    let backup = [
-        "backup",
-        "--with-blobs",
-        "--data",
-        path(&node.data),
-        "--to",
-        path(&place),
-    ];
+    let (data, place) = (path(&node.data), path(&place));
+    let backup = ["backup", "--with-blobs", "--data", data, "--to", place];
     run(&backup).await.expect("a backup");
     fs::create_dir(dir.join("s3/other")).expect("a bucket");
     let endpoint = format!("http://{}", cluster.s3.address);
-    let bucket = [
-        "--s3-bucket",
-        "other",
-        "--s3-endpoint",
-        &endpoint,
-        "--s3-path-style",
-    ];
-    let restore = [
-        "restore",
-        "--with-blobs",
-        "--from",
-        path(&place),
-        "--data",
-        path(&new),
-    ];
-    run(&[&restore[..], &bucket].concat())
-        .await
-        .expect("restored");
+    let bucket = ["--s3-bucket", "other", "--s3-endpoint", &endpoint];
+    let restore = ["restore", "--with-blobs", "--from", place, "--data"];
+    let restore = [&restore[..], &[path(&new), "--s3-path-style"], &bucket].concat();
+    run(&restore).await.expect("restored");
     let restored = start(cluster, &new, &bucket[..2]).await;
-    assert_eq!(avatar(&restored).await, avatar(node).await);
+    assert_eq!(download_avatar(&restored, token).await, avatar);
 
     let verify = ["verify", "--blobs", "--data", path(&new)];
     run(&verify).await.expect("no difference");
-    let is_image = |file: &_| fs::read(file).expect("a file").starts_with(b"\xff\xd8");
-    let stored = files_below(&dir.join("s3/other"))
-        .into_iter()
-        .find(is_image);
+    let mut stored = files_below(&dir.join("s3/other")).into_iter();
+    let stored = stored.find(|file| fs::read(file).expect("a file") == avatar);
     fs::remove_file(stored.expect("the avatar")).expect("deleted");
     run(&verify).await.expect_err("the avatar is missing");
 }
