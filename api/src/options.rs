@@ -93,6 +93,8 @@ pub struct UploadOptions {
     pub bytes_max: u64,
     /// The longest video, in seconds; 0: no limit.
     pub duration_s_max: u64,
+    /// The shorter side of the largest rendition, in pixels.
+    pub rendition_height_max: u32,
     /// Uploads at the same time; one client address, and one user, gets as many as are free.
     pub parallel_max: usize,
     /// How long an upload may be queued before it gets 503.
@@ -231,6 +233,7 @@ impl Default for UploadOptions {
         Self {
             bytes_max: 512 << 20,
             duration_s_max: 600,
+            rendition_height_max: media::DEFAULT_HEIGHT_MAX,
             parallel_max: 64,
             wait_ms: 5_000,
             stall_ms: 15_000,

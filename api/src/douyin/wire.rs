@@ -124,7 +124,13 @@ pub(crate) fn write_video(
     json.raw(",\"author\":{");
     write_user(&item.author, context, json, &mut flag);
     json.raw("},\"play_url\":\"");
-    url::write(&context.base, "video", item.id, item.playable(), json.buffer());
+    url::write(
+        &context.base,
+        "video",
+        item.id,
+        item.playable(),
+        json.buffer(),
+    );
     json.raw("\",\"cover_url\":\"");
     url::write(&context.base, "cover", item.id, &item.cover, json.buffer());
     json.raw("\",\"favorite_count\":");

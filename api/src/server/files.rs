@@ -104,7 +104,9 @@ fn locate(view: &SharedView, kind: &str, id: VideoId, tag: &str) -> Result<Optio
     };
     Ok(match (found, u64::from_str_radix(tag, 16)) {
         (Some(blob), _) => Some(Located::Current(blob.clone())),
-        (None, Ok(tag)) if model::media::is_former(view, id, tag)? => Some(Located::ReplacedBy(best.clone())),
+        (None, Ok(tag)) if model::media::is_former(view, id, tag)? => {
+            Some(Located::ReplacedBy(best.clone()))
+        }
         (None, _) => None,
     })
 }

@@ -31,13 +31,14 @@ macro_rules! web_files {
 
 const FILES: &[(&str, &[u8])] = web_files![
     "feed/feed.js" "feed/keys.js" "feed/players.js" "feed/slide.js" "feed/timeline.js"
-    "feed/videos.js"
+    "feed/sources.js" "feed/videos.js"
     "icons/icon-180.png" "icons/icon-192.png" "icons/icon-512.png" "icons/icon.svg"
     "lib/account.js" "lib/inbox.js" "lib/keys.js" "lib/nearest.js" "lib/reactions.js"
     "lib/records.js" "lib/route.js" "lib/server.js" "lib/store.js" "lib/texts.js" "lib/uploads.js"
     "main.js" "manifest.webmanifest"
     "pages/comments.js" "pages/conversation.js" "pages/login.js" "pages/me.js" "pages/messages.js"
-    "pages/pages.js" "pages/people.js" "pages/profile.js" "pages/settings.js" "pages/upload.js"
+    "pages/pages.js" "pages/people.js" "pages/processing.js"
+    "pages/profile.js" "pages/settings.js" "pages/upload.js"
     "style/base.css" "style/feed.css" "style/pages.css"
     "ui/composer.js" "ui/follow_button.js" "ui/html.js" "ui/icon.js" "ui/invitation.js"
     "ui/later.js" "ui/lists.js" "ui/navigation.js" "ui/notice.js" "ui/share.js" "ui/theme.js"

@@ -40,10 +40,7 @@ pub(crate) async fn video(
                 "image",
                 url::blob(call.base(), "cover", item.id, &item.cover),
             ),
-            (
-                "video",
-                url::blob(call.base(), "video", item.id, &file),
-            ),
+            ("video", url::blob(call.base(), "video", item.id, &file)),
             ("video:type", file.content_type),
         ])
     };

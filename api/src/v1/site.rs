@@ -39,7 +39,9 @@ struct Site {
 pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let view = call.read_locally().await?.view;
     let level = level::of(&view)?;
-    let has_transcoder = !job::transcoders(&view, time::request_time(&view)?)?.0.is_empty();
+    let has_transcoder = !job::transcoders(&view, time::request_time(&view)?)?
+        .0
+        .is_empty();
     let duration_s = call.app.options().upload.duration_s_max;
     let has_mail = call.app.parts.mailer.is_some();
     let features = FEATURES
@@ -48,8 +50,12 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     Ok(ok(&Site {
         name: "yin",
         max_upload_bytes: call.app.options().upload.bytes_max,
-        max_duration_ms: (level >= level::RENDITIONS && duration_s > 0).then(|| duration_s.saturating_mul(1_000)),
+        max_duration_ms: (level >= level::RENDITIONS && duration_s > 0)
+            .then(|| duration_s.saturating_mul(1_000)),
         min_password_length: PASSWORD_CHARACTERS_MIN as u64,
-        features: features.map(|(name, _)| *name).chain(has_transcoder.then_some("transcoding")).collect(),
+        features: features
+            .map(|(name, _)| *name)
+            .chain(has_transcoder.then_some("transcoding"))
+            .collect(),
     }))
 }

@@ -36,8 +36,14 @@ pub(super) fn sources(call: &Call, item: &VideoItem) -> Vec<Source> {
         width: size.map(|(width, _)| width.into()),
         height: size.map(|(_, height)| height.into()),
     };
-    let size = item.media.as_ref().map(|it| (it.original.width, it.original.height));
+    let size = item
+        .media
+        .as_ref()
+        .map(|it| (it.original.width, it.original.height));
     let renditions = item.media.iter().flat_map(|media| &media.renditions);
-    let renditions = renditions.map(|it| source("rendition", &it.file, Some((it.width, it.height))));
-    std::iter::once(source("original", &item.video, size)).chain(renditions).collect()
+    let renditions =
+        renditions.map(|it| source("rendition", &it.file, Some((it.width, it.height))));
+    std::iter::once(source("original", &item.video, size))
+        .chain(renditions)
+        .collect()
 }

@@ -145,10 +145,23 @@ impl Video {
         let mut progress_percent = None;
         if *item.status() == Status::Processing {
             let (task, author, video) = (Task::Transcode, item.author.id, item.id);
-            let job = job::get(&reader.view, JobId { task, author, video })?;
-            progress_percent = Some(job.and_then(|it| it.lease).map_or(0, |it| it.percent.into()));
+            let job = job::get(
+                &reader.view,
+                JobId {
+                    task,
+                    author,
+                    video,
+                },
+            )?;
+            progress_percent = Some(
+                job.and_then(|it| it.lease)
+                    .map_or(0, |it| it.percent.into()),
+            );
         }
-        Ok(Self { progress_percent, ..Self::new(call, item, follows_you) })
+        Ok(Self {
+            progress_percent,
+            ..Self::new(call, item, follows_you)
+        })
     }
 
     /// Reads the video `id` after the caller has written it.
@@ -287,7 +300,8 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
         let message = format!("time_ms must be at most {}", media.original.duration_ms);
         return Err(ApiError::invalid(Code::NumberInvalid, "time_ms", message));
     }
-    call.write(Some(caller.token), ChooseCover { video, time_ms }.into()).await?;
+    call.write(Some(caller.token), ChooseCover { video, time_ms }.into())
+        .await?;
     Ok(StatusCode::ACCEPTED.into_response())
 }
 

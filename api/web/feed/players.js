@@ -1,5 +1,6 @@
 // The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
 // and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
+import { chooseSource, measureBandwidth, usualSource } from "./sources.js";
 import { change } from "../lib/records.js";
 import { askNodes, currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
 import { Store, keep, keptStore, readKept } from "../lib/store.js";
@@ -25,6 +26,9 @@ class Player {
   state = new Store("loading");
   #failures = 0;
   #dataAt = 0;
+  #source = null;
+  /** When the source began to load; `null` once its bandwidth is measured. */
+  #loadedAt = null;
 
   constructor(element = document.createElement("video")) {
     this.element = element;
@@ -34,23 +38,32 @@ class Player {
     element.addEventListener("pause", () => { this.state.value = "paused"; });
     element.addEventListener("waiting", () => { this.state.value = "loading"; });
     element.addEventListener("loadedmetadata", () => this.#measure());
-    element.addEventListener("progress", () => { this.#dataAt = performance.now(); });
+    element.addEventListener("progress", () => {
+      this.#dataAt = performance.now();
+      if (this.isAhead) this.#measureBandwidth();
+    });
     element.addEventListener("error", () => this.#failed());
   }
 
   load(video) {
     if (video === this.video && this.state.value !== UNREACHABLE) return;
+    // A video that is left before it was ahead shows a slow connection.
+    if (this.element.buffered.length) this.#measureBandwidth();
+    this.#loadedAt = null;
     this.video = video;
     this.#failures = 0;
     this.#dataAt = performance.now();
     this.state.value = "loading";
     if (video && this.element.src === video.play_url) {
       // The first video plays already, or has failed.
+      this.#source = usualSource(video);
       this.#measure();
       if (this.element.error) this.#failed();
       else if (!this.element.paused) this.#playing();
     } else if (video) {
-      this.element.src = reachable(video.play_url);
+      this.#source = chooseSource(video);
+      this.#loadedAt = performance.now();
+      this.element.src = reachable(this.#source.url);
     } else {
       this.element.removeAttribute("src");
       this.element.load();
@@ -62,7 +75,8 @@ class Player {
     const { element } = this;
     const time = element.currentTime;
     this.#dataAt = performance.now();
-    element.src = reachable(this.video.play_url);
+    this.#loadedAt = null;
+    element.src = reachable(this.#source.url);
     element.currentTime = time;
     if (this === current) this.play();
   }
@@ -102,6 +116,14 @@ class Player {
     const { buffered, currentTime, duration } = this.element;
     const end = buffered.length ? buffered.end(buffered.length - 1) : 0;
     return end >= Math.min(currentTime + AHEAD_S, duration - 0.1);
+  }
+
+  /** Measures only the start of a download: later, the browser slows it down on purpose. */
+  #measureBandwidth() {
+    const { buffered, duration } = this.element;
+    if (this.#loadedAt === null || !buffered.length || !this.#source.bytes) return;
+    measureBandwidth((this.#source.bytes * buffered.end(0)) / duration, performance.now() - this.#loadedAt);
+    this.#loadedAt = null;
   }
 
   #playing() {

@@ -21,6 +21,9 @@ const UPRIGHT = 9 / 16;
 /** A video that nearly has the shape of a phone's screen fills it, and loses at most this part. */
 const CUT_MAX = 0.16;
 
+/** The texts for videos that only their author sees in lists. */
+const STATUS = { processing: "processing", failed: "notPublished" };
+
 export function Slide({ video, player, screen, isCurrent }) {
   const state = useStore(player.state);
   const [hearts, burst] = useHearts();
@@ -105,6 +108,7 @@ function Caption({ video }) {
     <div class="caption">
       <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
       <time datetime=${video.created_at}>${ago(video.created_at)}</time>
+      ${STATUS[video.status] && html`<span class="tag">${t(STATUS[video.status])}</span>`}
       <p ref=${text} class=${isOpen ? "" : "is-short"}>${video.title}</p>
       ${isLong && html`
         <button class="more" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>

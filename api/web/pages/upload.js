@@ -1,6 +1,7 @@
 // The upload page: file selection, preview, title and progress.
 import { useEffect, useMemo, useState } from "preact/hooks";
 
+import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { site } from "../lib/site.js";
@@ -119,14 +120,18 @@ function Progress({ step, progress }) {
 }
 
 function Done({ video }) {
+  useProcessing(video);
+  const isReady = !["processing", "failed"].includes(video.status);
   return html`
-    <div class="empty" role="status">
-      <${Icon} name="check" />
-      <h2>${t("published")}</h2>
+    <div class="empty">
+      <${Icon} name=${isReady ? "check" : "film"} />
+      <h2 aria-live="polite">${t(isReady ? "published" : video.status === "failed" ? "notPublished" : "uploaded")}</h2>
+      <${Processing} video=${video} />
       <div class="buttons">
-        <a class="button main" href="#/video/${video.id}" onClick=${startAnew}>${t("watchIt")}</a>
+        ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${startAnew}>${t("watchIt")}</a>`}
         <button class="button" onClick=${startAnew}>${t("anotherUpload")}</button>
       </div>
+      <${CoverChooser} video=${video} />
     </div>
   `;
 }

@@ -53,7 +53,8 @@ impl MediaJobs {
         let spec = |spec: Spec| spec.from_level(level::RENDITIONS).every(self.interval);
         let (announcer, settler) = (self.clone(), self.clone());
         let mut jobs = vec![
-            spec(Spec::every_node("announce-transcoder")).run(move || announcer.clone().announce(workers > 0)),
+            spec(Spec::every_node("announce-transcoder"))
+                .run(move || announcer.clone().announce(workers > 0)),
             spec(Spec::leader("settle-media-jobs")).run(move || settler.clone().settle()),
             Box::new(CleanVideos {
                 spec: spec(Spec::leader("clean-videos")),
@@ -86,7 +87,8 @@ impl MediaJobs {
         };
         if is_due {
             let node = self.node;
-            self.propose(AnnounceTranscoder { node, is_available }).await?;
+            self.propose(AnnounceTranscoder { node, is_available })
+                .await?;
         }
         Ok(())
     }
@@ -95,12 +97,19 @@ impl MediaJobs {
     /// transcoders expire.
     async fn settle(self) -> Result<()> {
         let view = self.read().await?.view;
-        let waiting = job::list(&view, Task::Transcode, UserId(0)).next().transpose()?;
+        let waiting = job::list(&view, Task::Transcode, UserId(0))
+            .next()
+            .transpose()?;
         drop(view);
         if waiting.is_some()
-            && let Some(Reply::Swept { removed: videos @ 1.. }) = self.propose(SettleJobs {}).await?
+            && let Some(Reply::Swept {
+                removed: videos @ 1..,
+            }) = self.propose(SettleJobs {}).await?
         {
-            tracing::warn!(videos, "no node transcodes: videos are published as uploaded");
+            tracing::warn!(
+                videos,
+                "no node transcodes: videos are published as uploaded"
+            );
         }
         Ok(())
     }
@@ -146,12 +155,24 @@ impl Job for Worker {
         self.shared.random.fill_id(&mut lease);
         let (node, lease) = (self.shared.node, u64::from_be_bytes(lease));
         let lease_ms = self.shared.lease.as_millis().try_into()?;
-        let claimed = self.shared.propose(ClaimJob { job, node, lease, lease_ms }).await;
+        let claimed = self
+            .shared
+            .propose(ClaimJob {
+                job,
+                node,
+                lease,
+                lease_ms,
+            })
+            .await;
         let (video, task) = (job.video.0, job.task.name());
         match claimed.context("claiming a job")? {
             Some(Reply::Done) => {}
             Some(_) => {
-                tracing::warn!(video, task, "a media job has failed: all attempts are used up");
+                tracing::warn!(
+                    video,
+                    task,
+                    "a media job has failed: all attempts are used up"
+                );
                 return Ok(Progress::More);
             }
             None => return Ok(Progress::More),
@@ -200,10 +221,14 @@ impl Worker {
         };
         let processor = &self.shared.processor;
         let result = match job.task {
-            Task::Cover => processor.cover(&video, queued.cover_ms).await.map(JobResult::Cover),
-            Task::Transcode | Task::Backfill => {
-                processor.transcode(&video, percent).await.map(JobResult::Renditions)
-            }
+            Task::Cover => processor
+                .cover(&video, queued.cover_ms)
+                .await
+                .map(JobResult::Cover),
+            Task::Transcode | Task::Backfill => processor
+                .transcode(&video, percent)
+                .await
+                .map(JobResult::Renditions),
         };
         let result = match result {
             Ok(result) => result,
@@ -231,7 +256,15 @@ impl Worker {
         loop {
             sleep(self.shared.lease / RENEWALS).await;
             let percent = percent.load(Ordering::Relaxed);
-            match self.shared.propose(RenewJob { job, lease, percent }).await {
+            match self
+                .shared
+                .propose(RenewJob {
+                    job,
+                    lease,
+                    percent,
+                })
+                .await
+            {
                 Ok(Some(_)) => {}
                 Ok(None) => return,
                 // The lease stays this node's until another claims the job.
@@ -281,8 +314,15 @@ impl Job for CleanVideos {
         if record.media.is_none() {
             match self.shared.processor.clean(&record).await {
                 Ok((cleaned, properties)) => {
-                    let cleaning = RecordCleaning { video, cleaned, properties };
-                    self.shared.propose(cleaning).await.context("recording a cleaned video")?;
+                    let cleaning = RecordCleaning {
+                        video,
+                        cleaned,
+                        properties,
+                    };
+                    self.shared
+                        .propose(cleaning)
+                        .await
+                        .context("recording a cleaned video")?;
                 }
                 // One such video must not hold up the others.
                 Err(error) => {

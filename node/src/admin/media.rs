@@ -56,7 +56,10 @@ pub(crate) struct Hold {
 }
 
 pub(crate) async fn backlog(ReadyNode(admin): ReadyNode) -> Result<Json<Backlog>, Response> {
-    query(&admin.replica, count).await.map(Json).map_err(unavailable)
+    query(&admin.replica, count)
+        .await
+        .map(Json)
+        .map_err(unavailable)
 }
 
 /// Removes the hold of a backup location.
@@ -64,13 +67,24 @@ pub(crate) async fn forget(
     ReadyNode(admin): ReadyNode,
     Json(location): Json<String>,
 ) -> Result<Json<()>, Response> {
-    let holds = query(&admin.replica, replaced::holds).await.map_err(unavailable)?;
+    let holds = query(&admin.replica, replaced::holds)
+        .await
+        .map_err(unavailable)?;
     if holds.0.keys().all(|(known, _)| *known != location) {
-        let why = format!("{location} holds no replaced files: `yin jobs` lists the locations that do");
+        let why =
+            format!("{location} holds no replaced files: `yin jobs` lists the locations that do");
         return Err(failure(StatusCode::CONFLICT, why));
     }
-    let hold = HoldBlobs { location: location.clone(), node: None, oldest: None };
-    let reply = admin.replica.propose(hold.into(), TIMEOUT).await.map_err(unavailable)?;
+    let hold = HoldBlobs {
+        location: location.clone(),
+        node: None,
+        oldest: None,
+    };
+    let reply = admin
+        .replica
+        .propose(hold.into(), TIMEOUT)
+        .await
+        .map_err(unavailable)?;
     if let Reply::Rejected(rejection) = reply {
         return Err(failure(StatusCode::CONFLICT, rejection.to_string()));
     }
@@ -109,7 +123,10 @@ fn measure(view: &SharedView) -> Result<(), Fault> {
 
 fn queue(view: &SharedView, task: Task, limit: usize) -> Result<Queue, Fault> {
     let now = time::request_time(view)?;
-    let mut queue = Queue { task: task.name().to_owned(), ..Queue::default() };
+    let mut queue = Queue {
+        task: task.name().to_owned(),
+        ..Queue::default()
+    };
     for entry in job::list(view, task, UserId(0)).take(limit) {
         let (_, job) = entry?;
         match job.valid_lease(now) {
@@ -124,15 +141,24 @@ fn queue(view: &SharedView, task: Task, limit: usize) -> Result<Queue, Fault> {
 
 fn count(view: &SharedView) -> Result<Backlog, Fault> {
     let transcoders = job::transcoders(view, time::request_time(view)?)?.0;
-    let queues = Task::ALL.into_iter().map(|task| queue(view, task, usize::MAX));
+    let queues = Task::ALL
+        .into_iter()
+        .map(|task| queue(view, task, usize::MAX));
     let uncleaned = video::records(view, VideoId(0)).map(|it| Ok(u64::from(it?.1.media.is_none())));
-    let replaced = view.list::<key::ReplacedBlob>((), None).map(|it| it.map(|_| 1_u64));
+    let replaced = view
+        .list::<key::ReplacedBlob>((), None)
+        .map(|it| it.map(|_| 1_u64));
     let holds = replaced::holds(view)?.0.into_iter();
     Ok(Backlog {
         transcoders: transcoders.into_keys().map(|node| node.0).collect(),
         queues: queues.collect::<Result<_, _>>()?,
         uncleaned_videos: uncleaned.sum::<Result<_, Fault>>()?,
         replaced_blobs: replaced.sum::<Result<_, _>>()?,
-        holds: holds.map(|((location, _), oldest)| Hold { location, oldest_ms: oldest.0 }).collect(),
+        holds: holds
+            .map(|((location, _), oldest)| Hold {
+                location,
+                oldest_ms: oldest.0,
+            })
+            .collect(),
     })
 }

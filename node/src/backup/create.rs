@@ -301,7 +301,10 @@ impl BackupWriter<'_> {
                 let left = Catalog::load(store).await?;
                 retention::hold_blobs(source, &order.to, &left, false).await
             };
-            self.warn("replaced files stay in the bucket for now", released.await.err());
+            self.warn(
+                "replaced files stay in the bucket for now",
+                released.await.err(),
+            );
         }
         Ok(())
     }

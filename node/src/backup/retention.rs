@@ -14,8 +14,8 @@ use raft::interface::Consistency;
 use crate::backup::catalog::{BACKUPS, BEGUN, BackupName, Catalog};
 use crate::backup::manifest::BackupManifest;
 use crate::backup::ownership::OwnedLocation;
-use crate::backup::store::BackupStore;
 use crate::backup::source::BackupSource;
+use crate::backup::store::BackupStore;
 use crate::backup::stored_file::FILES;
 use crate::config::backup_location::BackupLocation;
 
@@ -94,7 +94,11 @@ pub(crate) async fn hold_blobs(
     catalog: &Catalog,
     is_starting: bool,
 ) -> Result<()> {
-    let view = source.replica.read(Consistency::Local, READ_WITHIN).await?.view;
+    let view = source
+        .replica
+        .read(Consistency::Local, READ_WITHIN)
+        .await?
+        .view;
     let names = catalog.backups.iter().chain(&catalog.begun);
     let times = names.map(|name| Timestamp(name.written_s * 1_000));
     let now = Timestamp(time::last_stamp(&view)?.0 / 1_000 * 1_000);
@@ -107,8 +111,15 @@ pub(crate) async fn hold_blobs(
         return Ok(());
     }
     drop(view);
-    let hold = HoldBlobs { location, node, oldest };
-    source.write(hold.into()).await.context("keeping replaced files for the backups")
+    let hold = HoldBlobs {
+        location,
+        node,
+        oldest,
+    };
+    source
+        .write(hold.into())
+        .await
+        .context("keeping replaced files for the backups")
 }
 
 /// Returns the place in the catalog of the oldest backup that is retained.

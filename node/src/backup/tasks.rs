@@ -87,7 +87,11 @@ pub(crate) async fn archive_log(
             .or(backups.last())
             .cloned(),
         incident: incident(&owned),
-        catalog: Catalog { backups: backups.clone(), begun: owned.catalog.begun.clone(), ..Catalog::default() },
+        catalog: Catalog {
+            backups: backups.clone(),
+            begun: owned.catalog.begun.clone(),
+            ..Catalog::default()
+        },
     };
     let Some(newest) = history.backups.last() else {
         survey.defect = Some("the location has no complete backup of this cluster".to_owned());

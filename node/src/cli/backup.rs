@@ -116,7 +116,11 @@ impl AccessArgs {
 async fn forget(flags: &BackupArgs) -> Result<()> {
     let data = flags.data.as_deref();
     let data = data.context("specify the data directory of a running node with --data")?;
-    let location = match flags.to.as_deref().context("specify the backup location with --to")? {
+    let location = match flags
+        .to
+        .as_deref()
+        .context("specify the backup location with --to")?
+    {
         BEFORE_UPGRADE => BEFORE_UPGRADE.to_owned(),
         location => BackupLocation::from_argument(location)?.to_string(),
     };

@@ -32,7 +32,8 @@ pub(crate) async fn run(JobsArgs { admin, backlog }: &JobsArgs) -> Result<()> {
 fn backlog_text(backlog: &Backlog) -> String {
     let header = ["media jobs", "waiting", "running", "oldest (s)"].map(str::to_owned);
     let rows = backlog.queues.iter().map(|it| {
-        let [waiting, running, age] = [it.waiting, it.running, it.oldest_age_s].map(|n| n.to_string());
+        let [waiting, running, age] =
+            [it.waiting, it.running, it.oldest_age_s].map(|n| n.to_string());
         [it.task.clone(), waiting, running, age]
     });
     let nodes: Vec<_> = backlog.transcoders.iter().map(u64::to_string).collect();
@@ -48,8 +49,15 @@ fn backlog_text(backlog: &Backlog) -> String {
         format!("replaced files in the bucket: {}", backlog.replaced_blobs),
     ];
     lines.extend(backlog.holds.iter().map(|hold| match hold.oldest_ms {
-        0 => format!("  all are kept until you run `yin backup forget --to {}`", hold.location),
-        oldest => format!("  those replaced after {} are kept for the backups in {}", time(oldest), hold.location),
+        0 => format!(
+            "  all are kept until you run `yin backup forget --to {}`",
+            hold.location
+        ),
+        oldest => format!(
+            "  those replaced after {} are kept for the backups in {}",
+            time(oldest),
+            hold.location
+        ),
     }));
     lines.join("\n")
 }

@@ -75,7 +75,7 @@ const fn breaker_rule(
 }
 
 /// All of them, by name.
-pub(crate) static SETTINGS: [SettingRow; 52] = [
+pub(crate) static SETTINGS: [SettingRow; 53] = [
     api_option(
         "api.cdn_url",
         SettingKind::Text { bytes_max: 1_000 },
@@ -231,6 +231,12 @@ pub(crate) static SETTINGS: [SettingRow; 52] = [
         number(0, 86_400),
         "s",
         "Maximum duration of an uploaded video. 0 disables the limit, and is set when an older cluster is upgraded.",
+    ),
+    api_option(
+        "api.upload.rendition_height_max",
+        SettingKind::Choice(&[480, 720, 1_080]),
+        "pixels",
+        "The shorter side of the largest rendition of new videos.",
     ),
     api_option(
         "api.words.comments",

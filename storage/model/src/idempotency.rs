@@ -89,7 +89,9 @@ impl Reply {
 fn fingerprint(operation: &Operation) -> u64 {
     let sent = match operation {
         // The entry node makes up the names of the files, and the cover.
-        Operation::Publish(it) | Operation::PublishVideo(PublishVideo { publish: it, .. }) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
+        Operation::Publish(it) | Operation::PublishVideo(PublishVideo { publish: it, .. }) => {
+            postcard::to_stdvec(&(&it.title, it.video.sha256))
+        }
         Operation::SetAvatar(SetAvatar { image: Some(it) }) => postcard::to_stdvec(&it.sha256),
         other => postcard::to_stdvec(other),
     };

@@ -143,8 +143,16 @@ impl Task {
 
 impl JobId {
     pub(crate) fn key(self) -> key::QueuedJob {
-        let Self { task, author, video } = self;
-        key::QueuedJob { task, author, video }
+        let Self {
+            task,
+            author,
+            video,
+        } = self;
+        key::QueuedJob {
+            task,
+            author,
+            video,
+        }
     }
 }
 
@@ -172,7 +180,25 @@ pub fn list(
 ) -> impl Iterator<Item = Result<(JobId, Job), Fault>> {
     let listed = view.list_from(task, key::QueuedJob::prefix((task, from)));
     listed.map(|entry| {
-        entry.map(|(key::QueuedJob { task, author, video }, job)| (JobId { task, author, video }, job))
+        entry.map(
+            |(
+                key::QueuedJob {
+                    task,
+                    author,
+                    video,
+                },
+                job,
+            )| {
+                (
+                    JobId {
+                        task,
+                        author,
+                        video,
+                    },
+                    job,
+                )
+            },
+        )
     })
 }
 
@@ -200,7 +226,9 @@ pub fn next(view: &impl View, task: Task, previous: UserId) -> Result<Option<Job
 /// [`Fault`] if the state cannot be read.
 pub fn transcoders(view: &impl View, now: Timestamp) -> Result<Transcoders, Fault> {
     let mut nodes = view.read(&key::Transcoding {})?.unwrap_or_default();
-    nodes.0.retain(|_, seen| seen.0.saturating_add(TRANSCODER_MS) > now.0);
+    nodes
+        .0
+        .retain(|_, seen| seen.0.saturating_add(TRANSCODER_MS) > now.0);
     Ok(nodes)
 }
 
@@ -230,7 +258,8 @@ fn finish(at: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
     let video = id.video;
     let key = key::VideoById { video };
     let record = at.db.read(&key)?;
-    let mut record = record.ok_or_else(|| Fault(format!("video {video} has a job but no record")))?;
+    let mut record =
+        record.ok_or_else(|| Fault(format!("video {video} has a job but no record")))?;
     at.db.delete(&id.key());
     match (id.task, result, &mut record.media) {
         (Task::Cover, JobResult::Cover(cover), _) => {
@@ -242,7 +271,9 @@ fn finish(at: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
             }
             (media.status, media.renditions) = (Status::Ready, renditions);
         }
-        (Task::Transcode, JobResult::Failed(why), Some(media)) => media.status = Status::Failed(why),
+        (Task::Transcode, JobResult::Failed(why), Some(media)) => {
+            media.status = Status::Failed(why)
+        }
         (_, JobResult::Failed(_), _) => return Ok(()),
         // The result belongs to another task.
         _ => return Err(Rejection::JobTaken.into()),

@@ -152,7 +152,8 @@ impl RaiseLevel {
 /// Keeps the earlier backups of a cluster with users restorable, and its uploads unlimited in duration.
 fn upgrade_to_renditions(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     let earlier = (BEFORE_UPGRADE.to_owned(), None);
-    at.db.put(&key::BlobHolds {}, &Holds([(earlier, Timestamp(0))].into()));
+    at.db
+        .put(&key::BlobHolds {}, &Holds([(earlier, Timestamp(0))].into()));
     let name = DURATION_LIMIT.to_owned();
     if !at.db.has(&key::Configured { name: name.clone() })? {
         let change = SettingChange {

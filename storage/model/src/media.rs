@@ -171,8 +171,19 @@ impl PublishVideo {
         };
 
         let (video, published) = self.publish.insert(at, Some(media))?;
-        for task in task.into_iter().chain(self.needs_cover.then_some(Task::Cover)) {
-            job::enqueue(at, JobId { task, author, video }, None);
+        for task in task
+            .into_iter()
+            .chain(self.needs_cover.then_some(Task::Cover))
+        {
+            job::enqueue(
+                at,
+                JobId {
+                    task,
+                    author,
+                    video,
+                },
+                None,
+            );
         }
         Ok(Reply::Published { video, published })
     }
@@ -180,16 +191,29 @@ impl PublishVideo {
 
 impl RecordCleaning {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Self { video, cleaned, properties } = self;
+        let Self {
+            video,
+            cleaned,
+            properties,
+        } = self;
         let key = key::VideoById { video };
         let mut record = at.db.read(&key)?.ok_or(Rejection::VideoNotFound)?;
         if record.media.is_some() {
             return Err(Rejection::JobTaken.into());
         }
         let author = record.author;
-        let id = |task| JobId { task, author, video };
+        let id = |task| JobId {
+            task,
+            author,
+            video,
+        };
         let is_cover_chosen = at.db.has(&id(Task::Cover).key())?
-            || at.db.list::<key::FormerFile>(video, None).next().transpose()?.is_some();
+            || at
+                .db
+                .list::<key::FormerFile>(video, None)
+                .next()
+                .transpose()?
+                .is_some();
 
         // Earlier builds gave such files a poster, or a cover with wrong colours.
         if properties.need == Need::Playable && !is_cover_chosen {
@@ -222,7 +246,15 @@ impl ChooseCover {
         }
 
         let task = Task::Cover;
-        job::enqueue(at, JobId { task, author, video }, Some(time_ms));
+        job::enqueue(
+            at,
+            JobId {
+                task,
+                author,
+                video,
+            },
+            Some(time_ms),
+        );
         Ok(Reply::Done)
     }
 }

@@ -109,7 +109,9 @@ fn release_avatars(
     for (key, image) in avatars.collect::<Result<Vec<_>, _>>()? {
         if Some(key.tag) != current {
             at.db.delete(&key);
-            at.db.delete(&key::UsedAvatar { key: image.key.clone() });
+            at.db.delete(&key::UsedAvatar {
+                key: image.key.clone(),
+            });
             replaced::add(at, image.key);
         }
     }

@@ -292,7 +292,16 @@ impl Record for Video {
         if self.media.is_some() {
             return encode_as(Self::VERSION, self);
         }
-        encode_as(1, &(self.author, &self.title, &self.video, &self.cover, self.published))
+        encode_as(
+            1,
+            &(
+                self.author,
+                &self.title,
+                &self.video,
+                &self.cover,
+                self.published,
+            ),
+        )
     }
 
     fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
@@ -300,7 +309,14 @@ impl Record for Video {
             return Err(unknown_version(version, Self::VERSION));
         }
         let (author, title, video, cover, published) = read_body(body)?;
-        Ok(Self { author, title, video, cover, published, media: None })
+        Ok(Self {
+            author,
+            title,
+            video,
+            cover,
+            published,
+            media: None,
+        })
     }
 }
 

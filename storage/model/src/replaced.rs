@@ -73,7 +73,9 @@ impl HoldBlobs {
         if let Some(oldest) = self.oldest {
             holds.0.insert((self.location, self.node), oldest);
         } else {
-            holds.0.retain(|(location, _), _| *location != self.location);
+            holds
+                .0
+                .retain(|(location, _), _| *location != self.location);
         }
         at.db.put(&key::BlobHolds {}, &holds);
         Ok(Reply::Done)

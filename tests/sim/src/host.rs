@@ -300,7 +300,10 @@ impl Boot {
         let media = MediaJobs {
             node: NodeId(self.id),
             replica: replica.clone(),
-            processor: Arc::new(FakeProcessor { blobs: self.ground.blobs.clone(), random: random.clone() }),
+            processor: Arc::new(FakeProcessor {
+                blobs: self.ground.blobs.clone(),
+                random: random.clone(),
+            }),
             random: random.clone(),
             // Shorter than many jobs and most faults, so that leases are renewed and expire.
             lease: Duration::from_millis(800),

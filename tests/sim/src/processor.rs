@@ -32,7 +32,12 @@ impl FakeProcessor {
         let name: String = name[..8].iter().map(|byte| format!("{byte:02x}")).collect();
         let (key, content_type) = (format!("{CLUSTER}/v/{name}"), "video/mp4".to_owned());
         self.blobs.put(&key, &content_type, "x".into()).await?;
-        Ok(BlobRef { key, bytes: 1, sha256, content_type })
+        Ok(BlobRef {
+            key,
+            bytes: 1,
+            sha256,
+            content_type,
+        })
     }
 }
 
@@ -43,12 +48,21 @@ impl Processor for FakeProcessor {
     }
 
     async fn clean(&self, _: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError> {
-        let properties = Properties { width: 16, height: 9, duration_ms: 1, need: Need::Playable };
+        let properties = Properties {
+            width: 16,
+            height: 9,
+            duration_ms: 1,
+            need: Need::Playable,
+        };
         Ok((Some(self.store(1).await?), properties))
     }
 
     async fn transcode(&self, _: &Video, _: &AtomicU8) -> Result<Vec<Rendition>, ProcessError> {
-        Ok(vec![Rendition { file: self.store(8).await?, width: 16, height: 9 }])
+        Ok(vec![Rendition {
+            file: self.store(8).await?,
+            width: 16,
+            height: 9,
+        }])
     }
 
     async fn cover(&self, _: &Video, _: Option<u64>) -> Result<BlobRef, ProcessError> {

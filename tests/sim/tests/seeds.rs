@@ -42,10 +42,10 @@ fn traced(seed: u64, file: &Path) -> Vec<u8> {
     std::fs::read(file).expect("the trace was written")
 }
 
-/// Returns how often clients changed a setting of the cluster, over all runs. Registrations read it, so nodes that
-/// applied one by different settings would differ.
-fn settings_changed(told: &str) -> u64 {
-    let counts = told.split(" settings: ").skip(1);
+/// Returns the sum of a count of `Coverage` over all runs.
+fn total(told: &str, name: &str) -> u64 {
+    let label = format!(" {name}: ");
+    let counts = told.split(&label).skip(1);
     let counts = counts.filter_map(|rest| rest.split([',', ' ']).next()?.parse::<u64>().ok());
     counts.sum()
 }
@@ -79,7 +79,12 @@ fn fixed_seeds_pass() {
         &count.to_string(),
     ]));
     println!("{told}");
-    assert!(settings_changed(&told) > count, "settings hardly changed");
+    // Registrations read a setting, so nodes that applied one by different settings would differ.
+    assert!(total(&told, "settings") > count, "settings hardly changed");
+    assert!(
+        total(&told, "transcodes") > count,
+        "hardly any job finished"
+    );
     let machines = passed(&sim(&[
         "--seed",
         "1",

@@ -373,10 +373,9 @@ fn is_same(one: &Operation, other: &Operation) -> bool {
     match (one, other) {
         (
             Operation::Publish(one) | Operation::PublishVideo(PublishVideo { publish: one, .. }),
-            Operation::Publish(other) | Operation::PublishVideo(PublishVideo { publish: other, .. }),
-        ) => {
-            one.title == other.title && one.video.sha256 == other.video.sha256
-        }
+            Operation::Publish(other)
+            | Operation::PublishVideo(PublishVideo { publish: other, .. }),
+        ) => one.title == other.title && one.video.sha256 == other.video.sha256,
         (Operation::SetAvatar(one), Operation::SetAvatar(other)) => {
             one.image.as_ref().map(|it| it.sha256) == other.image.as_ref().map(|it| it.sha256)
         }

@@ -245,7 +245,11 @@ impl Query<'_> {
         let known = oracle.videos().iter().find(|it| it.id == item.id);
         same("titles", &Some(&item.title), &known.map(|it| &it.title))?;
         let files = known.map(|it| (&it.file, it.covers.last(), &it.media));
-        same("media", &Some((&item.video.key, Some(&item.cover.key), &item.media)), &files)?;
+        same(
+            "media",
+            &Some((&item.video.key, Some(&item.cover.key), &item.media)),
+            &files,
+        )?;
         let blobs = (item.video.clone(), item.cover.clone());
         same("videos", &video::blobs(view, item.id), &Ok(Some(blobs)))
     }

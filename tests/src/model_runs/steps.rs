@@ -96,7 +96,11 @@ impl Steps {
         }) {
             let me = actor.and_then(|token| oracle.user_of(token));
             self.level_7_operation(rng, oracle, me.unwrap_or(UserId(1)))
-        } else if rng.in_thousand(if oracle.level() >= level::RENDITIONS { 350 } else { 5 }) {
+        } else if rng.in_thousand(if oracle.level() >= level::RENDITIONS {
+            350
+        } else {
+            5
+        }) {
             self.media_operation(rng, oracle)
         } else {
             self.operation(rng, oracle)
@@ -310,7 +314,11 @@ impl Steps {
     fn publish(&mut self, rng: &mut Rng) -> Publish {
         let (video, cover) = (self.blob(rng), self.blob(rng));
         let title = format!("{}", rng.below(1000));
-        Publish { title, video, cover }
+        Publish {
+            title,
+            video,
+            cover,
+        }
     }
 
     /// Mostly a new one.

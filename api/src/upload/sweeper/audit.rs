@@ -44,7 +44,10 @@ impl Sweeper {
             while let Some((key, age_s)) = keys.try_next().await? {
                 if bucket::is_used(&view, &key)? {
                     found += 1;
-                } else if own.contains(&folder) && age_s >= self.age_min.as_secs() && !self.is_needed(&view, &key)? {
+                } else if own.contains(&folder)
+                    && age_s >= self.age_min.as_secs()
+                    && !self.is_needed(&view, &key)?
+                {
                     orphaned += 1;
                 }
             }

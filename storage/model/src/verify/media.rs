@@ -9,11 +9,22 @@ use crate::view::View;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
-        let (key @ key::QueuedJob { task, author, video }, job): (_, Job) = entry?;
+        let (
+            key @ key::QueuedJob {
+                task,
+                author,
+                video,
+            },
+            job,
+        ): (_, Job) = entry?;
         let is_valid = job.queued <= audit.totals.request_time
             && job.attempts <= ATTEMPTS_MAX
             && job.lease.is_some() == (job.attempts > 0);
-        audit.compare(|| key::describe(&key.encode()) + " is valid", &is_valid, &true);
+        audit.compare(
+            || key::describe(&key.encode()) + " is valid",
+            &is_valid,
+            &true,
+        );
         let claim = "a video of this author that needs the job";
         audit.expect_that(&key, &key::VideoById { video }, claim, move |record| {
             let pending = record.media.as_ref().filter(|it| it.renditions.is_empty());
@@ -44,7 +55,11 @@ fn absent<V: View>(audit: &mut Audit<'_, V>, key: &impl Key) -> Result<(), Fault
     let what = key::describe(&key.encode());
     audit.lookup(key, move |audit, stored| {
         if stored.is_some() {
-            audit.differ(what, "stored".to_owned(), "nothing: the blob was replaced".to_owned());
+            audit.differ(
+                what,
+                "stored".to_owned(),
+                "nothing: the blob was replaced".to_owned(),
+            );
         }
         Ok(())
     })

@@ -65,7 +65,9 @@ fn one_video<'v, V: View>(
     record: Video,
 ) -> Result<(), Fault> {
     let video = key.video;
-    let Video { author, published, .. } = record;
+    let Video {
+        author, published, ..
+    } = record;
     audit.expect(
         key,
         &key::Feed {
@@ -85,9 +87,16 @@ fn one_video<'v, V: View>(
         let blob = blob.key.clone();
         audit.expect(key, &key::UsedBlob { key: blob }, video)?;
     }
-    if record.media.is_some_and(|media| media.status == Status::Processing) {
+    if record
+        .media
+        .is_some_and(|media| media.status == Status::Processing)
+    {
         let task = Task::Transcode;
-        let job = key::QueuedJob { task, author, video };
+        let job = key::QueuedJob {
+            task,
+            author,
+            video,
+        };
         audit.expect_that(key, &job, "the job of a processing video", |_| true)?;
     }
     Ok(())

@@ -11,11 +11,10 @@ use model::favorite::{Like, Unlike};
 use model::id::{NodeId, UserId, VideoId};
 use model::idempotency::Idempotent;
 use model::import::{Import, OldRecord, OldUser};
-use model::key::{self, Key, TABLE};
 use model::job::{AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, Task};
+use model::key::{self, Key, TABLE};
 use model::level;
 use model::media::{Need, RecordCleaning};
-use model::replaced::HoldBlobs;
 use model::memory::Memory;
 use model::message::SendMessage;
 use model::overlay::Changes;
@@ -23,6 +22,7 @@ use model::profile::SetAvatar;
 use model::read::Read as _;
 use model::record::{Conversation, Record, UserCounts, VideoCounts};
 use model::relation::{Follow, Unfollow};
+use model::replaced::HoldBlobs;
 use model::sweep::RetireBlob;
 use model::time::Timestamp;
 use model::verify::{self, Report};
@@ -77,17 +77,41 @@ fn world() -> World {
 /// Cleans a video of `author` and gives it a rendition, and adds a video that is processing.
 fn add_level_8_data(world: &mut World, author: UserId, video: VideoId) {
     let (node, lease, task) = (NodeId(1), 1, Task::Backfill);
-    let job = JobId { task, author, video };
+    let job = JobId {
+        task,
+        author,
+        video,
+    };
     let cleaned = Some(crate::samples::blob("cleaned", "video/mp4"));
     let properties = crate::samples::properties(Need::Smaller);
     let result = JobResult::Renditions(vec![crate::samples::rendition("small")]);
     for operation in [
-        RecordCleaning { video, cleaned, properties }.into(),
-        ClaimJob { job, node, lease, lease_ms: 9 }.into(),
+        RecordCleaning {
+            video,
+            cleaned,
+            properties,
+        }
+        .into(),
+        ClaimJob {
+            job,
+            node,
+            lease,
+            lease_ms: 9,
+        }
+        .into(),
         FinishJob { job, lease, result }.into(),
-        AnnounceTranscoder { node, is_available: true }.into(),
+        AnnounceTranscoder {
+            node,
+            is_available: true,
+        }
+        .into(),
         crate::samples::publish_video().into(),
-        HoldBlobs { location: "/b".to_owned(), node: None, oldest: Some(Timestamp(9)) }.into(),
+        HoldBlobs {
+            location: "/b".to_owned(),
+            node: None,
+            oldest: Some(Timestamp(9)),
+        }
+        .into(),
     ] {
         world.run("carol", operation);
     }
@@ -97,7 +121,9 @@ fn add_level_8_data(world: &mut World, author: UserId, video: VideoId) {
 fn a_replaced_blob_that_is_in_use_or_retired_is_found() {
     let memory = world().memory;
     for key in ["cleaned", "face", "gone"] {
-        let replaced = key::ReplacedBlob { key: key.to_owned() };
+        let replaced = key::ReplacedBlob {
+            key: key.to_owned(),
+        };
         let change = (replaced.encode(), Some(Timestamp(9).encode()));
         assert!(found(&memory, change).is_none(), "{key}");
     }

@@ -187,10 +187,29 @@ fn level_8(out: &mut String) {
         }),
     };
     line(out, "Video", &video);
-    let lease = job::Lease { id: 300, node, length_ms: 8, expires: time, percent: 40 };
-    line(out, "Job", &job::Job { queued: time, cover_ms: Some(7), attempts: 2, lease: Some(lease) });
+    let lease = job::Lease {
+        id: 300,
+        node,
+        length_ms: 8,
+        expires: time,
+        percent: 40,
+    };
+    line(
+        out,
+        "Job",
+        &job::Job {
+            queued: time,
+            cover_ms: Some(7),
+            attempts: 2,
+            lease: Some(lease),
+        },
+    );
     line(out, "Transcoders", &job::Transcoders([(node, time)].into()));
-    line(out, "Holds", &replaced::Holds([(("/b".to_owned(), Some(node)), time)].into()));
+    line(
+        out,
+        "Holds",
+        &replaced::Holds([(("/b".to_owned(), Some(node)), time)].into()),
+    );
 }
 
 fn people(out: &mut String) {

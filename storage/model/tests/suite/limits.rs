@@ -269,7 +269,10 @@ fn authors_take_turns_in_the_job_queue() {
     let mut world = World::at(1000);
     world.run("", model::level::raise(model::level::RENDITIONS));
     let [alice, bob] = ["alice", "bob"].map(|name| world.register(name));
-    for (number, name) in ["alice", "alice", "alice", "bob", "bob"].into_iter().enumerate() {
+    for (number, name) in ["alice", "alice", "alice", "bob", "bob"]
+        .into_iter()
+        .enumerate()
+    {
         let mut publish = crate::samples::publish_video();
         publish.publish.video.key = format!("v{number}");
         publish.publish.cover.key = format!("c{number}");
@@ -279,7 +282,12 @@ fn authors_take_turns_in_the_job_queue() {
     for lease in 0..5 {
         let next = job::next(&world.memory, Task::Backfill, *served.last().unwrap());
         let (job, node) = (next.unwrap().unwrap(), model::id::NodeId(1));
-        let claim = ClaimJob { job, node, lease, lease_ms: 60_000 };
+        let claim = ClaimJob {
+            job,
+            node,
+            lease,
+            lease_ms: 60_000,
+        };
         assert_eq!(world.run("", claim.into()), Reply::Done);
         served.push(job.author);
     }

@@ -19,13 +19,15 @@ use model::favorite::{Like, Unlike};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use model::idempotency::{IdempotencyKey, Idempotent};
 use model::import::{Import, ImportResult, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
-use model::job::{AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task};
+use model::job::{
+    AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
+};
 use model::level::RaiseLevel;
 use model::media::{ChooseCover, Need, Properties, PublishVideo, RecordCleaning, Rendition};
-use model::replaced::HoldBlobs;
 use model::message::SendMessage;
 use model::profile::{EditProfile, SetAvatar};
 use model::relation::{Follow, Unfollow};
+use model::replaced::HoldBlobs;
 use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
@@ -182,32 +184,87 @@ pub(crate) fn operations() -> Vec<Operation> {
 }
 
 pub(crate) fn properties(need: Need) -> Properties {
-    Properties { width: 1920, height: 1080, duration_ms: 3000, need }
+    Properties {
+        width: 1920,
+        height: 1080,
+        duration_ms: 3000,
+        need,
+    }
 }
 
 pub(crate) fn rendition(key: &str) -> Rendition {
-    Rendition { file: blob(key, "video/mp4"), width: 1280, height: 720 }
+    Rendition {
+        file: blob(key, "video/mp4"),
+        width: 1280,
+        height: 720,
+    }
 }
 
 pub(crate) fn publish_video() -> PublishVideo {
-    let publish = Publish { title: "t".to_owned(), video: blob("v", "video/mp4"), cover: blob("c", "image/jpeg") };
-    PublishVideo { publish, properties: properties(Need::Playable), needs_cover: false }
+    let publish = Publish {
+        title: "t".to_owned(),
+        video: blob("v", "video/mp4"),
+        cover: blob("c", "image/jpeg"),
+    };
+    PublishVideo {
+        publish,
+        properties: properties(Need::Playable),
+        needs_cover: false,
+    }
 }
 
 fn media_operations() -> Vec<Operation> {
     let (author, video, node, lease) = (UserId(1025), VideoId(2049), NodeId(3), 300);
-    let job = JobId { task: Task::Backfill, author, video };
+    let job = JobId {
+        task: Task::Backfill,
+        author,
+        video,
+    };
     let (cleaned, properties) = (Some(blob("w", "video/mp4")), properties(Need::Smaller));
     vec![
         publish_video().into(),
-        RecordCleaning { video, cleaned, properties }.into(),
-        ChooseCover { video, time_ms: 300 }.into(),
-        AnnounceTranscoder { node, is_available: true }.into(),
-        ClaimJob { job, node, lease, lease_ms: 9 }.into(),
-        RenewJob { job, lease, percent: 40 }.into(),
-        FinishJob { job, lease, result: JobResult::Renditions(vec![rendition("r")]) }.into(),
+        RecordCleaning {
+            video,
+            cleaned,
+            properties,
+        }
+        .into(),
+        ChooseCover {
+            video,
+            time_ms: 300,
+        }
+        .into(),
+        AnnounceTranscoder {
+            node,
+            is_available: true,
+        }
+        .into(),
+        ClaimJob {
+            job,
+            node,
+            lease,
+            lease_ms: 9,
+        }
+        .into(),
+        RenewJob {
+            job,
+            lease,
+            percent: 40,
+        }
+        .into(),
+        FinishJob {
+            job,
+            lease,
+            result: JobResult::Renditions(vec![rendition("r")]),
+        }
+        .into(),
         SettleJobs {}.into(),
-        HoldBlobs { location: "/b".to_owned(), node: Some(node), oldest: Some(Timestamp(9)) }.into(),
+        HoldBlobs {
+            location: "/b".to_owned(),
+            node: Some(node),
+            oldest: Some(Timestamp(9)),
+        }
+        .into(),
     ]
 }
 

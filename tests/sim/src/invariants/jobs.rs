@@ -19,16 +19,27 @@ impl Jobs {
 
     pub(super) fn on_commit(&mut self, changes: &Changes) -> Result<(), String> {
         for (key, value) in changes {
-            let Some(value) = value.as_ref().filter(|_| key.first() == Some(&key::VideoById::TAG)) else {
+            let Some(value) = value
+                .as_ref()
+                .filter(|_| key.first() == Some(&key::VideoById::TAG))
+            else {
                 continue;
             };
-            let media = Video::decode(value).map_err(|fault| fault.to_string())?.media;
+            let media = Video::decode(value)
+                .map_err(|fault| fault.to_string())?
+                .media;
             let Some(new) = media.map(|it| it.renditions).filter(|it| !it.is_empty()) else {
                 continue;
             };
-            let first = self.finished.entry(key.clone()).or_insert_with(|| new.clone());
+            let first = self
+                .finished
+                .entry(key.clone())
+                .or_insert_with(|| new.clone());
             if *first != new {
-                return Err(format!("{} got {first:?}, and then {new:?}", key::describe(key)));
+                return Err(format!(
+                    "{} got {first:?}, and then {new:?}",
+                    key::describe(key)
+                ));
             }
         }
         Ok(())

@@ -150,20 +150,35 @@ impl Oracle {
         Reply::SessionsEnded { sessions }
     }
 
-    fn set_avatar(&mut self, user: UserId, image: Option<&BlobRef>, now: u64) -> Result<(), Rejection> {
+    fn set_avatar(
+        &mut self,
+        user: UserId,
+        image: Option<&BlobRef>,
+        now: u64,
+    ) -> Result<(), Rejection> {
         let tag = image
             .and_then(|it| it.sha256.first_chunk().copied())
             .map(u64::from_be_bytes);
         if let Some((image, tag)) = image.zip(tag)
-            && self.user(user)?.account.avatars.iter().all(|it| it.0 != tag)
+            && self
+                .user(user)?
+                .account
+                .avatars
+                .iter()
+                .all(|it| it.0 != tag)
         {
             self.take_blob(&image.key)?;
-            self.user(user)?.account.avatars.push((tag, image.key.clone()));
+            self.user(user)?
+                .account
+                .avatars
+                .push((tag, image.key.clone()));
         }
         if self.level >= 8 {
             let avatars = &mut self.user(user)?.account.avatars;
             let old: Vec<_> = avatars.extract_if(.., |it| Some(it.0) != tag).collect();
-            self.processing.replaced.extend(old.into_iter().map(|it| (it.1, now)));
+            self.processing
+                .replaced
+                .extend(old.into_iter().map(|it| (it.1, now)));
         }
         self.user(user)?.account.avatar = tag;
         Ok(())

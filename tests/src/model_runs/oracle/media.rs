@@ -43,7 +43,11 @@ impl Oracle {
                 self.enqueue(Task::Cover, it.video)
             }),
             Operation::AnnounceTranscoder(it) => {
-                let until = if it.is_available { time + 3 * MINUTE_MS } else { 0 };
+                let until = if it.is_available {
+                    time + 3 * MINUTE_MS
+                } else {
+                    0
+                };
                 self.processing.transcoders.insert(it.node, until);
                 Ok(())
             }
@@ -69,31 +73,60 @@ impl Oracle {
     }
 
     fn has_transcoder(&self, time: u64) -> bool {
-        self.processing.transcoders.values().any(|until| *until > time)
+        self.processing
+            .transcoders
+            .values()
+            .any(|until| *until > time)
     }
 
     fn enqueue(&mut self, task: Task, video: VideoId) -> Result<(), Rejection> {
         let author = self.video(video)?.author;
-        self.processing.jobs.insert(JobId { task, author, video }, Vec::new());
+        self.processing.jobs.insert(
+            JobId {
+                task,
+                author,
+                video,
+            },
+            Vec::new(),
+        );
         Ok(())
     }
 
-    fn describe(&mut self, video: VideoId, original: Properties, status: Status) -> Result<(), Rejection> {
+    fn describe(
+        &mut self,
+        video: VideoId,
+        original: Properties,
+        status: Status,
+    ) -> Result<(), Rejection> {
         if status == Status::Processing {
             self.enqueue(Task::Transcode, video)?;
         } else if original.need != Need::Nothing {
             self.enqueue(Task::Backfill, video)?;
         }
         let renditions = Vec::new();
-        self.video(video)?.media = Some(Media { original, status, renditions });
+        self.video(video)?.media = Some(Media {
+            original,
+            status,
+            renditions,
+        });
         Ok(())
     }
 
-    fn publish_video(&mut self, author: UserId, it: &PublishVideo, stamp: Timestamp, time: u64) -> Expected {
+    fn publish_video(
+        &mut self,
+        author: UserId,
+        it: &PublishVideo,
+        stamp: Timestamp,
+        time: u64,
+    ) -> Expected {
         let reply = self.publish(author, &it.publish, stamp)?;
         if let Reply::Published { video, .. } = reply {
             let waits = it.properties.need == Need::Playable && self.has_transcoder(time);
-            let status = if waits { Status::Processing } else { Status::Ready };
+            let status = if waits {
+                Status::Processing
+            } else {
+                Status::Ready
+            };
             self.describe(video, it.properties, status)?;
             if it.needs_cover {
                 self.enqueue(Task::Cover, video)?;
@@ -117,7 +150,8 @@ impl Oracle {
             self.processing.replaced.insert(old, now);
         }
         let is_queued = |job: &JobId| (job.task, job.video) == (Task::Cover, it.video);
-        let is_chosen = self.video(it.video)?.covers.len() > 1 || self.processing.jobs.keys().any(is_queued);
+        let is_chosen =
+            self.video(it.video)?.covers.len() > 1 || self.processing.jobs.keys().any(is_queued);
         if it.properties.need == Need::Playable && !is_chosen {
             self.enqueue(Task::Cover, it.video)?;
         }
@@ -125,7 +159,11 @@ impl Oracle {
     }
 
     fn claim(&mut self, it: &ClaimJob, time: u64) -> Expected {
-        let leases = self.processing.jobs.get_mut(&it.job).ok_or(Rejection::JobTaken)?;
+        let leases = self
+            .processing
+            .jobs
+            .get_mut(&it.job)
+            .ok_or(Rejection::JobTaken)?;
         if leases.last().is_some_and(|lease| lease.2 > time) {
             return Err(Rejection::JobTaken);
         }
@@ -140,8 +178,14 @@ impl Oracle {
     }
 
     fn lease(&mut self, job: JobId, id: u64) -> Result<&mut (u64, u64, u64), Rejection> {
-        let latest = self.processing.jobs.get_mut(&job).and_then(|it| it.last_mut());
-        latest.filter(|lease| lease.0 == id).ok_or(Rejection::JobTaken)
+        let latest = self
+            .processing
+            .jobs
+            .get_mut(&job)
+            .and_then(|it| it.last_mut());
+        latest
+            .filter(|lease| lease.0 == id)
+            .ok_or(Rejection::JobTaken)
     }
 
     /// Histories have at most one rendition in a result.
@@ -181,11 +225,15 @@ impl Oracle {
             self.finish(*job, &JobResult::Renditions(Vec::new()), 0)?;
             self.enqueue(Task::Backfill, job.video)?;
         }
-        Ok(Reply::Swept { removed: jobs.len() as u64 })
+        Ok(Reply::Swept {
+            removed: jobs.len() as u64,
+        })
     }
 
     pub(super) fn retire(&mut self, key: &str) -> Reply {
-        let Processing { replaced, holds, .. } = &self.processing;
+        let Processing {
+            replaced, holds, ..
+        } = &self.processing;
         let is_free = match replaced.get(key) {
             Some(time) => holds.values().all(|oldest| oldest > time),
             None => !self.used.contains(key),
@@ -195,7 +243,9 @@ impl Oracle {
             self.processing.replaced.remove(key);
             self.retired.insert(key.to_owned());
         }
-        Reply::Swept { removed: u64::from(is_free) }
+        Reply::Swept {
+            removed: u64::from(is_free),
+        }
     }
 
     pub(in super::super) fn jobs(&self) -> Vec<JobId> {

@@ -18,23 +18,61 @@ impl Steps {
         let (video, file) = (video(rng, oracle), self.blob(rng));
         let (width, height) = (16, 9);
         let need = [Need::Nothing, Need::Smaller, Need::Playable, Need::Playable][rng.index(4)];
-        let properties = Properties { width, height, duration_ms: 1, need };
+        let properties = Properties {
+            width,
+            height,
+            duration_ms: 1,
+            need,
+        };
         let (task, author) = (Task::Cover, UserId(1));
         let job = rng.choose(&oracle.jobs()).copied();
-        let job = job.unwrap_or(JobId { task, author, video });
+        let job = job.unwrap_or(JobId {
+            task,
+            author,
+            video,
+        });
         let (node, lease, is_so) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
         match rng.below(24) {
-            0..3 => PublishVideo { publish: self.publish(rng), properties, needs_cover: !is_so }.into(),
-            3..5 => RecordCleaning { video, cleaned: is_so.then_some(file), properties }.into(),
+            0..3 => PublishVideo {
+                publish: self.publish(rng),
+                properties,
+                needs_cover: !is_so,
+            }
+            .into(),
+            3..5 => RecordCleaning {
+                video,
+                cleaned: is_so.then_some(file),
+                properties,
+            }
+            .into(),
             5 => ChooseCover { video, time_ms: 1 }.into(),
-            6..8 => AnnounceTranscoder { node, is_available: is_so }.into(),
-            8..14 => ClaimJob { job, node, lease, lease_ms: [0, 100, MINUTE_MS][rng.index(3)] }.into(),
-            14..16 => RenewJob { job, lease, percent: 50 }.into(),
+            6..8 => AnnounceTranscoder {
+                node,
+                is_available: is_so,
+            }
+            .into(),
+            8..14 => ClaimJob {
+                job,
+                node,
+                lease,
+                lease_ms: [0, 100, MINUTE_MS][rng.index(3)],
+            }
+            .into(),
+            14..16 => RenewJob {
+                job,
+                lease,
+                percent: 50,
+            }
+            .into(),
             16..20 => {
                 let result = match rng.below(5) {
                     0 => JobResult::Failed("why".to_owned()),
                     1 | 2 => JobResult::Cover(file),
-                    _ => JobResult::Renditions(vec![Rendition { file, width, height }]),
+                    _ => JobResult::Renditions(vec![Rendition {
+                        file,
+                        width,
+                        height,
+                    }]),
                 };
                 FinishJob { job, lease, result }.into()
             }
@@ -45,7 +83,10 @@ impl Steps {
                 oldest: is_so.then_some(Timestamp(self.now)),
             }
             .into(),
-            _ => RetireBlob { key: rng.choose(&oracle.replaced()).cloned().unwrap_or(file.key) }.into(),
+            _ => RetireBlob {
+                key: rng.choose(&oracle.replaced()).cloned().unwrap_or(file.key),
+            }
+            .into(),
         }
     }
 }

@@ -13,16 +13,27 @@ use super::line::Args;
 use crate::samples::{blob, properties, rendition};
 
 /// `video` is the one that the first word names, and `author` is its author.
-pub(super) fn operation(word: &str, args: &Args, video: VideoId, author: UserId) -> Option<Operation> {
+pub(super) fn operation(
+    word: &str,
+    args: &Args,
+    video: VideoId,
+    author: UserId,
+) -> Option<Operation> {
     let need = match args.option("need") {
         Some("playable") => Need::Playable,
         Some("smaller") => Need::Smaller,
         _ => Need::Nothing,
     };
     let properties = properties(need);
-    let task = Task::ALL.into_iter().find(|it| args.option("task") == Some(it.name()));
+    let task = Task::ALL
+        .into_iter()
+        .find(|it| args.option("task") == Some(it.name()));
     let task = task.unwrap_or(Task::Transcode);
-    let job = JobId { task, author, video };
+    let job = JobId {
+        task,
+        author,
+        video,
+    };
     let (node, lease) = (NodeId(1), args.number("lease").unwrap_or(1));
     Some(match word {
         "publish_video" => {
@@ -33,16 +44,45 @@ pub(super) fn operation(word: &str, args: &Args, video: VideoId, author: UserId)
                 title,
             };
             let needs_cover = args.option("cover") == Some("poster");
-            PublishVideo { publish, properties, needs_cover }.into()
+            PublishVideo {
+                publish,
+                properties,
+                needs_cover,
+            }
+            .into()
         }
         "record_cleaning" => {
             let cleaned = args.option("file").map(|key| blob(key, "video/mp4"));
-            RecordCleaning { video, cleaned, properties }.into()
+            RecordCleaning {
+                video,
+                cleaned,
+                properties,
+            }
+            .into()
         }
-        "choose_cover" => ChooseCover { video, time_ms: args.number("time")? }.into(),
-        "announce_transcoder" => AnnounceTranscoder { node, is_available: args.word(0) == "yes" }.into(),
-        "claim_job" => ClaimJob { job, node, lease, lease_ms: args.number("ms").unwrap_or(100) }.into(),
-        "renew_job" => RenewJob { job, lease, percent: 40 }.into(),
+        "choose_cover" => ChooseCover {
+            video,
+            time_ms: args.number("time")?,
+        }
+        .into(),
+        "announce_transcoder" => AnnounceTranscoder {
+            node,
+            is_available: args.word(0) == "yes",
+        }
+        .into(),
+        "claim_job" => ClaimJob {
+            job,
+            node,
+            lease,
+            lease_ms: args.number("ms").unwrap_or(100),
+        }
+        .into(),
+        "renew_job" => RenewJob {
+            job,
+            lease,
+            percent: 40,
+        }
+        .into(),
         "finish_job" => {
             let result = match (args.option("file"), args.option("cover")) {
                 (Some(key), _) => JobResult::Renditions(vec![rendition(key)]),

@@ -1,0 +1,65 @@
+// What happens to one's own video after its upload: the progress of transcoding, and the choice of its cover.
+import { useEffect, useRef, useState } from "preact/hooks";
+
+import { asUser, call, read } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { keepVideo, useRecords } from "../lib/records.js";
+import { reachable } from "../lib/server.js";
+import { site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { t } from "../lib/texts.js";
+import { Form } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { say } from "../ui/notice.js";
+
+const RELOAD_MS = 1_500;
+
+/** Reloads a video while it is processing. */
+export function useProcessing(video) {
+  useRecords();
+  useEffect(() => {
+    if (video.status !== "processing") return;
+    // After a failed request, the next one follows anyway.
+    const timer = setInterval(() => read(`videos/${video.id}`).then(keepVideo, () => {}), RELOAD_MS);
+    return () => clearInterval(timer);
+  }, [video, video.status]);
+}
+
+/** Shows the progress of a video that is processing, or why it has failed. */
+export function Processing({ video }) {
+  if (video.status === "failed") {
+    return html`<p class="problem" role="alert">${t("processingFailed")} ${video.failure_reason}</p>`;
+  }
+  if (video.status !== "processing") return null;
+  const percent = video.progress_percent || undefined;
+  const text = percent ? t("processingAt", { percent }) : t("processing");
+  return html`
+    <div class="progress">
+      <p role="status">${text}</p>
+      <progress max="100" value=${percent} aria-label=${text}></progress>
+      <small>${t("processingHint")}</small>
+    </div>
+  `;
+}
+
+/** Lets the author choose a frame as the cover. */
+export function CoverChooser({ video }) {
+  const [isOpen, setOpen] = useState(false);
+  const preview = useRef();
+  const isPossible = useStore(site)?.features.includes("transcoding");
+  if (!isPossible || video.status !== "ready" || !video.duration_ms) return null;
+  if (!isOpen) return html`<button class="button" onClick=${() => setOpen(true)}>${t("chooseCover")}</button>`;
+  const save = async ({ time_ms }) => {
+    const body = { time_ms: Number(time_ms) };
+    if (!(await asUser(() => call("PUT", `videos/${video.id}/cover`, { body, key: newKey() })))) return;
+    say(t("coverChosen"));
+    setOpen(false);
+  };
+  return html`
+    <${Form} action=${t("useAsCover")} onSubmit=${save} isSecondary>
+      <div class="preview"><video ref=${preview} src=${reachable(video.play_url)} muted playsinline></video></div>
+      <input type="range" name="time_ms" max=${video.duration_ms} step="50" defaultValue="0"
+        aria-label=${t("coverFrame")} onInput=${(event) => { preview.current.currentTime = event.target.value / 1000; }} />
+    <//>
+  `;
+}
