@@ -31,7 +31,8 @@ prepare_programs() {
     local monitoring=() rebuilt
     if [ -n "${YIN_LONG:-}" ]; then
         YIN_OLD=${YIN_OLD:-$(tests/scripts/old-yin.sh)}
-        export YIN_OLD
+        YIN_BEFORE_RENDITIONS=${YIN_BEFORE_RENDITIONS:-$(tests/scripts/old-yin.sh 3dda11e)}
+        export YIN_OLD YIN_BEFORE_RENDITIONS
         monitoring=(victoria-metrics otel-collector)
     fi
     [ -n "${YIN_WITHOUT_CHROMIUM:-}" ] || tests/scripts/app-tools.sh >/dev/null

@@ -2,6 +2,7 @@
 mod accounts;
 mod conventions;
 mod cursors;
+mod renditions;
 mod stories;
 
 use model::level;

@@ -140,6 +140,8 @@ pub(crate) struct MediaConfig {
     /// Absolute path of ffmpeg, which makes covers for videos that are not H.264. Without it, they get a
     /// generated poster. It is also tried for H.264 if the built-in decoder finds no picture, or only dark ones.
     pub(crate) ffmpeg: Option<PathBuf>,
+    /// Concurrent media jobs; 0: this node does not transcode. Default: 1.
+    pub(crate) jobs_max: Option<u8>,
 }
 
 impl Default for HttpConfig {
@@ -318,6 +320,7 @@ impl Config {
             flags.cluster_advertise.as_ref(),
         );
         set_optional(&mut self.trace.endpoint, flags.trace_endpoint.as_ref());
+        set_optional(&mut self.media.jobs_max, flags.media_jobs_max.as_ref());
         set_optional(&mut self.admin.socket, flags.admin_socket.as_ref());
         set_optional(&mut self.admin.listen, flags.admin_listen.as_ref());
         set_optional(&mut self.admin.token_file, flags.admin_token_file.as_ref());

@@ -46,6 +46,7 @@ mod playing;
 mod pprof;
 mod publish;
 mod readiness;
+mod renditions;
 mod replacing;
 mod sessions;
 mod shared_bucket;

@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::slow_line::SlowLine;
 use super::{Fan, Watched, tell};
+use crate::renditions;
 
 fn signal(node: &Node, signal: Signal) {
     let pid = node.process.as_ref().expect("it runs").pid();
@@ -134,4 +135,26 @@ async fn alerts_about_a_slow_line() {
         line.delay.send_replace(Duration::ZERO);
     }
     watched.until_silent(&["YinPeerSlow"]).await;
+}
+
+#[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
+async fn an_alert_about_uploads_that_wait_for_a_dead_transcoder() {
+    let idle =
+        |_: &std::path::Path, node: &mut Node| node.extra.extend(words(&["--media-jobs-max", "0"]));
+    let Some(mut watched) = Watched::start(3, idle).await else {
+        return;
+    };
+    let learner = watched.cluster.add();
+    let has_transcoder = |it: &serde_json::Value| it["transcoders"][0].is_u64();
+    renditions::until_backlog(&watched.cluster.nodes[0], "a transcoder", has_transcoder).await;
+    watched.cluster.kill(learner);
+    let node = &watched.cluster.nodes[0];
+    let author = node.client().register("anna").await;
+    renditions::publish(node, &author, renditions::HEVC.to_vec()).await;
+    watched
+        .until_firing(&["YinTranscodingBacklog"], async || {})
+        .await;
+    watched.start_again(learner).await;
+    watched.until_silent(&["YinTranscodingBacklog"]).await;
 }

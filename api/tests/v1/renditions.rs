@@ -1,0 +1,231 @@
+//! Status, sources and URLs of videos while the log's commands process them.
+use model::command::{Operation, Reply};
+use model::id::{NodeId, UserId, VideoId};
+use model::job::{AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, Task};
+use model::media::Rendition;
+use model::video::BlobRef;
+use reqwest::multipart::{Form, Part};
+use serde_json::{Value, json};
+use storage::blob::Blobs;
+
+use super::{Api, id, start};
+use crate::support::clip::{H264, HEVC};
+use crate::support::node::{Cluster, options};
+
+const NODE: NodeId = NodeId(1);
+
+async fn done(cluster: &Cluster, operation: impl Into<Operation>) {
+    assert_eq!(cluster.propose(operation.into()).await.reply, Reply::Done);
+}
+
+fn form(file: &'static [u8]) -> Form {
+    Form::new()
+        .text("title", "t")
+        .part("file", Part::bytes(file))
+}
+
+/// Claims a job of `video`, with the lease 1.
+async fn claim(cluster: &Cluster, video: &Value, task: Task) -> JobId {
+    let author = UserId(id(&video["author"]).parse().unwrap());
+    let job = JobId {
+        task,
+        author,
+        video: VideoId(id(video).parse().unwrap()),
+    };
+    done(
+        cluster,
+        ClaimJob {
+            job,
+            node: NODE,
+            lease: 1,
+            lease_ms: 60_000,
+        },
+    )
+    .await;
+    job
+}
+
+/// Stores a file whose content is its key.
+async fn store(cluster: &Cluster, key: &'static str, content_type: &str) -> BlobRef {
+    cluster
+        .blobs
+        .put(key, content_type, key.into())
+        .await
+        .unwrap();
+    BlobRef {
+        key: key.to_owned(),
+        bytes: key.len() as u64,
+        sha256: [key.as_bytes()[0]; 32],
+        content_type: content_type.to_owned(),
+    }
+}
+
+async fn fetch(url: &Value) -> Vec<u8> {
+    let response = reqwest::get(url.as_str().unwrap()).await.unwrap();
+    response
+        .error_for_status()
+        .unwrap()
+        .bytes()
+        .await
+        .unwrap()
+        .to_vec()
+}
+
+/// Returns the statuses of the videos in the feed, which must be the same in the author's list.
+async fn listed(api: &Api, author: &Api) -> Vec<String> {
+    let feed = api.list("/feeds/latest", "/status").await;
+    assert_eq!(
+        api.list(&format!("/users/{}/videos", author.id()), "/status")
+            .await,
+        feed
+    );
+    feed
+}
+
+#[tokio::test]
+async fn others_see_a_video_once_it_is_ready_and_its_first_url_keeps_working() {
+    let (cluster, anonymous) = start(1).await;
+    let (anna, berta) = (
+        anonymous.register("anna").await,
+        anonymous.register("berta").await,
+    );
+    assert_eq!(
+        anna.upload(form(HEVC)).await.is(201)["status"],
+        "ready",
+        "no node transcodes"
+    );
+    done(
+        &cluster,
+        AnnounceTranscoder {
+            node: NODE,
+            is_available: true,
+        },
+    )
+    .await;
+    assert_eq!(anna.upload(form(H264)).await.is(201)["status"], "ready");
+    let video = anna.upload(form(HEVC)).await.is(201);
+    let path = format!("/videos/{}", id(&video));
+    let original = fetch(&video["play_url"]).await;
+    let douyin = async || {
+        let feed = reqwest::get(cluster.first().url("/douyin/feed/"))
+            .await
+            .unwrap();
+        let feed: Value = serde_json::from_str(&feed.text().await.unwrap()).unwrap();
+        feed["video_list"][0]["play_url"].clone()
+    };
+    assert_eq!(douyin().await, video["play_url"]);
+    assert_eq!(listed(&anna, &anna).await, ["processing", "ready", "ready"]);
+    for other in [&anonymous, &berta] {
+        assert_eq!(listed(other, &anna).await, ["ready"; 2]);
+    }
+
+    let job = claim(&cluster, &video, Task::Transcode).await;
+    done(
+        &cluster,
+        RenewJob {
+            job,
+            lease: 1,
+            percent: 40,
+        },
+    )
+    .await;
+    assert_eq!(anna.get(&path).await["progress_percent"], 40);
+    let file = store(&cluster, "rendition", "video/mp4").await;
+    let result = JobResult::Renditions(vec![Rendition {
+        file,
+        width: 16,
+        height: 9,
+    }]);
+    done(
+        &cluster,
+        FinishJob {
+            job,
+            lease: 1,
+            result,
+        },
+    )
+    .await;
+    let ready = berta.get(&path).await;
+    assert_eq!(listed(&anonymous, &anna).await, ["ready"; 3]);
+    assert_eq!(fetch(&ready["play_url"]).await, b"rendition");
+    assert_eq!(fetch(&video["play_url"]).await, original);
+    assert_eq!(douyin().await, ready["play_url"]);
+    let rendition = json!({
+        "url": ready["play_url"], "kind": "rendition", "content_type": "video/mp4", "bytes": 9, "width": 16, "height": 9
+    });
+    assert_eq!(ready["sources"], json!([video["sources"][0], rendition]));
+    let page = String::from_utf8(fetch(&ready["share_url"]).await).unwrap();
+    assert!(page.contains(ready["play_url"].as_str().unwrap()));
+
+    let video = anna.upload(form(HEVC)).await.is(201);
+    let job = claim(&cluster, &video, Task::Transcode).await;
+    done(
+        &cluster,
+        FinishJob {
+            job,
+            lease: 1,
+            result: JobResult::Failed("why".to_owned()),
+        },
+    )
+    .await;
+    assert_eq!(
+        anna.get(&format!("/videos/{}", id(&video))).await["failure_reason"],
+        "why"
+    );
+    assert_eq!(listed(&anna, &anna).await[0], "failed");
+    assert_eq!(listed(&berta, &anna).await, ["ready"; 3]);
+}
+
+#[tokio::test]
+async fn the_author_chooses_a_cover_and_the_old_url_leads_to_it() {
+    let (cluster, anonymous) = start(1).await;
+    let (anna, berta) = (
+        anonymous.register("anna").await,
+        anonymous.register("berta").await,
+    );
+    let video = anna.upload(form(H264)).await.is(201);
+    let route = format!("PUT /videos/{}/cover", id(&video));
+    let end = video["duration_ms"].as_u64().unwrap();
+    berta
+        .send(&route, json!({"time_ms": 0}))
+        .await
+        .problem(403, "not_the_author", "");
+    anna.send(&route, json!({"time_ms": end + 1}))
+        .await
+        .problem(400, "number_invalid", "time_ms");
+    assert_eq!(anna.send(&route, json!({"time_ms": end})).await.status, 202);
+
+    let job = claim(&cluster, &video, Task::Cover).await;
+    let result = JobResult::Cover(store(&cluster, "chosen", "image/jpeg").await);
+    done(
+        &cluster,
+        FinishJob {
+            job,
+            lease: 1,
+            result,
+        },
+    )
+    .await;
+    let new = anna.get(&format!("/videos/{}", id(&video))).await;
+    assert_ne!(new["cover_url"], video["cover_url"]);
+    for video in [video, new] {
+        assert_eq!(fetch(&video["cover_url"]).await, b"chosen");
+    }
+}
+
+#[tokio::test]
+async fn a_video_that_is_too_long_is_rejected() {
+    let mut options = options();
+    options.upload.duration_s_max = 1;
+    let cluster = Cluster::with(1, options).await;
+    cluster
+        .propose(model::level::raise(model::level::LATEST))
+        .await;
+    let anna = Api::new(cluster.client()).register("anna").await;
+    assert_eq!(anna.get("/site").await["max_duration_ms"], 1_000);
+    let long = include_bytes!("../../../tests/fixtures/clip1.mp4");
+    anna.upload(form(long))
+        .await
+        .problem(400, "video_too_long", "");
+    assert_eq!(cluster.blobs.keys(), Vec::<String>::new());
+}
