@@ -43,6 +43,11 @@ pub enum InvalidVideo {
     },
     #[error("the file is corrupt: {why}; export it again")]
     Damaged { why: String },
+    /// A valid video whose structure [`crate::clean_file`] cannot rewrite.
+    #[error(
+        "private metadata cannot be removed from this file, because {why}: export it again as MP4 with H.264 and AAC"
+    )]
+    Uncleanable { why: String },
     /// A fault of our disk, not of the file.
     #[error("the file cannot be read: {why}")]
     Unreadable { why: String },
@@ -51,6 +56,10 @@ pub enum InvalidVideo {
 impl InvalidVideo {
     pub(crate) fn damaged(why: impl Into<String>) -> Self {
         InvalidVideo::Damaged { why: why.into() }
+    }
+
+    pub(crate) fn uncleanable(why: impl Into<String>) -> Self {
+        InvalidVideo::Uncleanable { why: why.into() }
     }
 
     /// For a codec that no player shows. The name comes from the file and may be very long, so it is cut.

@@ -4,10 +4,11 @@
 //! they may run in the server process. The H.264 decoders behind [`cover`] may not: the server runs them in a
 //! sandboxed child process ([`worker`]).
 //!
-//! Read `clip` (the metadata), then `mp4` and `webm` (the parsers), then `cover` and `worker`. [`remux`] determines
-//! how a video is stored. This crate knows nothing about users, buckets or HTTP.
+//! Read `clip` (the metadata), then `mp4` and `webm` (the parsers), then `cover` and `worker`. [`clean_file`] writes
+//! the file that is stored. This crate knows nothing about users, buckets or HTTP.
 
 mod avatar;
+mod clean;
 mod clip;
 mod color;
 mod cover;
@@ -17,8 +18,8 @@ mod invalid;
 mod movie;
 mod mp4;
 mod picture;
-mod remux;
 mod sandbox;
+mod sei;
 mod sniff;
 mod sps;
 mod webm;
@@ -26,10 +27,10 @@ pub mod worker;
 mod yuv_frame;
 
 pub use avatar::InvalidImage;
+pub use clean::{Cleaned, clean_file, compare_samples};
 pub use clip::{Clip, VideoLimits, inspect, inspect_file};
 pub use cover::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, CoverError, cover};
 pub use invalid::InvalidVideo;
 pub use picture::{Picture, avatar, background, poster};
-pub use remux::{Remuxed, remux, wants_remux};
 pub use sandbox::{ResourceLimits, limit_process};
 pub use sniff::{Container, SNIFF_BYTES, sniff};

@@ -9,9 +9,10 @@
 //! selects the frames for a cover, and `avc` has the H.264 specifics. Tables are read in place, and no allocation
 //! is sized by a number from the file.
 
+mod audio;
 mod avc;
 mod boxes;
-mod byte_ranges;
+mod digest;
 mod fragment;
 mod opening;
 #[cfg(test)]
@@ -26,7 +27,8 @@ use std::collections::BTreeMap;
 use std::fs::File;
 
 pub(crate) use avc::{Avc, push, units_between_start_codes};
-pub(crate) use remux::{remux, wants_remux};
+pub(crate) use digest::digests;
+pub(crate) use remux::remux;
 
 use self::boxes::children;
 use self::fragment::Fragments;
@@ -52,16 +54,11 @@ pub(crate) fn read(
 
     let mut scan = SampleScan::new(track, &tracks, outline.bytes, limits);
     for track in &tracks {
-        let samples = if track.is_video {
-            track.table.samples()
-        } else {
-            track.table.pieces()
-        };
-        for sample in samples {
+        for sample in track.samples() {
             scan.sample(track.id, sample?)?;
         }
     }
-    Fragments::new(&moov, &tracks)?.walk(file, &outline, &mut scan)?;
+    Fragments::new(&moov)?.walk(file, &outline, &mut scan)?;
     if scan.pictures == 0 {
         return Err(InvalidVideo::damaged("its video track is empty"));
     }
@@ -134,13 +131,23 @@ fn tracks(moov: &[u8]) -> Result<Vec<Track<'_>>, InvalidVideo> {
     Ok(tracks)
 }
 
-/// Returns the video track that players show: the first playable track that is enabled, or just the first
-/// playable one. Phones add tracks with cover art and depth maps, and editors keep disabled tracks.
+/// Returns the tracks of the cleaned file: the video track, then the audio track if there is one.
+fn kept_tracks<'t, 'a>(tracks: &'t [Track<'a>]) -> Result<Vec<&'t Track<'a>>, InvalidVideo> {
+    let (video, audio) = (video(tracks)?, audio::select(tracks)?);
+    if audio.is_some_and(|audio| audio.id == video.id) {
+        return Err(InvalidVideo::damaged(
+            "two of its tracks have the same number",
+        ));
+    }
+    Ok(std::iter::once(video).chain(audio).collect())
+}
+
+/// Returns the first playable video track, preferring those that are enabled and are not a single frame. Phones
+/// add tracks with cover art, depth maps and the still image of a motion photo, and editors keep disabled tracks.
 fn video<'t, 'a>(tracks: &'t [Track<'a>]) -> Result<&'t Track<'a>, InvalidVideo> {
     let videos = || tracks.iter().filter(|track| track.is_video);
-    let mut playable = videos().filter(|track| track.codec().is_ok());
-    let enabled = playable.clone().find(|track| track.is_enabled);
-    match enabled.or_else(|| playable.next()) {
+    let playable = videos().filter(|track| track.codec().is_ok());
+    match playable.min_by_key(|track| (!track.is_enabled, track.table.len() == 1)) {
         Some(track) => Ok(track),
         None => {
             let first = videos().next().ok_or(InvalidVideo::NoVideoTrack)?;

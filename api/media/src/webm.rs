@@ -5,8 +5,9 @@
 //! file.
 //!
 //! `ebml` is the syntax, `track` reads the video track's description, and `parameter_sets` the one inside H.264.
-//! `remux` adds duration and index to a live recording.
+//! `remux` writes the cleaned file, with the tracks and elements that `allowlist` selects.
 
+mod allowlist;
 mod ebml;
 mod parameter_sets;
 mod remux;
@@ -16,7 +17,7 @@ mod track;
 
 use std::fs::File;
 
-pub(crate) use remux::{remux, wants_remux};
+pub(crate) use remux::{digests, remux};
 
 use self::ebml::{Block, Elements, float, letters, number, parts, vint};
 use self::track::VideoTrack;
@@ -104,6 +105,8 @@ struct SegmentScan {
     /// In ticks; 0 if the file does not say, as in browsers' live recordings.
     duration: f64,
     track: Option<VideoTrack>,
+    /// The body of the `Tracks` element that contains `track`.
+    tracks_body: Vec<u8>,
     /// Why a video track was skipped.
     refusal: Option<InvalidVideo>,
     /// Time of the open cluster, in ticks.
@@ -112,8 +115,6 @@ struct SegmentScan {
     times: Option<(u64, u64)>,
     /// Time of the latest picture or piece of sound, in ticks.
     last: u64,
-    /// Time of the last keyframe, in ticks, until `remux` takes it.
-    key: Option<u64>,
     pictures: u64,
     /// Some blocks hold more than one picture.
     is_laced: bool,
@@ -159,7 +160,11 @@ impl SegmentScan {
                 elements.open_end(size)?;
             }
             id::INFO => self.info(&elements.body(size)?)?,
-            id::TRACKS => self.tracks(&elements.body(size)?)?,
+            id::TRACKS if self.track.is_none() => {
+                let body = elements.body(size)?;
+                self.tracks(&body)?;
+                self.tracks_body = body;
+            }
             id::CLUSTER_TIME => self.cluster = number(&elements.body(size)?),
             id::SIMPLE_BLOCK => {
                 if let Some(block) = elements.block(size)? {
@@ -216,7 +221,6 @@ impl SegmentScan {
         }
         self.pictures += 1;
         self.is_laced |= block.is_laced;
-        self.key = block.is_key.then_some(time).or(self.key);
         let (first, last) = self.times.unwrap_or((time, time));
         self.times = Some((first.min(time), last.max(time)));
         let is_wanted = block.bytes > 0 && (block.is_key || !self.opening.is_empty());

@@ -11,7 +11,7 @@ use crate::http::trace::RequestTrace;
 use crate::limits::scheduler::parallel;
 use crate::service::app::App;
 use crate::service::password::imported;
-use crate::upload::video::Tee;
+use crate::upload::video::IncomingVideo;
 
 /// Hashes are scheduled by client address. All imports count as one client.
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -72,20 +72,14 @@ impl Importer {
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<(BlobRef, BlobRef), ImportError> {
         let app = &self.0;
-        let mut tee = Tee::new(&app.uploads, &app.options().upload, None, true)?;
+        let mut video = IncomingVideo::new(&app.uploads, &app.options().upload, None, true)?;
         while let Some(chunk) = file.next().await {
-            let written = match chunk {
-                Ok(chunk) => tee.write(chunk).await.map_err(ImportError::from),
-                Err(error) => Err(ImportError::Unavailable(format!(
-                    "the video was interrupted: {error}"
-                ))),
-            };
-            if let Err(error) = written {
-                tee.abort().await;
-                return Err(error);
-            }
+            let chunk = chunk.map_err(|error| {
+                ImportError::Unavailable(format!("the video was interrupted: {error}"))
+            })?;
+            video.write(chunk).await?;
         }
-        let stored = tee
+        let stored = video
             .end()
             .await?
             .store(&app.uploads, &RequestTrace::default())

@@ -25,7 +25,7 @@ use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::service::text::check_line;
 use crate::upload::body::{MinimumSpeed, UploadBody, UploadBodyError};
-use crate::upload::video::{ReceivedVideo, StoredVideo, Tee};
+use crate::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 
 const TITLE_CHARACTERS_MAX: usize = 100;
 /// The maximum size of a text field.
@@ -91,13 +91,9 @@ pub(crate) async fn publish<F: UploadForm>(
     app.bucket.check(bucket_wait.max(RESTART_MAX)).await?;
     let slot = app.uploads.enter(upload.form.call().origin.client).await?;
     let received = upload.receive(Multipart::new(body, &boundary));
-    let received = time::timeout(Duration::from_millis(options.timeout_ms), received)
+    time::timeout(Duration::from_millis(options.timeout_ms), received)
         .await
-        .unwrap_or_else(|_| Err(Code::TooSlow.into()));
-    if let Err(error) = received {
-        upload.abort().await;
-        return Err(error);
-    }
+        .unwrap_or_else(|_| Err(Code::TooSlow.into()))?;
     // In a separate task, so that a client that disconnects leaves either a video or nothing.
     let finished = tokio::spawn(async move {
         let written = upload.finish().await;
@@ -166,21 +162,13 @@ impl<F: UploadForm> Upload<F> {
     ) -> Result<ReceivedVideo, ApiError> {
         let Call { app, origin, .. } = self.form.call();
         let options = app.options().upload.clone();
-        let mut tee = Tee::new(&app.uploads, &options, origin.client, self.caller.is_some())?;
-        let received = async {
-            let failed = |error| body_error(error, options.bytes_max);
-            while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
-                tee.write(chunk).await?;
-            }
-            Ok(())
-        };
-        match received.await {
-            Ok(()) => tee.end().await,
-            Err(error) => {
-                tee.abort().await;
-                Err(error)
-            }
+        let is_proven = self.caller.is_some();
+        let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, is_proven)?;
+        let failed = |error| body_error(error, options.bytes_max);
+        while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
+            video.write(chunk).await?;
         }
+        video.end().await
     }
 
     /// Verifies the token as soon as it has arrived, so that an invalid one ends the upload early.
@@ -195,20 +183,8 @@ impl<F: UploadForm> Upload<F> {
         Ok(())
     }
 
-    async fn abort(&mut self) {
-        if let Some(video) = self.video.take() {
-            video.abort().await;
-        }
-    }
-
     async fn finish(&mut self) -> Result<(Caller, Written), ApiError> {
-        let (caller, title) = match self.check() {
-            Ok(checked) => checked,
-            Err(error) => {
-                self.abort().await;
-                return Err(error);
-            }
-        };
+        let (caller, title) = self.check()?;
         let video = self
             .video
             .take()

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use media::worker::{CoverOutcome, CoverReport, CoverWorker, CoverWorkerError};
-use media::{Clip, InvalidVideo, Picture, Remuxed};
+use media::{Cleaned, Clip, InvalidVideo, Picture};
 use model::id::UserId;
 use tokio::io::AsyncReadExt;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::{fs, time};
 
 use crate::http::error::{ApiError, Code};
@@ -19,13 +19,12 @@ use crate::limits::scheduler::parallel;
 use crate::options::UploadOptions;
 use crate::seam::{self, BlockingExecutor};
 
-pub(crate) use media::{Container, SNIFF_BYTES, wants_remux};
+pub(crate) use media::{Container, SNIFF_BYTES};
 
 /// The largest cover that a child process may make from untrusted bytes.
 const COVER_BYTES_MAX: u64 = 4 << 20;
-/// What one index may take while it is written; most take some kB.
-const INDEX_KB_MAX: u32 = 48_000;
-const INDEXES_KB_MAX: usize = 192_000;
+/// How many videos are cleaned concurrently. Each may need 50 MB of memory, and disk space for a copy.
+const CLEANING_MAX: usize = 4;
 /// The number of default pictures of each kind: a few megabytes in all.
 const DEFAULTS: u64 = 256;
 
@@ -37,33 +36,11 @@ pub(crate) struct Cover {
     pub(crate) bytes: Bytes,
 }
 
-/// In which order the bytes of a video are stored.
-pub(crate) struct VideoLayout {
-    pub(crate) remuxed: Remuxed,
-    /// Held until the index is stored.
-    _memory: Option<OwnedSemaphorePermit>,
-}
-
-impl VideoLayout {
-    /// As they came.
-    pub(crate) fn of_all(bytes: u64) -> Self {
-        let remuxed = Remuxed {
-            front: Vec::new(),
-            parts: std::iter::once(0..bytes).collect(),
-        };
-        Self {
-            remuxed,
-            _memory: None,
-        }
-    }
-}
-
 /// Inspects videos, a few at a time, and draws pictures.
 pub(crate) struct Pictures {
     cover_worker: CoverWorker,
     turns: Semaphore,
-    /// Memory for indexes that are moved to the front, in kB.
-    indexes: Arc<Semaphore>,
+    cleaning: Arc<Semaphore>,
     wait: Duration,
     avatars: DefaultPictures,
     backgrounds: DefaultPictures,
@@ -79,7 +56,7 @@ impl Pictures {
         Self {
             cover_worker,
             turns: Semaphore::new(parallel(options.covers_parallel_max)),
-            indexes: Arc::new(Semaphore::new(INDEXES_KB_MAX)),
+            cleaning: Arc::new(Semaphore::new(CLEANING_MAX)),
             wait: Duration::from_millis(options.cover_wait_ms),
             avatars: DefaultPictures::new(media::avatar),
             backgrounds: DefaultPictures::new(media::background),
@@ -159,27 +136,16 @@ impl Pictures {
         }
     }
 
-    /// Returns the best order for the file; `None` to store it as it came.
-    pub(crate) async fn remux(&self, video: &Path) -> Result<Option<VideoLayout>, ApiError> {
-        let memory = Arc::clone(&self.indexes).acquire_many_owned(INDEX_KB_MAX);
-        let mut memory = memory
-            .await
-            .expect("this semaphore has more, and is never closed");
-        let path = video.to_owned();
-        let Ok(remuxed) = seam::run(&self.blocking, move || media::remux(&path)).await else {
-            tracing::error!("moving an index to the front failed: the video is stored unchanged");
-            return Ok(None);
+    /// Validates the video at `input` and writes it to `output` without metadata; see [`media::clean_file`].
+    pub(crate) async fn clean(&self, input: &Path, output: &Path) -> Result<Cleaned, ApiError> {
+        let slot = Arc::clone(&self.cleaning).acquire_owned().await;
+        let (input, output) = (input.to_owned(), output.to_owned());
+        let clean = move || {
+            let _slot = slot;
+            media::clean_file(&input, &output)
         };
-        let remuxed = remuxed.map_err(|why| refused(&why))?;
-        Ok(remuxed.map(|remuxed| {
-            let needed = remuxed.front.len().div_ceil(1000);
-            // Frees what this index does not need.
-            drop(memory.split(memory.num_permits().saturating_sub(needed)));
-            VideoLayout {
-                remuxed,
-                _memory: Some(memory),
-            }
-        }))
+        let cleaned = seam::run(&self.blocking, clean).await?;
+        cleaned.map_err(|why| refused(&why))
     }
 
     pub(crate) async fn avatar(&self, user: UserId) -> Result<Cover, ApiError> {

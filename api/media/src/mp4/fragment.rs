@@ -7,7 +7,6 @@ use super::SampleVisitor;
 use super::boxes::{ByteReader, child, children, needed};
 use super::outline::{Outline, body};
 use super::sample_table::Sample;
-use super::track::Track;
 use crate::InvalidVideo;
 
 /// Flags of `tfhd`.
@@ -44,13 +43,9 @@ pub(super) struct Fragments {
 }
 
 impl Fragments {
-    pub(super) fn new(moov: &[u8], tracks: &[Track<'_>]) -> Result<Self, InvalidVideo> {
-        Self::of(moov, tracks.iter().map(|track| track.id))
-    }
-
-    /// Reads the defaults of the tracks with these numbers.
-    pub(super) fn of(moov: &[u8], tracks: impl Iterator<Item = u32>) -> Result<Self, InvalidVideo> {
-        let mut tracks: BTreeMap<_, _> = tracks.map(|id| (id, SampleDefaults::default())).collect();
+    pub(super) fn new(moov: &[u8]) -> Result<Self, InvalidVideo> {
+        const TRACKS_MAX: u64 = 1024;
+        let mut tracks = BTreeMap::new();
         for part in children(child(moov, b"mvex")?.unwrap_or_default()) {
             let (name, trex) = part?;
             if name != *b"trex" {
@@ -65,9 +60,8 @@ impl Fragments {
                 bytes: reader.u32()?,
                 flags: reader.u32()?,
             };
-            if let Some(known) = tracks.get_mut(&track) {
-                *known = defaults;
-            }
+            tracks.insert(track, defaults);
+            InvalidVideo::at_most("the number of tracks", tracks.len() as u64, TRACKS_MAX)?;
         }
         Ok(Self { tracks })
     }
@@ -104,7 +98,6 @@ impl Fragments {
         let mut tfhd = ByteReader::new(needed(traf, b"tfhd")?);
         let (_, flags) = tfhd.version_and_flags()?;
         let track = tfhd.u32()?;
-        // Tracks without picture or sound are ignored, but their bytes lie between the others.
         let mut defaults = self.tracks.get(&track).copied().unwrap_or_default();
         let base = match flags {
             flags if flags & BASE_OFFSET != 0 => tfhd.u64()?,

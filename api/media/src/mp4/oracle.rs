@@ -72,7 +72,7 @@ fn samples_are_where_re_mp4_sees_them() {
                 track: track.id,
                 samples: track.table.samples().map(Result::unwrap).collect(),
             };
-            Fragments::new(&moov, &ours)
+            Fragments::new(&moov)
                 .unwrap()
                 .walk(&mut file, &outline, &mut found)
                 .unwrap();

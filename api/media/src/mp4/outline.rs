@@ -5,7 +5,6 @@ use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::ops::Range;
 
 use super::boxes::{FourCc, header, long_size};
-use super::byte_ranges::ByteRanges;
 use crate::{InvalidVideo, VideoLimits};
 
 /// Positions of the top-level boxes.
@@ -17,12 +16,6 @@ pub(super) struct Outline {
     moov: Range<u64>,
     /// Start and body of each `moof`.
     pub(super) moofs: Vec<(u64, Range<u64>)>,
-    /// The whole `ftyp` box, which names the kind of file.
-    pub(super) ftyp: Option<Range<u64>>,
-    /// Metadata outside of the tracks, such as pictures.
-    pub(super) meta: Option<Range<u64>>,
-    /// The bodies of all `mdat`.
-    pub(super) data: ByteRanges,
 }
 
 impl Outline {
@@ -32,7 +25,6 @@ impl Outline {
         let mut headers = BoxHeaders::new(file)?;
         let (mut at, mut parts, mut moof_bytes) = (0, 0, 0);
         let (mut moov, mut mdat, mut moofs) = (None, None, Vec::new());
-        let (mut ftyp, mut meta, mut data) = (None, None, ByteRanges::default());
         while bytes - at >= 8 {
             parts += 1;
             InvalidVideo::at_most("the number of its parts", parts, limits.parts_max)?;
@@ -57,12 +49,7 @@ impl Outline {
             let next = body.end;
             match &name {
                 b"moov" => moov = moov.or(Some((at, body))),
-                b"ftyp" => ftyp = ftyp.or(Some(at..next)),
-                b"meta" => meta = meta.or(Some(body)),
-                b"mdat" => {
-                    mdat = mdat.or(Some(at));
-                    data.add(body);
-                }
+                b"mdat" => mdat = mdat.or(Some(at)),
                 b"moof" => {
                     moof_bytes += body.end - body.start;
                     InvalidVideo::at_most(
@@ -87,9 +74,6 @@ impl Outline {
             is_faststart,
             moov,
             moofs,
-            ftyp,
-            meta,
-            data,
         })
     }
 

@@ -1,8 +1,9 @@
-//! How an MP4 is stored: the samples stay as they are, behind one index that players get first.
+//! Writes the cleaned form of an MP4 or MOV: `ftyp`, a new `moov`, and one `mdat` with the samples of the kept
+//! tracks.
 //!
-//! `joined` collects the samples of a fragmented file in `sample_table_builder`, `edits` says when each track
-//! begins, and `moov_writer` writes the new `moov`. `byte_ranges`, in the folder above, computes where the
-//! bytes go.
+//! `moov_writer` writes the index and `descriptions` its sample descriptions; both copy only allowlisted boxes. For
+//! a fragmented file, `joined` first collects the samples in `sample_table_builder`, and `edits` says when each
+//! track begins.
 //!
 //! Example: two fragments of one video track, with 1000 ticks per second, become a plain file.
 //!
@@ -11,13 +12,13 @@
 //!            1st fragment: at time 0,   samples of 300 and 200 bytes, 40 ticks each
 //!            2nd fragment: at time 100, one sample of 250 bytes, 40 ticks
 //!
-//! stored     front: ftyp  moov  header of one mdat  (say 900 bytes)
-//!            parts: 1108..1608, 1708..1958          (copied from the uploaded file)
+//! stored     ftyp  moov  header of one mdat (say 900 bytes in all), then 1108..1608 and 1708..1958
 //! new moov   stsz (sizes)      300, 200, 250
-//!            stco (places)     900, 1400            two chunks: 900 + 0 and 900 + 500
+//!            stco (offsets)    900, 1400            two chunks: 900 + 0 and 900 + 500
 //!            stts (durations)  40, 60, 40           the gap from 80 to 100 extends the second sample
 //! ```
 
+mod descriptions;
 mod edits;
 mod joined;
 mod moov_writer;
@@ -26,140 +27,108 @@ mod sample_table_builder;
 mod tests;
 
 use std::fs::File;
+use std::io::Write;
+use std::ops::Range;
 
 use self::joined::JoinedFragments;
-use self::moov_writer::{MoovWriter, has_file_offsets};
-use super::boxes::{child, children, header, long_size};
-use super::outline::{Outline, body};
-use crate::{InvalidVideo, Remuxed, SNIFF_BYTES, VideoLimits};
+use self::moov_writer::{KeptTrack, MoovWriter};
+use super::boxes::child;
+use super::outline::Outline;
+use super::sample_table::SampleTable;
+use super::{kept_tracks, tracks};
+use crate::clean::SampleCopier;
+use crate::{Container, InvalidVideo, VideoLimits};
 
 /// For the old and the new index together.
 const MEMORY_MAX: u64 = 48_000_000;
 
-/// Why a file is stored unchanged.
-#[derive(Debug, thiserror::Error)]
-enum RemuxError {
-    #[error("{0}")]
-    Unsupported(&'static str),
-    #[error(transparent)]
-    Invalid(#[from] InvalidVideo),
-}
-
-/// Returns how to store an MP4 or MOV; see [`crate::remux`].
+/// Writes the cleaned form of a file that [`super::read`] has accepted.
 pub(crate) fn remux(
     file: &mut File,
+    kind: Container,
     limits: &VideoLimits,
-) -> Result<Option<Remuxed>, InvalidVideo> {
-    match remuxed(file, limits) {
-        Ok(remuxed) => Ok(remuxed),
-        Err(RemuxError::Invalid(error)) => Err(error),
-        Err(why) => {
-            tracing::debug!(%why, "a video is stored unchanged");
-            Ok(None)
-        }
-    }
-}
-
-/// See [`crate::wants_remux`].
-pub(crate) fn wants_remux(first: &[u8]) -> bool {
-    let mut rest = first;
-    while let Some((short, name)) = header(rest) {
-        let (start, size) = match short {
-            1 => (16, long_size(rest)),
-            short => (8, Some(short.into())),
-        };
-        let size = size.and_then(|size| usize::try_from(size).ok());
-        let size = size.filter(|size| *size >= start);
-        match (&name, size) {
-            (b"mdat", _) => return true,
-            (b"moov", Some(size)) => {
-                let moov = rest.get(start..size.min(rest.len())).unwrap_or_default();
-                // The box may continue behind these bytes.
-                let mut parts = children(moov).map_while(Result::ok);
-                return parts.any(|(name, _)| name == *b"mvex");
-            }
-            _ => {}
-        }
-        let Some(next) = size.and_then(|size| rest.get(size..)) else {
-            // Recorders reserve space for the index in front. If it is still there, the index did not fit
-            // in.
-            return matches!(&name, b"free" | b"skip" | b"uuid");
-        };
-        rest = next;
-    }
-    false
-}
-
-fn remuxed(file: &mut File, limits: &VideoLimits) -> Result<Option<Remuxed>, RemuxError> {
+    out: &mut impl Write,
+) -> Result<(), InvalidVideo> {
     let outline = Outline::read(file, limits)?;
     let moov = outline.moov(file, limits)?;
-    let is_fragmented = child(&moov, b"mvex")?.is_some();
-    if outline.is_faststart && !is_fragmented {
-        return Ok(None);
-    }
-    if !is_fragmented && !outline.moofs.is_empty() {
-        return Err(RemuxError::Unsupported(
-            "its index does not announce its fragments",
-        ));
-    }
-    if let Some(meta) = &outline.meta {
-        InvalidVideo::at_most(
-            "the size of its metadata in bytes",
-            meta.end - meta.start,
-            1 << 20,
-        )?;
-        if has_file_offsets(&body(file, meta)?) {
-            return Err(RemuxError::Unsupported("it names places beside its tracks"));
+    let all = tracks(&moov)?;
+    let tracks = kept_tracks(&all)?;
+    let is_fragmented = child(&moov, b"mvex")?.is_some() || !outline.moofs.is_empty();
+    let joined = is_fragmented
+        .then(|| JoinedFragments::read(file, &outline, &moov, &tracks, limits))
+        .transpose()?;
+    let mut kept = Vec::new();
+    for track in tracks {
+        let joined = joined.as_ref().and_then(|all| all.tracks.get(&track.id));
+        let table = match joined {
+            Some(joined) => SampleTable::parse(&joined.stbl)?,
+            None => track.table,
+        };
+        // After a track without samples, ffmpeg 7.0 ignores edit lists (`mov.c`, `mov_read_trak`).
+        if table.len() > 0 {
+            kept.push(KeptTrack {
+                track,
+                joined,
+                table,
+            });
         }
     }
 
-    let offset_map = outline.data.offset_map();
-    let is_long = offset_map.bytes + MEMORY_MAX > u64::from(u32::MAX);
-    let joined = if is_fragmented {
-        Some(JoinedFragments::read(
-            file,
-            &outline,
-            &moov,
-            &offset_map,
-            limits,
-        )?)
-    } else {
-        None
-    };
-
-    // Chunk offsets may need twice the space. Headers may grow, and a joined track gets a few more of them.
-    let old = if is_long { moov.len() * 2 } else { moov.len() };
-    let new = old + joined.as_ref().map_or(0, JoinedFragments::bytes) + SNIFF_BYTES * 8;
-    let memory = moov.len() as u64 + new as u64;
+    let sizes = chunks(&kept).map(|(_, chunk)| chunk.end - chunk.start);
+    let data_bytes = sizes.fold(0, u64::saturating_add);
+    // Otherwise a small file could list the same bytes millions of times and fill the disk.
+    if data_bytes > outline.bytes {
+        return Err(InvalidVideo::damaged("its samples overlap"));
+    }
+    let is_long = data_bytes + MEMORY_MAX > u64::from(u32::MAX);
+    let lists = kept.iter().filter_map(|kept| kept.joined);
+    let old = moov.len() + lists.map(|joined| joined.stbl.len()).sum::<usize>();
+    // Chunk offsets may need twice the space.
+    let new = old + if is_long { moov.len() } else { 0 } + 4096;
+    let memory = (old + new) as u64;
     InvalidVideo::at_most("the memory for its index in bytes", memory, MEMORY_MAX)?;
-    let mut front = Vec::with_capacity(new);
-    front.extend(file_type(file, &outline, is_fragmented)?);
-    let mut writer = MoovWriter::new(&offset_map, is_long, front, limits.samples_max);
-    writer.moov(&moov, joined)?;
-    Ok(Some(Remuxed {
-        front: writer.finish(),
-        parts: outline.data.into_parts(),
-    }))
+    let mut writer = MoovWriter::new(kind == Container::MOV, is_long, new);
+    writer.moov(&moov, joined.as_ref(), &kept)?;
+    out.write_all(&writer.finish(data_bytes, chunks(&kept)))?;
+    copy_samples(file, &kept, out)
 }
 
-/// Returns the new `ftyp`: the old one, but without brands that promise fragments.
-fn file_type(
-    file: &mut File,
-    outline: &Outline,
-    is_fragmented: bool,
-) -> Result<Vec<u8>, InvalidVideo> {
-    /// `iso4` allows a picture to be shown before its decoding time (`ctts` of version 1).
-    const JOINED: &[u8] = b"\0\0\0\x20ftypisom\0\0\x02\0isomiso2iso4mp41";
-    let Some(ftyp) = &outline.ftyp else {
-        return Ok(Vec::new());
-    };
-    let bytes = ftyp.end - ftyp.start;
-    InvalidVideo::at_most("the size of its type in bytes", bytes, SNIFF_BYTES as u64)?;
-    let ftyp = body(file, ftyp)?;
-    let is_quicktime = ftyp.get(8..12) == Some(b"qt  ".as_slice());
-    Ok(if is_fragmented && !is_quicktime {
-        JOINED.to_vec()
-    } else {
-        ftyp
+/// Returns the chunks of all tracks, each with the index of its track, in the order of the new file. That is the
+/// order of the old file, so audio and video stay interleaved.
+fn chunks(tracks: &[KeptTrack<'_>]) -> impl Iterator<Item = (usize, Range<u64>)> {
+    let lists = tracks.iter().map(|kept| kept.table.chunks().peekable());
+    let mut lists: Vec<_> = lists.collect();
+    std::iter::from_fn(move || {
+        let heads = lists
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(index, list)| list.peek().map(|chunk| (chunk.start, chunk.end, index)));
+        let (_, _, index) = heads.min()?;
+        Some((index, lists[index].next()?))
     })
+}
+
+fn copy_samples(
+    file: &File,
+    tracks: &[KeptTrack<'_>],
+    out: &mut impl Write,
+) -> Result<(), InvalidVideo> {
+    let mut copier = SampleCopier::new(file)?;
+    let mut samples: Vec<_> = tracks.iter().map(|kept| kept.table.pieces()).collect();
+    let formats = tracks.iter().map(|kept| kept.track.nal_format());
+    let formats: Vec<_> = formats.collect();
+    // Frames are scrubbed one at a time, even if they all have the same size.
+    if let Some(video) = tracks.first() {
+        samples[0] = video.table.samples();
+    }
+    for (index, mut chunk) in chunks(tracks) {
+        while !chunk.is_empty() {
+            let sample = samples[index].next();
+            let sample =
+                sample.ok_or_else(|| InvalidVideo::damaged("a chunk has no samples"))??;
+            copier.copy(sample.at..sample.at + sample.bytes, formats[index], out)?;
+            chunk.start += sample.bytes;
+        }
+    }
+    Ok(())
 }

@@ -1,6 +1,8 @@
 //! The sample table of a track: where each sample is and when it is shown. It is read directly from the
 //! lists in the file.
 
+use std::ops::Range;
+
 use super::boxes::{ByteReader, child, list, needed, word};
 use crate::InvalidVideo;
 
@@ -19,6 +21,7 @@ pub(super) struct Sample {
 }
 
 /// The lists of `stbl`. In a fragmented file they are empty.
+#[derive(Clone, Copy)]
 pub(super) struct SampleTable<'a> {
     samples: u32,
     sizes: SampleSizes<'a>,
@@ -31,6 +34,7 @@ pub(super) struct SampleTable<'a> {
     shifts: RunLengthReader<'a>,
 }
 
+#[derive(Clone, Copy)]
 enum SampleSizes<'a> {
     Same(u32),
     Each(&'a [u8]),
@@ -155,6 +159,38 @@ impl<'a> SampleTable<'a> {
             keys,
             durations: RunLengthReader::new(durations),
             shifts: RunLengthReader::new(shifts.unwrap_or_default()),
+        })
+    }
+
+    /// Returns the number of samples.
+    pub(super) fn len(&self) -> u32 {
+        self.samples
+    }
+
+    /// Older QuickTime writers give 1 as the sample size of uncompressed audio. Replaces it by the real size.
+    pub(super) fn set_pcm_size(&mut self, bytes: u32) {
+        if matches!(self.sizes, SampleSizes::Same(1)) {
+            self.sizes = SampleSizes::Same(bytes);
+        }
+    }
+
+    /// Returns the bytes of each chunk in the file. A chunk without samples is empty.
+    pub(super) fn chunks(&self) -> impl Iterator<Item = Range<u64>> {
+        let mut walk = self.samples();
+        std::iter::from_fn(move || {
+            let at = self.chunks.at(walk.chunk)?;
+            walk.chunk += 1;
+            let first = walk.number;
+            let count = walk
+                .samples_in_chunk()
+                .unwrap_or(0)
+                .min(self.samples - first);
+            walk.number += count;
+            let bytes = match self.sizes {
+                SampleSizes::Same(bytes) => u64::from(bytes) * u64::from(count),
+                sizes => (first..walk.number).filter_map(|one| sizes.of(one)).sum(),
+            };
+            Some(at..at.saturating_add(bytes))
         })
     }
 

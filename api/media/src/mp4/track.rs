@@ -2,15 +2,20 @@
 
 use std::ops::Range;
 
+use super::audio::pcm_frame_bytes;
 use super::avc::Avc;
 use super::boxes::{ByteReader, FourCc, child, children, needed};
 use super::presentation::{EditList, Matrix, MovieHeader, ms};
-use super::sample_table::SampleTable;
+use super::sample_table::{SampleTable, Samples};
 use crate::InvalidVideo;
 use crate::movie::{ColorSpace, Orientation};
+use crate::sei::NalFormat;
 use crate::sps::Sps;
 
 pub(super) struct Track<'a> {
+    /// The bodies of its `trak` and `stsd` boxes.
+    pub(super) trak: &'a [u8],
+    pub(super) stsd: &'a [u8],
     pub(super) id: u32,
     pub(super) is_video: bool,
     /// Players prefer enabled tracks.
@@ -34,6 +39,7 @@ struct SampleDescription<'a> {
     height: u32,
     /// The boxes behind the fixed part.
     rest: &'a [u8],
+    nal_format: Option<NalFormat>,
 }
 
 /// The contents of `tkhd`.
@@ -75,18 +81,21 @@ impl<'a> Track<'a> {
         let header = tkhd(needed(trak, b"tkhd")?)?;
         let (timescale, duration) = mdhd(needed(mdia, b"mdhd")?)?;
         let stbl = needed(needed(mdia, b"minf")?, b"stbl")?;
-        let description = if is_video {
-            description(needed(stbl, b"stsd")?)?
-        } else {
-            None
-        };
+        let stsd = needed(stbl, b"stsd")?;
+        let description = if is_video { description(stsd)? } else { None };
+        let mut table = SampleTable::parse(stbl)?;
+        if !is_video && let Some(bytes) = pcm_frame_bytes(stsd) {
+            table.set_pcm_size(bytes);
+        }
         // Players ignore damaged edit lists and show the whole track.
         let edits = EditList::parse(trak, movie_header).unwrap_or_default();
         Ok(Self {
+            trak,
+            stsd,
             id: header.id,
             is_video,
             is_enabled: header.is_enabled,
-            table: SampleTable::parse(stbl)?,
+            table,
             timescale,
             edits,
             matrix: header.matrix.then(movie_header.matrix),
@@ -128,6 +137,20 @@ impl<'a> Track<'a> {
         needed(description.rest, b"avcC")
             .and_then(Avc::parse)
             .map(Some)
+    }
+
+    /// Returns the frames of a video track. Audio samples of equal size are returned in whole chunks.
+    pub(super) fn samples(&self) -> Samples<'_> {
+        if self.is_video {
+            self.table.samples()
+        } else {
+            self.table.pieces()
+        }
+    }
+
+    /// Returns `None` unless the codec is H.264 or H.265.
+    pub(super) fn nal_format(&self) -> Option<NalFormat> {
+        self.description.as_ref()?.nal_format
     }
 
     /// Returns how its pictures must be turned.
@@ -266,6 +289,17 @@ fn mdhd(body: &[u8]) -> Result<(u32, u64), InvalidVideo> {
     Ok((timescale, if is_unknown { 0 } else { duration }))
 }
 
+/// Reads the NAL format from the `boxes` of a video description; `None` unless the codec is H.264 or H.265.
+pub(super) fn nal_format(codec: &FourCc, boxes: &[u8]) -> Option<NalFormat> {
+    let (is_hevc, name) = match codec {
+        b"avc1" | b"avc3" => (false, b"avcC"),
+        b"hvc1" | b"hev1" | b"dvh1" => (true, b"hvcC"),
+        _ => return None,
+    };
+    let record = child(boxes, name).ok().flatten();
+    Some(NalFormat::new(is_hevc, record.unwrap_or_default()))
+}
+
 fn description(stsd: &[u8]) -> Result<Option<SampleDescription<'_>>, InvalidVideo> {
     let mut reader = ByteReader::new(stsd);
     reader.version_and_flags()?;
@@ -285,6 +319,7 @@ fn description(stsd: &[u8]) -> Result<Option<SampleDescription<'_>>, InvalidVide
         width,
         height,
         rest: reader.rest(),
+        nal_format: nal_format(&codec, reader.rest()),
     }))
 }
 
@@ -314,6 +349,7 @@ mod tests {
                 width: 1,
                 height: 1,
                 rest: &rest,
+                nal_format: None,
             };
             description.color()
         };

@@ -145,6 +145,7 @@ pub(super) struct Block {
     pub(super) track: u64,
     /// In ticks from the time of its cluster.
     pub(super) time: i16,
+    pub(super) flags: u8,
     /// It is a keyframe. Only simple blocks have this flag.
     pub(super) is_key: bool,
     /// It contains several pieces, preceded by their sizes.
@@ -168,6 +169,7 @@ impl Block {
         Some(Self {
             track,
             time: i16::from_be_bytes([*high, *low]),
+            flags: *flags,
             is_key: flags & 0x80 != 0,
             is_laced: flags & 0x06 != 0,
             at,
@@ -240,6 +242,27 @@ pub(super) fn letters(body: &[u8]) -> &[u8] {
     body.split(|letter| *letter == 0).next().unwrap_or(body)
 }
 
+/// Returns the id and the size of an element whose body has `bytes`.
+pub(super) fn element_header(id: u32, bytes: u64) -> Vec<u8> {
+    // Each byte of a size holds seven bits. All ones would mean "unknown".
+    let width = (1..8)
+        .find(|width| bytes < (1 << (7 * width)) - 1)
+        .unwrap_or(8);
+    let size = (1 << (7 * width) | bytes).to_be_bytes();
+    let id = id.to_be_bytes().into_iter().skip_while(|byte| *byte == 0);
+    id.chain(size.into_iter().skip(8 - width)).collect()
+}
+
+pub(super) fn element(id: u32, body: &[u8]) -> Vec<u8> {
+    [&element_header(id, body.len() as u64), body].concat()
+}
+
+/// Returns an element with an unsigned number.
+pub(super) fn uint(id: u32, value: u64) -> Vec<u8> {
+    let zeros = (value.leading_zeros() / 8).min(7);
+    element(id, &value.to_be_bytes()[zeros as usize..])
+}
+
 #[cfg(test)]
 mod tests {
     use super::{Block, float, letters, number, parts, vint};
@@ -279,6 +302,7 @@ mod tests {
         let block = Block {
             track: 1,
             time: -2,
+            flags: 0x80,
             is_key: true,
             is_laced: false,
             at: 104,

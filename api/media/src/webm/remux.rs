@@ -1,17 +1,28 @@
-//! Completes live recordings, as browsers make them. They lack their length and an index for seeking, so
-//! they are stored with both in front. The recorded clusters stay as they are.
+//! Writes the cleaned form of a WebM or Matroska file: header, `Info`, `Tracks`, a seek index, and clusters of known
+//! size with the blocks of the kept tracks. Live recordings get the duration and index that they lack.
+//!
+//! The blocks are read twice: first to compute sizes and the index, then to copy them.
 
 use std::fs::File;
-use std::ops::Range;
+use std::io::Write;
 
 use super::SegmentScan;
-use super::ebml::{Elements, parts, vint};
-use super::id::{CLUSTER, DURATION, HEADER, INFO, SEGMENT, TRACKS};
-use crate::{InvalidVideo, Remuxed, VideoLimits};
+use super::allowlist::{KeptTrack, filtered, kept_tracks};
+use super::ebml::{Block, Elements, element, element_header, number, uint};
+use super::id::{
+    BLOCK, BLOCK_GROUP, CLUSTER, CLUSTER_TIME, DOC_TYPE, DURATION, HEADER, INFO, REFERENCE,
+    SEGMENT, SIMPLE_BLOCK, TICK_NS, TRACKS,
+};
+use crate::clean::{SampleCopier, TrackDigest};
+use crate::{Container, InvalidVideo, VideoLimits};
 
-const SEEK_HEAD: u32 = 0x114D_9B74;
-const VOID: u32 = 0xEC;
-const CHECKSUM: u32 = 0xBF;
+const DOC_TYPE_VERSION: u32 = 0x4287;
+const DOC_TYPE_READ_VERSION: u32 = 0x4285;
+const MUXING_APP: u32 = 0x4D80;
+const WRITING_APP: u32 = 0x5741;
+const BLOCK_DURATION: u32 = 0x9B;
+const DISCARD_PADDING: u32 = 0x75A2;
+const BLOCK_ADDITIONS: u32 = 0x75A1;
 const CUES: u32 = 0x1C53_BB6B;
 const CUE: u32 = 0xBB;
 const CUE_TIME: u32 = 0xB3;
@@ -19,204 +30,302 @@ const CUE_PLACE: u32 = 0xB7;
 const CUE_TRACK: u32 = 0xF7;
 const CUE_CLUSTER: u32 = 0xF1;
 
-/// Limit for everything before the first cluster. Recorders write a few hundred bytes.
-const HEAD_BYTES_MAX: u64 = 1 << 20;
+/// The limit for an element that is read into memory: `Tracks`, or the alpha channel of a frame.
+const ELEMENT_BYTES_MAX: u64 = 2 << 20;
 /// One per second for a day, which takes 3 MB.
 const CUES_MAX: usize = 24 * 60 * 60;
 
-/// See [`crate::wants_remux`].
-pub(crate) fn wants_remux(first: &[u8]) -> bool {
-    let segment = || {
-        let (size, header) = vint(first.strip_prefix(&HEADER.to_be_bytes())?)?;
-        let segment = header.get(usize::try_from(size).ok()?..)?;
-        segment.strip_prefix(&SEGMENT.to_be_bytes())
-    };
-    let unknown = |size: &[u8]| {
-        let (value, rest) = vint(size)?;
-        Some(value == (1 << (7 * (size.len() - rest.len()))) - 1)
-    };
-    segment().and_then(unknown).unwrap_or(false)
+/// Writes the cleaned form of a file that [`super::read`] has accepted.
+pub(crate) fn remux(
+    file: &mut File,
+    kind: Container,
+    limits: &VideoLimits,
+    out: &mut impl Write,
+) -> Result<(), InvalidVideo> {
+    let source = Source::read(file, limits)?;
+    let mut layout = Layout::default();
+    let second = (1_000_000_000 / source.scan.tick_ns.max(1)).max(1);
+    source.walk(file, |packet| {
+        layout.add(packet, second);
+        Ok(())
+    })?;
+    out.write_all(&source.front(kind, &layout))?;
+    let mut copier = SampleCopier::new(file)?;
+    let mut sizes = layout.cluster_sizes.iter();
+    source.walk(file, |packet| {
+        if packet.opens_cluster {
+            out.write_all(&element_header(CLUSTER, *sizes.next().unwrap_or(&0)))?;
+            out.write_all(&uint(CLUSTER_TIME, packet.cluster_time))?;
+        }
+        out.write_all(&packet.header())?;
+        source.copy(packet, &mut copier, out)
+    })
 }
 
-/// Returns how to store a live recording in WebM or Matroska; `None` if there is nothing to add. See
-/// [`crate::remux`].
-pub(crate) fn remux(file: &mut File) -> Result<Option<Remuxed>, InvalidVideo> {
-    Ok(LiveRecording::read(file)?.and_then(LiveRecording::remux))
+/// Returns the digests of the video and the audio track; see [`crate::compare_samples`].
+pub(crate) fn digests(
+    file: &mut File,
+    limits: &VideoLimits,
+) -> Result<[TrackDigest; 2], InvalidVideo> {
+    let source = Source::read(file, limits)?;
+    let mut digests: [TrackDigest; 2] = Default::default();
+    let mut copier = SampleCopier::new(file)?;
+    source.walk(file, |packet| {
+        let (digest, block) = (&mut digests[packet.track], &packet.block);
+        let tick_ns = source.scan.tick_ns;
+        digest.add_numbers(&[tick_ns, packet.time(), block.is_key.into(), block.bytes]);
+        source.copy(packet, &mut copier, digest)
+    })?;
+    Ok(digests)
 }
 
-#[derive(Default)]
-struct LiveRecording {
-    /// The first element, which says that the file is WebM.
-    header: Vec<u8>,
-    /// The body of `Info`.
-    info: Vec<u8>,
-    /// Other elements before the first cluster, except those that contain offsets.
-    head: Vec<u8>,
-    /// From the first cluster to the end of the file.
-    clusters: Range<u64>,
-    /// An index behind the clusters. Players of a live recording don't look there.
-    late_cues: Option<Range<u64>>,
-    cues: Vec<Cue>,
+/// The file that is cleaned.
+struct Source {
+    limits: VideoLimits,
     scan: SegmentScan,
+    /// The video track, then the audio track if there is one.
+    tracks: Vec<KeptTrack>,
 }
 
-/// A keyframe that players can jump to.
-struct Cue {
+/// A block of a kept track.
+struct Packet {
+    /// The index in [`Source::tracks`].
+    track: usize,
+    block: Block,
+    /// The other kept elements of its group; `None` for a simple block.
+    group: Option<Vec<u8>>,
     /// In ticks.
-    time: u64,
-    /// Offset of its cluster from the first cluster.
-    cluster: u64,
+    cluster_time: u64,
+    /// It is the first kept block of its cluster.
+    opens_cluster: bool,
 }
 
-impl LiveRecording {
-    /// Returns `None` for a file that is complete, or that contains several recordings.
-    fn read(file: &mut File) -> Result<Option<Self>, InvalidVideo> {
+impl Source {
+    fn read(file: &mut File, limits: &VideoLimits) -> Result<Self, InvalidVideo> {
         let limits = VideoLimits {
-            index_bytes_max: HEAD_BYTES_MAX,
-            ..VideoLimits::default()
+            index_bytes_max: ELEMENT_BYTES_MAX,
+            ..*limits
         };
-        let mut elements = Elements::new(file, &limits)?;
-        let mut recording = Self {
-            scan: SegmentScan::new(),
-            ..Self::default()
-        };
-        let mut is_open = false;
-        // Start of the open cluster, until a cue points to it.
-        let mut cluster = None;
-        loop {
-            let start = elements.at;
-            let Some((id, size)) = elements.next()? else {
-                recording.clusters.end = start;
-                return Ok(Some(recording));
-            };
+        let scan = SegmentScan::read(file, &limits)?;
+        let video = scan.track.as_ref().ok_or(InvalidVideo::NoVideoTrack)?;
+        let tracks = kept_tracks(&scan.tracks_body, video)?;
+        if scan.is_laced && tracks[0].nal_format.is_some() {
+            return Err(InvalidVideo::uncleanable("its blocks hold several frames"));
+        }
+        Ok(Self {
+            limits,
+            scan,
+            tracks,
+        })
+    }
+
+    /// Calls `visit` for each block of the kept tracks, in file order.
+    fn walk(
+        &self,
+        file: &mut File,
+        mut visit: impl FnMut(&Packet) -> Result<(), InvalidVideo>,
+    ) -> Result<(), InvalidVideo> {
+        let mut elements = Elements::new(file, &self.limits)?;
+        let (mut segment_end, mut cluster_time, mut opens_cluster) = (None, 0, true);
+        while segment_end.is_none_or(|end| elements.at < end)
+            && let Some((id, size)) = elements.next()?
+        {
+            let (mut block, mut group) = (None, None);
             match id {
-                HEADER if start == 0 => recording.header = element(id, &elements.body(size)?),
-                SEGMENT if size.is_none() && !is_open => is_open = true,
-                CUES if recording.clusters.start > 0 && recording.late_cues.is_none() => {
-                    elements.skip(size)?;
-                    recording.late_cues = Some(start..elements.at);
+                SEGMENT if segment_end.is_some() => {
+                    return Err(InvalidVideo::uncleanable("it contains several recordings"));
                 }
-                HEADER | SEGMENT | CUES => return Ok(None),
-                CLUSTER if recording.late_cues.is_some() => return Ok(None),
-                CLUSTER => {
-                    elements.open_end(size)?;
-                    if recording.clusters.start == 0 {
-                        recording.clusters.start = start;
-                    }
-                    cluster = Some(start);
+                SEGMENT => segment_end = Some(elements.open_end(size)?),
+                CLUSTER => opens_cluster = true,
+                CLUSTER_TIME => {
+                    (cluster_time, opens_cluster) = (number(&elements.body(size)?), true)
                 }
-                _ if recording.clusters.start == 0 => recording.head(id, &elements.body(size)?)?,
-                _ => recording.scan.element(&mut elements, id, size)?,
+                SIMPLE_BLOCK => block = elements.block(size)?,
+                BLOCK_GROUP => block = self.group(&mut elements, size, group.insert(Vec::new()))?,
+                _ => elements.skip(size)?,
             }
-            if let Some(time) = recording.scan.key.take()
-                && let Some(at) = cluster
-                && recording.is_next(time)
+            if let Some(block) = block
+                && let Some(track) = self
+                    .tracks
+                    .iter()
+                    .position(|kept| kept.number == block.track)
             {
-                InvalidVideo::at_most(
-                    "the number of seek points",
-                    recording.cues.len() as u64 + 1,
-                    CUES_MAX as u64,
-                )?;
-                recording.cues.push(Cue {
-                    time,
-                    cluster: at - recording.clusters.start,
-                });
-                cluster = None;
+                visit(&Packet {
+                    track,
+                    block,
+                    group,
+                    cluster_time,
+                    opens_cluster: std::mem::take(&mut opens_cluster),
+                })?;
             }
         }
+        Ok(())
     }
 
-    /// Adds an element that comes before the first cluster.
-    fn head(&mut self, id: u32, body: &[u8]) -> Result<(), InvalidVideo> {
-        match id {
-            INFO => {
-                self.scan.info(body)?;
-                self.info = body.to_vec();
-                return Ok(());
+    /// Returns the block of a group, and appends its other allowlisted elements to `kept`.
+    fn group(
+        &self,
+        elements: &mut Elements<'_>,
+        size: Option<u64>,
+        kept: &mut Vec<u8>,
+    ) -> Result<Option<Block>, InvalidVideo> {
+        let end = elements.end(size)?;
+        let (mut block, mut is_key) = (None, true);
+        while elements.at < end
+            && let Some((id, size)) = elements.next()?
+        {
+            is_key &= id != REFERENCE;
+            match id {
+                BLOCK => block = elements.block(size)?,
+                REFERENCE | BLOCK_DURATION | DISCARD_PADDING
+                    if size.is_some_and(|size| size <= 8) =>
+                {
+                    kept.extend(element(id, &elements.body(size)?));
+                }
+                BLOCK_ADDITIONS if self.tracks[0].has_additions => {
+                    kept.extend(element(id, &filtered(id, &elements.body(size)?)));
+                }
+                _ => elements.skip(size)?,
             }
-            TRACKS => self.scan.tracks(body)?,
-            SEEK_HEAD | VOID => return Ok(()),
-            _ => {}
+            let what = "the size of a block's additions in bytes";
+            InvalidVideo::at_most(what, kept.len() as u64, ELEMENT_BYTES_MAX)?;
         }
-        self.head.extend(element(id, body));
-        let bytes = self.head.len() as u64;
-        InvalidVideo::at_most("the size of its index in bytes", bytes, HEAD_BYTES_MAX)
+        Ok(block.map(|block| Block { is_key, ..block }))
     }
 
-    /// One cue per second is enough.
-    fn is_next(&self, time: u64) -> bool {
-        let second = 1_000_000_000 / self.scan.tick_ns.max(1);
-        self.cues
-            .last()
-            .is_none_or(|last| time >= last.time.saturating_add(second.max(1)))
+    /// Copies a block after its track number, and the rest of its group.
+    fn copy(
+        &self,
+        packet: &Packet,
+        copier: &mut SampleCopier,
+        out: &mut impl Write,
+    ) -> Result<(), InvalidVideo> {
+        let Block { at, bytes, .. } = packet.block;
+        out.write_all(&packet.block.time.to_be_bytes())?;
+        out.write_all(&[packet.block.flags])?;
+        copier.copy(at..at + bytes, self.tracks[packet.track].nal_format, out)?;
+        Ok(out.write_all(packet.group.as_deref().unwrap_or_default())?)
     }
 
-    /// Returns `None` if the new file would tell players nothing new.
-    fn remux(self) -> Option<Remuxed> {
-        let track = self.scan.track.as_ref()?.number;
-        if self.cues.is_empty() {
-            return None;
+    /// Returns everything before the first cluster.
+    fn front(&self, kind: Container, layout: &Layout) -> Vec<u8> {
+        let doc_type: &[u8] = if kind == Container::WEBM {
+            b"webm"
+        } else {
+            b"matroska"
+        };
+        let header = [
+            element(DOC_TYPE, doc_type),
+            uint(DOC_TYPE_VERSION, 4),
+            uint(DOC_TYPE_READ_VERSION, 2),
+        ];
+        let mut info = uint(TICK_NS, self.scan.tick_ns);
+        if self.duration() > 0.0 {
+            info.extend(element(DURATION, &self.duration().to_be_bytes()));
         }
-        let mut info = element(DURATION, &self.duration().to_be_bytes());
-        for (id, body) in parts(&self.info).map_while(Result::ok) {
-            if id != DURATION && id != CHECKSUM {
-                info.extend(element(id, body));
-            }
+        info.extend(
+            [MUXING_APP, WRITING_APP]
+                .map(|id| element(id, b"yin"))
+                .concat(),
+        );
+        // Players wait for the blocks of an audio track, even if it has none.
+        let tracks = self.tracks.iter().take(1 + usize::from(layout.has_audio));
+        let tracks: Vec<_> = tracks.map(|track| track.entry.as_slice()).collect();
+        let mut segment = [element(INFO, &info), element(TRACKS, &tracks.concat())].concat();
+        if !layout.cues.is_empty() {
+            let first_cluster = segment.len() + layout.index(0).len();
+            segment.extend(layout.index(first_cluster as u64));
         }
-        let mut segment = element(INFO, &info);
-        segment.extend(self.head);
-        let cues_bytes = cues(&self.cues, track, 0).len();
-        let clusters = segment.len() + cues_bytes;
-        segment.extend(cues(&self.cues, track, clusters as u64));
-
-        let Range { start, end } = self.clusters;
-        let late = self.late_cues.unwrap_or(end..end);
-        let mut kept = vec![start..late.start, late.end..end];
-        kept.retain(|part| !part.is_empty());
-        let bytes = segment.len() as u64 + (end - start) - (late.end - late.start);
-        let mut front = self.header;
-        front.extend(SEGMENT.to_be_bytes());
-        front.extend((1_u64 << 56 | bytes).to_be_bytes());
-        front.extend(segment);
-        Some(Remuxed { front, parts: kept })
+        let bytes = segment.len() as u64 + layout.bytes();
+        [
+            element(HEADER, &header.concat()),
+            element_header(SEGMENT, bytes),
+            segment,
+        ]
+        .concat()
     }
 
-    /// In ticks. The last picture gets the average duration of the others.
+    /// In ticks. In a live recording, the last frame gets the average duration of the others.
     fn duration(&self) -> f64 {
         if self.scan.duration > 0.0 {
             return self.scan.duration;
         }
         let (first, last) = self.scan.times.unwrap_or_default();
-        let picture = (last - first) / (self.scan.pictures - 1).max(1);
+        let picture = (last - first) / self.scan.pictures.saturating_sub(1).max(1);
         self.scan.last.max(last.saturating_add(picture)) as f64
     }
 }
 
-/// Returns the index. `clusters` is the offset of the first cluster in the segment; the index has the same
-/// length for every offset.
-fn cues(cues: &[Cue], track: u64, clusters: u64) -> Vec<u8> {
-    let number = |id: u32, value: u64| element(id, &value.to_be_bytes());
-    let cue = |cue: &Cue| {
-        let place = [
-            number(CUE_TRACK, track),
-            number(CUE_CLUSTER, clusters + cue.cluster),
-        ];
-        let parts = [
-            number(CUE_TIME, cue.time),
-            element(CUE_PLACE, &place.concat()),
-        ];
-        element(CUE, &parts.concat())
-    };
-    element(CUES, &cues.iter().flat_map(cue).collect::<Vec<_>>())
+impl Packet {
+    /// In ticks.
+    fn time(&self) -> u64 {
+        self.cluster_time
+            .saturating_add_signed(self.block.time.into())
+    }
+
+    /// Returns the size of what [`Source::copy`] writes.
+    fn copied_bytes(&self) -> u64 {
+        3 + self.block.bytes + self.group.as_ref().map_or(0, Vec::len) as u64
+    }
+
+    /// Returns the element headers and the new track number.
+    fn header(&self) -> Vec<u8> {
+        let id = self.group.as_ref().map_or(SIMPLE_BLOCK, |_| BLOCK);
+        let mut header = element_header(id, 4 + self.block.bytes);
+        header.push(if self.track == 0 { 0x81 } else { 0x82 });
+        if self.group.is_none() {
+            return header;
+        }
+        let bytes = header.len() as u64 + self.copied_bytes();
+        [element_header(BLOCK_GROUP, bytes), header].concat()
+    }
 }
 
-fn element(id: u32, body: &[u8]) -> Vec<u8> {
-    let id = id.to_be_bytes();
-    let zeros = id.iter().take_while(|byte| **byte == 0).count();
-    let size = match u8::try_from(body.len()) {
-        // 127 would mean "unknown".
-        Ok(size @ 0..127) => vec![0x80 | size],
-        _ => (1_u64 << 56 | body.len() as u64).to_be_bytes().to_vec(),
-    };
-    [&id[zeros..], &size, body].concat()
+/// The clusters of the new file.
+#[derive(Default)]
+struct Layout {
+    /// The size of each cluster's body.
+    cluster_sizes: Vec<u64>,
+    /// The offset of the last cluster from the first.
+    last_cluster: u64,
+    /// Keyframes that players can seek to: the time in ticks, and the offset of the cluster from the first.
+    cues: Vec<(u64, u64)>,
+    has_audio: bool,
+}
+
+impl Layout {
+    /// Adds the next block. `second` is in ticks: one cue per second is enough.
+    fn add(&mut self, packet: &Packet, second: u64) {
+        if packet.opens_cluster {
+            self.last_cluster = self.bytes();
+            let time = uint(CLUSTER_TIME, packet.cluster_time);
+            self.cluster_sizes.push(time.len() as u64);
+        }
+        if let Some(size) = self.cluster_sizes.last_mut() {
+            *size += packet.header().len() as u64 + packet.copied_bytes();
+        }
+        self.has_audio |= packet.track == 1;
+        let is_due = self.cues.last().is_none_or(|(time, cluster)| {
+            packet.time() >= time.saturating_add(second) && *cluster != self.last_cluster
+        });
+        if packet.track == 0 && packet.block.is_key && is_due && self.cues.len() < CUES_MAX {
+            self.cues.push((packet.time(), self.last_cluster));
+        }
+    }
+
+    /// Returns the size of all clusters.
+    fn bytes(&self) -> u64 {
+        let whole = |size: &u64| element_header(CLUSTER, *size).len() as u64 + size;
+        self.last_cluster + self.cluster_sizes.last().map_or(0, whole)
+    }
+
+    /// Returns `Cues`. Its length does not depend on `first_cluster`, the offset of the clusters in the segment.
+    fn index(&self, first_cluster: u64) -> Vec<u8> {
+        let cue = |(time, cluster): &(u64, u64)| {
+            let offset = element(CUE_CLUSTER, &(first_cluster + cluster).to_be_bytes());
+            let place = element(CUE_PLACE, &[uint(CUE_TRACK, 1), offset].concat());
+            element(CUE, &[uint(CUE_TIME, *time), place].concat())
+        };
+        element(CUES, &self.cues.iter().flat_map(cue).collect::<Vec<_>>())
+    }
 }

@@ -7,15 +7,16 @@ use super::ebml::{float, letters, number, parts};
 use crate::InvalidVideo;
 use crate::movie::{ColorSpace, Orientation};
 
-mod id {
-    pub(super) const NUMBER: u32 = 0xD7;
-    pub(super) const TYPE: u32 = 0x83;
-    pub(super) const CODEC: u32 = 0x86;
-    pub(super) const CODEC_PRIVATE: u32 = 0x63A2;
-    pub(super) const ENCODINGS: u32 = 0x6D80;
+pub(super) mod id {
+    pub(crate) const NUMBER: u32 = 0xD7;
+    pub(crate) const TYPE: u32 = 0x83;
+    pub(crate) const CODEC: u32 = 0x86;
+    pub(crate) const CODEC_PRIVATE: u32 = 0x63A2;
+    pub(crate) const ENCODINGS: u32 = 0x6D80;
     pub(super) const ENCODING: u32 = 0x6240;
     pub(super) const ENCODING_TYPE: u32 = 0x5033;
-    pub(super) const VIDEO: u32 = 0xE0;
+    pub(crate) const AUDIO: u32 = 0xE1;
+    pub(crate) const VIDEO: u32 = 0xE0;
     pub(super) const WIDTH: u32 = 0xB0;
     pub(super) const HEIGHT: u32 = 0xBA;
     pub(super) const CROP_BOTTOM: u32 = 0x54AA;
@@ -25,12 +26,12 @@ mod id {
     pub(super) const SHOWN_WIDTH: u32 = 0x54B0;
     pub(super) const SHOWN_HEIGHT: u32 = 0x54BA;
     pub(super) const SHOWN_UNIT: u32 = 0x54B2;
-    pub(super) const COLOR: u32 = 0x55B0;
+    pub(crate) const COLOR: u32 = 0x55B0;
     pub(super) const MATRIX: u32 = 0x55B1;
     pub(super) const RANGE: u32 = 0x55B9;
     pub(super) const TRANSFER: u32 = 0x55BA;
     pub(super) const PRIMARIES: u32 = 0x55BB;
-    pub(super) const PROJECTION: u32 = 0x7670;
+    pub(crate) const PROJECTION: u32 = 0x7670;
     pub(super) const PROJECTION_TYPE: u32 = 0x7671;
     pub(super) const YAW: u32 = 0x7673;
     pub(super) const PITCH: u32 = 0x7674;

@@ -1,7 +1,7 @@
 //! Edit lists, which say when a track begins: read from a fragmented file, written for a plain one.
 
-use super::RemuxError;
 use super::moov_writer::{number, part};
+use crate::InvalidVideo;
 use crate::mp4::boxes::{ByteReader, child};
 
 /// Normal speed.
@@ -21,7 +21,7 @@ pub(super) struct Edit {
 impl Edit {
     /// Ignores the duration of the edit: ffmpeg 7.0 writes 0 before fragments (`movenc.c`,
     /// `mov_write_edts_tag`), and its reader shows all fragments in any case (`mov.c`, `mov_read_trun`).
-    pub(super) fn read(trak: &[u8]) -> Result<Self, RemuxError> {
+    pub(super) fn read(trak: &[u8]) -> Result<Self, InvalidVideo> {
         let mut edit = Self::default();
         let edts = child(trak, b"edts")?.unwrap_or_default();
         let Some(elst) = child(edts, b"elst")? else {
@@ -45,8 +45,8 @@ impl Edit {
                 }
                 (Err(_), false) => edit.delay = edit.delay.saturating_add(lasts),
                 _ => {
-                    return Err(RemuxError::Unsupported(
-                        "its tracks are put together from pieces",
+                    return Err(InvalidVideo::uncleanable(
+                        "it is fragmented and has an edit list with several parts",
                     ));
                 }
             }

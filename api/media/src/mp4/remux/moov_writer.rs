@@ -1,62 +1,93 @@
-//! Writes the index (`moov`) of a plain file: the old one with new chunk offsets, or one for joined
-//! fragments.
+//! Writes the start of a cleaned file: `ftyp`, the index (`moov`) and the header of `mdat`.
+//!
+//! Headers are rebuilt without dates, names and languages. Only the boxes named in this file and in `descriptions`
+//! are written.
 
-use std::mem::take;
 use std::ops::Range;
 
-use super::RemuxError;
-use super::joined::{JoinedFragments, JoinedTrack, third};
+use super::descriptions;
+use super::joined::{JoinedFragments, JoinedTrack};
+use crate::InvalidVideo;
 use crate::mp4::boxes::{ByteReader, FourCc, child, children, list, needed};
-use crate::mp4::byte_ranges::OffsetMap;
 use crate::mp4::sample_table::SampleTable;
+use crate::mp4::track::Track;
 
-/// The first bytes of the new file, as far as they are written.
-pub(super) struct MoovWriter<'a> {
-    offset_map: &'a OffsetMap,
+/// `iso4` allows a frame to be shown before its decoding time (`ctts` of version 1).
+const MP4_TYPE: &[u8] = b"\0\0\0\x20ftypisom\0\0\x02\0isomiso2iso4mp41";
+const QUICKTIME_TYPE: &[u8] = b"\0\0\0\x14ftypqt  \0\0\x02\0qt  ";
+/// The language `und` and an empty field.
+const NO_LANGUAGE: [u8; 4] = [0x55, 0xc4, 0, 0];
+/// One data reference, which says that the samples are in this file.
+const SELF_REFERENCE: &[u8] = b"\0\0\0\x1cdref\0\0\0\0\0\0\0\x01\0\0\0\x0curl \0\0\0\x01";
+
+/// The sample tables that are a counted list, with the bytes per entry.
+const LISTS: [(&FourCc, usize); 5] = [
+    (b"stts", 8),
+    (b"ctts", 8),
+    (b"stss", 4),
+    (b"stps", 4),
+    (b"stsc", 12),
+];
+/// The sample groups that decoders use: pre-roll, random access points and temporal layers.
+const GROUPS: [&[u8]; 7] = [
+    b"roll", b"prol", b"rap ", b"sync", b"tscl", b"tsas", b"stsa",
+];
+
+/// A track of the new file.
+pub(super) struct KeptTrack<'a> {
+    pub(super) track: &'a Track<'a>,
+    /// Set if the old file is fragmented.
+    pub(super) joined: Option<&'a JoinedTrack>,
+    /// All its samples, with their offsets in the old file.
+    pub(super) table: SampleTable<'a>,
+}
+
+pub(super) struct MoovWriter {
+    is_quicktime: bool,
     /// The new file may exceed 4 GiB, so chunk offsets take 64 bits.
     is_long: bool,
     out: Vec<u8>,
-    /// The ranges of `out` that hold chunk offsets. Until the index is finished they count from the first
-    /// byte of data, because the size of the index shifts the data.
-    chunk_offsets: Vec<Range<usize>>,
-    /// How many more samples may be read.
-    samples_left: u64,
+    /// For each track, where its chunk offsets begin in `out`. They depend on the size of the index, so `finish`
+    /// fills them in.
+    chunk_offsets: Vec<usize>,
 }
 
-impl<'a> MoovWriter<'a> {
-    pub(super) fn new(
-        offset_map: &'a OffsetMap,
-        is_long: bool,
-        out: Vec<u8>,
-        samples_max: u64,
-    ) -> Self {
+impl MoovWriter {
+    pub(super) fn new(is_quicktime: bool, is_long: bool, capacity: usize) -> Self {
+        let mut out = Vec::with_capacity(capacity);
+        out.extend(if is_quicktime {
+            QUICKTIME_TYPE
+        } else {
+            MP4_TYPE
+        });
         Self {
-            offset_map,
+            is_quicktime,
             is_long,
             out,
             chunk_offsets: Vec::new(),
-            samples_left: samples_max,
         }
     }
 
-    /// Ends the index with the header of the `mdat` that follows, and adds its own size to all chunk
-    /// offsets.
-    pub(super) fn finish(mut self) -> Vec<u8> {
-        let bytes = self.offset_map.bytes;
-        if let Ok(size) = u32::try_from(bytes + 8) {
+    /// Appends the header of an `mdat` with `data_bytes`, and writes the offsets of `chunks`, which follow it
+    /// without gaps.
+    pub(super) fn finish(
+        mut self,
+        data_bytes: u64,
+        chunks: impl Iterator<Item = (usize, Range<u64>)>,
+    ) -> Vec<u8> {
+        if let Ok(size) = u32::try_from(data_bytes + 8) {
             self.out.extend(size.to_be_bytes());
             self.out.extend(b"mdat");
         } else {
             self.out.extend(b"\0\0\0\x01mdat");
-            self.out.extend((bytes + 16).to_be_bytes());
+            self.out.extend((data_bytes + 16).to_be_bytes());
         }
-        let start = self.out.len() as u64;
-        let width = self.width();
-        for list in take(&mut self.chunk_offsets) {
-            for offset in self.out[list].chunks_exact_mut(width) {
-                let moved = (start + unpacked(offset)).to_be_bytes();
-                offset.copy_from_slice(&moved[8 - width..]);
-            }
+        let (mut offset, width) = (self.out.len() as u64, self.width());
+        for (track, chunk) in chunks {
+            let at = &mut self.chunk_offsets[track];
+            self.out[*at..][..width].copy_from_slice(&offset.to_be_bytes()[8 - width..]);
+            *at += width;
+            offset += chunk.end - chunk.start;
         }
         self.out
     }
@@ -64,195 +95,146 @@ impl<'a> MoovWriter<'a> {
     pub(super) fn moov(
         &mut self,
         moov: &[u8],
-        mut joined: Option<JoinedFragments>,
-    ) -> Result<(), RemuxError> {
+        joined: Option<&JoinedFragments>,
+        tracks: &[KeptTrack<'_>],
+    ) -> Result<(), InvalidVideo> {
+        let mut longest = 0;
+        for kept in tracks {
+            longest = longest.max(kept.header()?.duration);
+        }
+        let mut header = Header::parse(moov, b"mvhd")?;
+        if let Some(joined) = joined {
+            header.number = joined.scale;
+        }
+        // The longest track of the old file may have been dropped.
+        if joined.is_some() || (1..header.duration).contains(&longest) {
+            header.duration = longest;
+        }
+        // Speed, volume and matrix stay. QuickTime's preview and selection times do not.
+        let mut rest = [0; 80];
+        let old = ByteReader::new(header.rest).take(52)?;
+        rest[..6].copy_from_slice(&old[..6]);
+        rest[16..52].copy_from_slice(&old[16..]);
+        // The next free track number.
+        rest[79] = 3;
         let whole = self.open(b"moov");
-        for part in children(moov) {
-            let (name, body) = part?;
-            match (&name, &mut joined) {
-                (b"mvex" | b"free" | b"skip", _) => {}
-                (b"cmov" | b"rmra" | b"pssh", _) => {
-                    return Err(RemuxError::Unsupported(
-                        "it is encrypted, or its index is compressed",
-                    ));
-                }
-                (b"mvhd", Some(joined)) => {
-                    self.header(&name, body, Some(joined.scale), joined.duration)?;
-                }
-                // A track without samples is left out, as in ffmpeg 7.0: behind such a track its reader
-                // ignores edit lists (`mov.c`, `mov_read_trak`).
-                (b"trak", Some(joined)) => {
-                    if let Some(track) = joined.tracks.remove(&third(needed(body, b"tkhd")?)?) {
-                        self.trak(body, &mut Some(track))?;
-                    }
-                }
-                (b"trak", None) => self.trak(body, &mut None)?,
-                _ => self.copy(&name, body)?,
-            }
+        header.write(&mut self.out, b"mvhd", &rest);
+        for (id, kept) in (1..).zip(tracks) {
+            self.trak(id, kept)?;
         }
         self.close(whole);
         Ok(())
     }
 
-    /// Writes a track: the old one with new chunk offsets, or one with the samples of its fragments.
-    fn trak(&mut self, trak: &[u8], track: &mut Option<JoinedTrack>) -> Result<(), RemuxError> {
+    fn trak(&mut self, id: u32, kept: &KeptTrack<'_>) -> Result<(), InvalidVideo> {
+        let trak = kept.track.trak;
         let whole = self.open(b"trak");
-        for part in children(trak) {
-            let (name, body) = part?;
-            match (&name, &mut *track) {
-                (b"tkhd", Some(track)) => self.header(&name, body, None, track.edit.total())?,
-                (b"edts", Some(_)) => {}
-                (b"mdia", track) => {
-                    if let Some(track) = track
-                        && track.is_edited
-                    {
-                        track.edit.write(&mut self.out);
-                    }
-                    self.mdia(body, track)?;
+        let mut header = kept.header()?;
+        header.number = id;
+        // Eight reserved bytes, then layer, group, volume, matrix and size.
+        let rest = [&[0; 8], &ByteReader::new(header.rest).take(60)?[8..]].concat();
+        header.write(&mut self.out, b"tkhd", &rest);
+        match kept.joined {
+            Some(joined) if joined.is_edited => joined.edit.write(&mut self.out),
+            Some(_) => {}
+            None => {
+                if let Some(elst) = edit_list(trak) {
+                    let edts = self.open(b"edts");
+                    part(&mut self.out, b"elst", &[], elst);
+                    self.close(edts);
                 }
-                _ => self.copy(&name, body)?,
             }
         }
+        self.mdia(needed(trak, b"mdia")?, kept)?;
         self.close(whole);
         Ok(())
     }
 
-    /// Writes the media box of a track. `track` has the samples and the duration of its fragments, if there
-    /// are any.
-    fn mdia(&mut self, mdia: &[u8], track: &mut Option<JoinedTrack>) -> Result<(), RemuxError> {
+    fn mdia(&mut self, mdia: &[u8], kept: &KeptTrack<'_>) -> Result<(), InvalidVideo> {
+        let minf = needed(mdia, b"minf")?;
+        if !is_in_this_file(child(minf, b"dinf")?.unwrap_or_default())? {
+            return Err(InvalidVideo::uncleanable("its samples are in another file"));
+        }
         let whole = self.open(b"mdia");
-        for part in children(mdia) {
-            let (name, body) = part?;
-            match (&name, &mut *track) {
-                (b"mdhd", Some(track)) => {
-                    self.header(&name, body, None, track.table.duration())?;
-                }
-                (b"minf", track) => self.minf(body, track)?,
-                _ => self.copy(&name, body)?,
-            }
+        let mut header = Header::parse(mdia, b"mdhd")?;
+        if let Some(joined) = kept.joined {
+            header.duration = joined.table.duration();
         }
+        header.write(&mut self.out, b"mdhd", &NO_LANGUAGE);
+        let is_video = kept.track.is_video;
+        self.handler(b"mhlr", if is_video { b"vide" } else { b"soun" });
+        let information = self.open(b"minf");
+        if is_video {
+            part(&mut self.out, b"vmhd", &[1, 0, 0], &[]);
+        } else {
+            part(&mut self.out, b"smhd", &[0, 0], &[]);
+        }
+        if self.is_quicktime {
+            self.handler(b"dhlr", b"url ");
+        }
+        part(&mut self.out, b"dinf", &[], SELF_REFERENCE);
+        self.stbl(needed(minf, b"stbl")?, kept)?;
+        self.close(information);
         self.close(whole);
         Ok(())
     }
 
-    fn minf(&mut self, minf: &[u8], track: &mut Option<JoinedTrack>) -> Result<(), RemuxError> {
-        let whole = self.open(b"minf");
-        for part in children(minf) {
-            let (name, body) = part?;
-            match &name {
-                b"stbl" => self.stbl(body, track)?,
-                b"dinf" if !is_in_this_file(body)? => {
-                    return Err(RemuxError::Unsupported("its samples lie in another file"));
-                }
-                _ => self.copy(&name, body)?,
-            }
-        }
-        self.close(whole);
-        Ok(())
+    /// Writes a handler with an empty name. Only QuickTime has the `component` type.
+    fn handler(&mut self, component: &FourCc, kind: &FourCc) {
+        let component = if self.is_quicktime {
+            *component
+        } else {
+            [0; 4]
+        };
+        let numbers = [[0; 4], component, *kind].map(u32::from_be_bytes);
+        part(&mut self.out, b"hdlr", &numbers, &[0; 13]);
     }
 
-    fn stbl(&mut self, stbl: &[u8], track: &mut Option<JoinedTrack>) -> Result<(), RemuxError> {
-        if track.is_none() {
-            let table = SampleTable::parse(stbl)?;
-            for sample in table.pieces() {
-                self.offset_map.check(&sample?)?;
-                self.samples_left = self
-                    .samples_left
-                    .checked_sub(1)
-                    .ok_or(RemuxError::Unsupported("it has too many samples"))?;
-            }
-        }
+    fn stbl(&mut self, old: &[u8], kept: &KeptTrack<'_>) -> Result<(), InvalidVideo> {
         let whole = self.open(b"stbl");
-        for part in children(stbl) {
-            let (name, body) = part?;
-            match (&name, &track) {
-                (b"stsd", _) if is_encrypted(body)? => {
-                    return Err(RemuxError::Unsupported("it is encrypted"));
-                }
-                (b"saio", _) => {
-                    return Err(RemuxError::Unsupported("it has data beside its samples"));
-                }
-                (b"stco", None) => self.chunks(entries(body, 4)?, 4),
-                (b"co64", None) => self.chunks(entries(body, 8)?, 8),
-                // Groups count samples from the first one, so those from before the fragments stay right.
-                (b"stsd" | b"sgpd" | b"sbgp", _) | (_, None) => self.copy(&name, body)?,
-                _ => {}
+        let stsd = needed(old, b"stsd")?;
+        descriptions::write(&mut self.out, stsd, kept.track, self.is_quicktime)?;
+        let tables = kept.joined.map_or(old, |joined| &joined.stbl);
+        for (name, entry_bytes) in LISTS {
+            if let Some(body) = child(tables, name)? {
+                part(&mut self.out, name, &[], counted(body, 4, entry_bytes)?);
             }
         }
-        if let Some(track) = track {
-            let offsets = track.table.write(&mut self.out);
-            self.chunks(&offsets, 8);
+        if let Some(stsz) = child(tables, b"stsz")? {
+            let has_list = stsz.get(4..8) == Some(&[0; 4]);
+            let stsz = counted(stsz, 8, if has_list { 4 } else { 0 })?;
+            part(&mut self.out, b"stsz", &[], stsz);
+        } else {
+            part(&mut self.out, b"stz2", &[], needed(tables, b"stz2")?);
         }
-        self.close(whole);
-        Ok(())
-    }
-
-    /// Writes the chunk offsets of a track. `old` has `bytes` bytes for each.
-    fn chunks(&mut self, old: &[u8], bytes: usize) {
+        let count = kept.table.chunks().count();
         let name = if self.is_long { b"co64" } else { b"stco" };
-        let width = self.width();
-        let whole = self.open(name);
-        let count = u32::try_from(old.len() / bytes).unwrap_or(0);
+        let offsets = self.open(name);
         self.out.extend([0; 4]);
-        self.out.extend(count.to_be_bytes());
-        let start = self.out.len();
-        for offset in old.chunks_exact(bytes) {
-            // A chunk that is not copied is empty; otherwise the check of its samples would have failed.
-            let offset = self.offset_map.new_offset(unpacked(offset)).unwrap_or(0);
-            self.out.extend(&offset.to_be_bytes()[8 - width..]);
+        self.out.extend(size(count));
+        self.chunk_offsets.push(self.out.len());
+        self.out.resize(self.out.len() + count * self.width(), 0);
+        self.close(offsets);
+        for (name, body) in children(old).map_while(Result::ok) {
+            let is_kept = match &name {
+                // Groups count samples from the first one, so those from before the fragments stay right.
+                b"sgpd" | b"sbgp" => body.get(4..8).is_some_and(|kind| GROUPS.contains(&kind)),
+                // Dependencies between frames, and the range of `ctts`.
+                b"sdtp" | b"cslg" => kept.joined.is_none(),
+                _ => false,
+            };
+            if is_kept {
+                part(&mut self.out, &name, &[], body);
+            }
         }
-        self.chunk_offsets.push(start..self.out.len());
         self.close(whole);
-    }
-
-    /// Copies a header (`mvhd`, `tkhd`, `mdhd`) with another duration, which may need more bytes.
-    fn header(
-        &mut self,
-        name: &FourCc,
-        body: &[u8],
-        scale: Option<u32>,
-        duration: u64,
-    ) -> Result<(), RemuxError> {
-        let mut reader = ByteReader::new(body);
-        let (version, flags) = reader.version_and_flags()?;
-        let dates = [reader.u32_or_u64(version)?, reader.u32_or_u64(version)?];
-        // The timescale, or the track's number and four empty bytes.
-        let between = reader.take(if name == b"tkhd" { 8 } else { 4 })?;
-        reader.u32_or_u64(version)?;
-        // All ones would mean "unknown".
-        let is_long = version > 0 || duration >= u64::from(u32::MAX);
-
-        let whole = self.open(name);
-        let version_and_flags = u32::from(is_long) << 24 | flags;
-        self.out.extend(version_and_flags.to_be_bytes());
-        for date in dates {
-            number(&mut self.out, date, is_long);
-        }
-        match scale {
-            Some(scale) => self.out.extend(scale.to_be_bytes()),
-            None => self.out.extend(between),
-        }
-        number(&mut self.out, duration, is_long);
-        self.out.extend(reader.rest());
-        self.close(whole);
-        Ok(())
-    }
-
-    fn copy(&mut self, name: &FourCc, body: &[u8]) -> Result<(), RemuxError> {
-        if matches!(name, b"meta" | b"udta") && has_file_offsets(body) {
-            return Err(RemuxError::Unsupported(
-                "it names offsets beside its tracks",
-            ));
-        }
-        part(&mut self.out, name, &[], body);
         Ok(())
     }
 
     /// Begins a box and returns its position. `close` writes its size.
     fn open(&mut self, name: &FourCc) -> usize {
         let at = self.out.len();
-        self.out.extend([0; 4]);
-        self.out.extend(name);
+        part(&mut self.out, name, &[], &[]);
         at
     }
 
@@ -264,6 +246,57 @@ impl<'a> MoovWriter<'a> {
     /// Bytes per chunk offset.
     fn width(&self) -> usize {
         if self.is_long { 8 } else { 4 }
+    }
+}
+
+impl KeptTrack<'_> {
+    /// Returns its `tkhd`, with the duration in the new file.
+    fn header(&self) -> Result<Header<'_>, InvalidVideo> {
+        let mut header = Header::parse(self.track.trak, b"tkhd")?;
+        if let Some(joined) = self.joined {
+            header.duration = joined.edit.total();
+        }
+        Ok(header)
+    }
+}
+
+/// `mvhd`, `tkhd` or `mdhd`, without the creation and modification times.
+pub(super) struct Header<'a> {
+    flags: u32,
+    /// The track number in `tkhd`, the timescale in the others.
+    pub(super) number: u32,
+    /// `u64::MAX` if it is unknown.
+    duration: u64,
+    rest: &'a [u8],
+}
+
+impl<'a> Header<'a> {
+    pub(super) fn parse(parent: &'a [u8], name: &FourCc) -> Result<Self, InvalidVideo> {
+        let mut reader = ByteReader::new(needed(parent, name)?);
+        let (version, flags) = reader.version_and_flags()?;
+        reader.take(if version == 0 { 8 } else { 16 })?;
+        let number = reader.u32()?;
+        reader.take(if name == b"tkhd" { 4 } else { 0 })?;
+        let duration = reader.u32_or_u64(version)?;
+        let is_unknown = version == 0 && duration == u64::from(u32::MAX);
+        Ok(Self {
+            flags,
+            number,
+            duration: if is_unknown { u64::MAX } else { duration },
+            rest: reader.rest(),
+        })
+    }
+
+    fn write(&self, out: &mut Vec<u8>, name: &FourCc, rest: &[u8]) {
+        let is_long = (u64::from(u32::MAX)..u64::MAX).contains(&self.duration);
+        let mut body = vec![0; if is_long { 16 } else { 8 }];
+        body.extend(self.number.to_be_bytes());
+        if name == b"tkhd" {
+            body.extend([0; 4]);
+        }
+        number(&mut body, self.duration, is_long);
+        body.extend(rest);
+        part(out, name, &[u32::from(is_long) << 24 | self.flags], &body);
     }
 }
 
@@ -286,38 +319,24 @@ fn size(bytes: usize) -> [u8; 4] {
     u32::try_from(bytes).unwrap_or(u32::MAX).to_be_bytes()
 }
 
-/// Reads a big-endian number of at most 8 bytes.
-fn unpacked(bytes: &[u8]) -> u64 {
-    bytes
-        .iter()
-        .fold(0, |number, byte| number << 8 | u64::from(*byte))
-}
-
-/// Returns the entries of a list, each of which has `bytes` bytes.
-fn entries(body: &[u8], bytes: usize) -> Result<&[u8], RemuxError> {
+/// Returns a box's body up to the end of its list, whose counter is at `count_at`.
+fn counted(body: &[u8], count_at: usize, entry_bytes: usize) -> Result<&[u8], InvalidVideo> {
     let mut reader = ByteReader::new(body);
-    reader.version_and_flags()?;
-    Ok(list(&mut reader, bytes)?)
+    reader.take(count_at)?;
+    list(&mut reader, entry_bytes)?;
+    Ok(&body[..body.len() - reader.rest().len()])
 }
 
-/// Returns the boxes behind a version, flags and a counter.
-fn listed(body: &[u8]) -> &[u8] {
-    body.get(8..).unwrap_or_default()
-}
-
-fn is_encrypted(stsd: &[u8]) -> Result<bool, RemuxError> {
-    for part in children(listed(stsd)) {
-        let (coded, _) = part?;
-        if coded.starts_with(b"enc") || coded.starts_with(b"drm") {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+/// Returns the body of a track's `elst`; `None` also for a corrupt one, which players ignore.
+fn edit_list(trak: &[u8]) -> Option<&[u8]> {
+    let elst = child(child(trak, b"edts").ok()??, b"elst").ok()??;
+    counted(elst, 4, if *elst.first()? == 0 { 12 } else { 20 }).ok()
 }
 
 /// Whether a track's samples are in this file: a flag says so, or an empty address.
-fn is_in_this_file(dinf: &[u8]) -> Result<bool, RemuxError> {
-    for part in children(listed(child(dinf, b"dref")?.unwrap_or_default())) {
+fn is_in_this_file(dinf: &[u8]) -> Result<bool, InvalidVideo> {
+    let dref = child(dinf, b"dref")?.unwrap_or_default();
+    for part in children(dref.get(8..).unwrap_or_default()) {
         let (name, body) = part?;
         let is_flagged = body.get(3).is_some_and(|flags| flags & 1 == 1);
         let has_address = name != *b"url " || body.iter().skip(4).any(|letter| *letter != 0);
@@ -326,9 +345,4 @@ fn is_in_this_file(dinf: &[u8]) -> Result<bool, RemuxError> {
         }
     }
     Ok(true)
-}
-
-/// Whether metadata contains file offsets (`iloc`), which would have to be changed too.
-pub(super) fn has_file_offsets(meta: &[u8]) -> bool {
-    meta.windows(4).any(|name| name == b"iloc")
 }

@@ -119,15 +119,14 @@ impl SampleTableBuilder {
         self.last.end - self.begins
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    /// Returns the lists as the boxes of an `stbl`, with chunk offsets in the uploaded file. The lists are empty
+    /// afterwards.
+    pub(super) fn write(&mut self) -> Vec<u8> {
         let times = self.durations.list.len() + self.shifts.list.len();
         let samples = self.sizes.list.len() + self.keys.list.len();
-        times + samples + self.chunks.records.len() + self.chunks.offsets.len()
-    }
-
-    /// Writes all lists except the chunk offsets, and returns those: 64 bits each, as offsets in the
-    /// uploaded file. The lists are empty afterwards.
-    pub(super) fn write(&mut self, out: &mut Vec<u8>) -> Vec<u8> {
+        let chunks = self.chunks.records.len() + self.chunks.offsets.len();
+        let mut stbl = Vec::with_capacity(times + samples + chunks + 128);
+        let out = &mut stbl;
         let count = |list: &[u8], record: usize| u32::try_from(list.len() / record).unwrap_or(0);
         let durations = take(&mut self.durations.list);
         part(out, b"stts", &[0, count(&durations, 8)], &durations);
@@ -148,7 +147,9 @@ impl SampleTableBuilder {
         let sizes = take(&mut self.sizes.list);
         let same = if sizes.is_empty() { self.sizes.same } else { 0 };
         part(out, b"stsz", &[0, same, self.samples], &sizes);
-        take(&mut self.chunks.offsets)
+        let offsets = take(&mut self.chunks.offsets);
+        part(out, b"co64", &[0, count(&offsets, 8)], &offsets);
+        stbl
     }
 }
 

@@ -1,0 +1,87 @@
+//! Hashes the samples of the tracks that cleaning keeps; see [`crate::compare_samples`].
+
+use std::fs::File;
+
+use super::fragment::Fragments;
+use super::outline::Outline;
+use super::sample_table::Sample;
+use super::track::Track;
+use super::{SampleVisitor, kept_tracks, tracks};
+use crate::clean::{SampleCopier, TrackDigest};
+use crate::{InvalidVideo, VideoLimits};
+
+/// Returns the digests of the video and the audio track of a file that [`super::read`] has accepted.
+pub(crate) fn digests(
+    file: &mut File,
+    limits: &VideoLimits,
+) -> Result<[TrackDigest; 2], InvalidVideo> {
+    let outline = Outline::read(file, limits)?;
+    let moov = outline.moov(file, limits)?;
+    let all = tracks(&moov)?;
+    let kept = kept_tracks(&all)?;
+    let mut hasher = SampleHasher {
+        tracks: &kept,
+        copier: SampleCopier::new(file)?,
+        bytes_left: outline.bytes,
+        states: Default::default(),
+    };
+    for track in &kept {
+        for sample in track.samples() {
+            hasher.sample(track.id, sample?)?;
+        }
+    }
+    Fragments::new(&moov)?.walk(file, &outline, &mut hasher)?;
+    Ok(hasher.states.map(|mut state| {
+        state.digest.add_numbers(&[state.duration]);
+        state.digest
+    }))
+}
+
+struct SampleHasher<'a> {
+    tracks: &'a [&'a Track<'a>],
+    copier: SampleCopier,
+    /// Bounds the work for a file that lists the same bytes many times.
+    bytes_left: u64,
+    states: [TrackState; 2],
+}
+
+#[derive(Default)]
+struct TrackState {
+    digest: TrackDigest,
+    /// The decoding times of the first and the next sample.
+    first: Option<u64>,
+    next: u64,
+    /// From the first sample to the end of the last.
+    duration: u64,
+}
+
+impl SampleVisitor for SampleHasher<'_> {
+    fn time(&mut self, track: u32, time: u64) {
+        if let Some(index) = self.tracks.iter().position(|kept| kept.id == track) {
+            self.states[index].next = time;
+        }
+    }
+
+    fn sample(&mut self, track: u32, sample: Sample) -> Result<(), InvalidVideo> {
+        let Some(index) = self.tracks.iter().position(|kept| kept.id == track) else {
+            return Ok(());
+        };
+        let left = self.bytes_left.checked_sub(sample.bytes);
+        self.bytes_left = left.ok_or_else(|| InvalidVideo::damaged("its samples overlap"))?;
+        let (track, state) = (self.tracks[index], &mut self.states[index]);
+        let time = state
+            .next
+            .wrapping_sub(*state.first.get_or_insert(state.next));
+        state.next = state.next.saturating_add(sample.duration);
+        state.duration = time.saturating_add(sample.duration);
+        // Audio may be read in whole chunks, whose boundaries can differ between the files.
+        if track.is_video {
+            let (shift, is_key) = (sample.shift.cast_unsigned().into(), sample.is_key.into());
+            state
+                .digest
+                .add_numbers(&[time, shift, is_key, sample.bytes]);
+        }
+        let (range, format) = (sample.at..sample.at + sample.bytes, track.nal_format());
+        Ok(self.copier.copy(range, format, &mut state.digest)?)
+    }
+}
