@@ -3,6 +3,7 @@
 pub(crate) mod blob_key;
 pub(crate) mod body;
 pub(crate) mod picture;
+pub mod processing;
 pub(crate) mod spool;
 pub mod sweeper;
 pub(crate) mod video;

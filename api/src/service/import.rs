@@ -82,7 +82,7 @@ impl Importer {
         let stored = video
             .end()
             .await?
-            .store(&app.uploads, &RequestTrace::default())
+            .store(&app.uploads, &RequestTrace::default(), 0)
             .await?;
         Ok((stored.video, stored.cover))
     }

@@ -7,6 +7,8 @@ use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, request};
 use model::command::{Operation, Reply};
 use model::id::UserId;
+use model::level;
+use model::media::PublishVideo;
 use model::video::{self, Publish};
 use raft::interface::Written;
 use tokio::time;
@@ -25,6 +27,7 @@ use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::service::text::check_line;
 use crate::upload::body::{MinimumSpeed, UploadBody, UploadBodyError};
+use crate::upload::processing::properties;
 use crate::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 
 const TITLE_CHARACTERS_MAX: usize = 100;
@@ -190,12 +193,35 @@ impl<F: UploadForm> Upload<F> {
             .take()
             .ok_or_else(|| ApiError::missing(F::FILE))?;
         let call = self.form.call();
-        let stored = video.store(&call.app.uploads, &call.trace).await?;
-        let operation = Operation::Publish(Publish {
+        // If this node has not applied the new level yet, the video is processed like those of earlier builds.
+        let has_renditions = call.app.parts.replica.level()? >= level::RENDITIONS;
+        let options = call.app.options().upload.clone();
+        let duration_s_max = if has_renditions {
+            options.duration_s_max
+        } else {
+            0
+        };
+        let stored = video
+            .store(&call.app.uploads, &call.trace, duration_s_max)
+            .await?;
+        let publish = Publish {
             title,
             video: stored.video.clone(),
             cover: stored.cover.clone(),
-        });
+        };
+        let operation = if has_renditions {
+            Operation::PublishVideo(PublishVideo {
+                publish,
+                properties: properties(
+                    &stored.clip,
+                    stored.video.bytes,
+                    options.rendition_height_max,
+                ),
+                needs_cover: stored.needs_cover,
+            })
+        } else {
+            Operation::Publish(publish)
+        };
         let written = call.write(Some(caller.token), operation).await;
         let is_unused = match &written {
             // If this check fails, the sweeper decides later.

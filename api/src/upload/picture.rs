@@ -64,14 +64,22 @@ impl Pictures {
         }
     }
 
-    /// Checks that `video` can be played, and makes its cover at `output`: its first picture, or a
-    /// drawn poster if that fails or takes too long.
+    /// Checks that `video` can be played, and returns its properties. This needs no decoding.
+    pub(crate) async fn inspect(&self, video: &Path) -> Result<Clip, ApiError> {
+        let path = video.to_owned();
+        let clip = seam::run(&self.blocking, move || media::inspect(&path)).await?;
+        clip.map_err(|why| refused(&why))
+    }
+
+    /// Makes the cover of `video` at `output`: its first bright frame, or a drawn poster if that fails or takes too
+    /// long. Also returns whether the cover is provisional, so that a job should try again.
     pub(crate) async fn make_cover(
         &self,
         video: &Path,
+        clip: &Clip,
         output: &Path,
         seed: u64,
-    ) -> Result<Cover, ApiError> {
+    ) -> Result<(Cover, bool), ApiError> {
         let waiting = QueueTimer::start(COVERS);
         let turn = time::timeout(self.wait, self.turns.acquire()).await;
         drop(waiting);
@@ -81,34 +89,22 @@ impl Pictures {
             match report {
                 Ok(CoverReport::Refused(why)) => return Err(refused(&why)),
                 Ok(CoverReport::Clip {
-                    clip,
-                    cover: CoverOutcome::Made | CoverOutcome::Dark,
-                }) => {
-                    match read_cover(output).await {
-                        Ok(cover) => return Ok(cover),
-                        Err(error) => tracing::warn!(%error, "a cover could not be read"),
-                    }
-                    return self.poster(seed, &clip).await;
-                }
-                Ok(CoverReport::Clip {
-                    clip,
                     cover: CoverOutcome::None(why),
+                    ..
                 }) => {
                     tracing::debug!(%why, "a video has no frame for a cover");
-                    return self.poster(seed, &clip).await;
                 }
+                Ok(CoverReport::Clip { cover: outcome, .. }) => match read_cover(output).await {
+                    Ok(cover) => return Ok((cover, !matches!(outcome, CoverOutcome::Made))),
+                    Err(error) => tracing::warn!(%error, "a cover could not be read"),
+                },
                 Err(failure) if is_new_cause("covers") => {
                     tracing::warn!(%failure, "a cover could not be made");
                 }
                 Err(_) => {}
             }
         }
-        // The child did not run, or failed. This check needs no decoding.
-        let path = video.to_owned();
-        let clip = seam::run(&self.blocking, move || media::inspect(&path))
-            .await?
-            .map_err(|why| refused(&why))?;
-        self.poster(seed, &clip).await
+        Ok((self.poster(seed, clip).await?, true))
     }
 
     /// Re-encodes the image at `input` as an avatar, using `output` as scratch space.
@@ -186,7 +182,7 @@ fn refused(why: &InvalidVideo) -> ApiError {
     ApiError::new(Code::NotAVideo, why.to_string())
 }
 
-async fn read_cover(path: &Path) -> std::io::Result<Cover> {
+pub(super) async fn read_cover(path: &Path) -> std::io::Result<Cover> {
     let mut bytes = Vec::new();
     let file = fs::File::open(path).await?;
     file.take(COVER_BYTES_MAX + 1)

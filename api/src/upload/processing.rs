@@ -42,7 +42,11 @@ pub trait Processor: Send + Sync + 'static {
     async fn clean(&self, video: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError>;
 
     /// Returns the renditions, the largest first, and keeps `percent` current.
-    async fn transcode(&self, video: &Video, percent: &AtomicU8) -> Result<Vec<Rendition>, ProcessError>;
+    async fn transcode(
+        &self,
+        video: &Video,
+        percent: &AtomicU8,
+    ) -> Result<Vec<Rendition>, ProcessError>;
 
     /// Returns a cover from the frame at `time_ms`, or else from the first bright frame.
     async fn cover(&self, video: &Video, time_ms: Option<u64>) -> Result<BlobRef, ProcessError>;
@@ -61,7 +65,12 @@ pub(crate) fn properties(clip: &Clip, bytes: u64, height_max: u32) -> Properties
     } else {
         Need::Smaller
     };
-    Properties { width: clip.width, height: clip.height, duration_ms: clip.duration_ms, need }
+    Properties {
+        width: clip.width,
+        height: clip.height,
+        duration_ms: clip.duration_ms,
+        need,
+    }
 }
 
 impl MediaProcessor {
@@ -79,7 +88,13 @@ impl MediaProcessor {
     /// Copies a blob to the spool, and verifies its checksum.
     async fn download(&self, blob: &BlobRef) -> Result<TempPath, ProcessError> {
         let mut file = self.0.uploads.spool.create()?;
-        let mut chunks = self.0.parts.blobs.read(&blob.key, ByteRange::Whole).await?.stream;
+        let mut chunks = self
+            .0
+            .parts
+            .blobs
+            .read(&blob.key, ByteRange::Whole)
+            .await?
+            .stream;
         while file.bytes() <= blob.bytes
             && let Some(chunk) = chunks.try_next().await?
         {
@@ -87,7 +102,10 @@ impl MediaProcessor {
         }
         let file = file.finish().await?;
         if file.sha256 != blob.sha256 {
-            return Err(ProcessError::Transient(format!("blob {} is corrupt: checksum mismatch", blob.key)));
+            return Err(ProcessError::Transient(format!(
+                "blob {} is corrupt: checksum mismatch",
+                blob.key
+            )));
         }
         Ok(file.path)
     }
@@ -141,11 +159,17 @@ impl Processor for MediaProcessor {
         Ok((cleaned, properties(&clip, bytes, height_max)))
     }
 
-    async fn transcode(&self, video: &Video, percent: &AtomicU8) -> Result<Vec<Rendition>, ProcessError> {
+    async fn transcode(
+        &self,
+        video: &Video,
+        percent: &AtomicU8,
+    ) -> Result<Vec<Rendition>, ProcessError> {
         let transcoder = self.transcoder()?;
         let input = self.download(&video.video).await?;
         let height_max = self.0.options().upload.rendition_height_max;
-        let heights = inspect(&input).await?.renditions(video.video.bytes, height_max);
+        let heights = inspect(&input)
+            .await?
+            .renditions(video.video.bytes, height_max);
         let mut renditions = Vec::new();
         for (done, &height) in heights.iter().enumerate() {
             let output = self.0.uploads.spool.scratch()?;
@@ -153,11 +177,17 @@ impl Processor for MediaProcessor {
                 let all = (done * 100 + usize::from(part)) / heights.len();
                 percent.store(u8::try_from(all).unwrap_or(100), Ordering::Relaxed);
             };
-            transcoder.transcode(&input, height, &output, &report).await?;
+            transcoder
+                .transcode(&input, height, &output, &report)
+                .await?;
             // ffmpeg has read untrusted bytes, so its output is validated like an upload.
             let clip = inspect(&output).await?;
             let file = self.store(&output, &clip).await?;
-            renditions.push(Rendition { file, width: clip.width, height: clip.height });
+            renditions.push(Rendition {
+                file,
+                width: clip.width,
+                height: clip.height,
+            });
         }
         Ok(renditions)
     }

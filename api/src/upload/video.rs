@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
+use media::Clip;
 use model::video::BlobRef;
 use sha2::{Digest, Sha256};
 use storage::blob::{self, Blobs, Writer};
@@ -115,14 +116,19 @@ pub(crate) struct ReceivedVideo {
 pub(crate) struct StoredVideo {
     pub(crate) video: BlobRef,
     pub(crate) cover: BlobRef,
+    pub(crate) clip: Clip,
+    /// The cover is provisional.
+    pub(crate) needs_cover: bool,
 }
 
 impl ReceivedVideo {
-    /// Stores the cleaned video and its cover in the bucket, or leaves nothing there.
+    /// Stores the cleaned video and its cover in the bucket, or leaves nothing there. A `duration_s_max` of 0 means
+    /// no limit.
     pub(crate) async fn store(
         self,
         uploads: &Uploads,
         trace: &RequestTrace,
+        duration_s_max: u64,
     ) -> Result<StoredVideo, ApiError> {
         if !(uploads.parts.room)() {
             return Err(Code::DiskLow.into());
@@ -133,21 +139,36 @@ impl ReceivedVideo {
             .time("clean", pictures.clean(&self.file.path, &cleaned))
             .await?;
         drop(self.file.path);
+        let clip = pictures.inspect(&cleaned).await?;
+        // Whole seconds, because a recording that was cut at the limit is often some milliseconds longer.
+        let seconds = clip.duration_ms / 1_000;
+        if duration_s_max > 0 && seconds > duration_s_max {
+            let message =
+                format!("the video lasts {seconds} s: shorten it to {duration_s_max} s or less");
+            return Err(ApiError::new(Code::VideoTooLong, message));
+        }
         let [a, b, c, d, e, f, g, h, ..] = self.file.sha256;
         let seed = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
-        let cover = trace.time("cover", pictures.make_cover(&cleaned, &scratch, seed));
+        let cover = trace.time(
+            "cover",
+            pictures.make_cover(&cleaned, &clip, &scratch, seed),
+        );
         let video = put_file(uploads, &cleaned, self.kind, self.bucket_wait);
         // Both run to their end. A cancelled transfer could complete after its blob was removed.
         let (cover, video) = tokio::join!(cover, trace.time_bucket("bucket write", video));
         let video = video?;
         let cover = async {
-            let cover = cover?;
-            trace
-                .time_bucket("bucket write", put(uploads, &cover, self.bucket_wait))
-                .await
+            let (cover, needs_cover) = cover?;
+            let cover = put(uploads, &cover, self.bucket_wait);
+            Ok((trace.time_bucket("bucket write", cover).await?, needs_cover))
         };
         match cover.await {
-            Ok(cover) => Ok(StoredVideo { video, cover }),
+            Ok((cover, needs_cover)) => Ok(StoredVideo {
+                video,
+                cover,
+                clip,
+                needs_cover,
+            }),
             Err(error) => {
                 remove(&*uploads.parts.blobs, &video.key).await;
                 Err(error)
