@@ -4,7 +4,7 @@
 #   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make, curl, and
 #                                   Maven, which downloads RocksDB (deploy/rocksdb.sh)
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
-#                                   (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
+#                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
 #   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini
 #   deploy/install-deps.sh --ci     for the tests, and the linters of .ci/run
 #
@@ -15,14 +15,14 @@ set -euo pipefail
 packages=(ca-certificates curl g++ libclang-dev make)
 case ${1:-} in
     "") ;;
-    --tests) packages+=(e2fsprogs ffmpeg git mount python3 strace) ;;
+    --tests) packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 strace) ;;
     --long)
-        packages+=(e2fsprogs ffmpeg git mount mpv openssl python3 python3-venv strace)
+        packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount mpv openssl python3 python3-venv strace)
         packages+=(iproute2 mariadb-server redis-server tini)
         command -v firefox >/dev/null || packages+=(firefox-esr)
         command -v javac >/dev/null || packages+=(default-jdk-headless)
         ;;
-    --ci) packages+=(e2fsprogs ffmpeg git mount python3 python3-venv shellcheck strace systemd) ;;
+    --ci) packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 python3-venv shellcheck strace systemd) ;;
     *)
         echo "usage: deploy/install-deps.sh [--tests | --long | --ci]" >&2
         exit 2

@@ -17,7 +17,7 @@ source "$here/servers.sh"
 yin=${YIN:-$CARGO_TARGET_DIR/debug/yin}
 clip=$here/../fixtures/clip1.mp4
 work=$(mktemp -d)
-# Behind the clip, this one has a box of 20 MiB that players skip. Nodes send it in parts.
+# The clip with 20 MiB of filler in its last sample. Nodes send it in parts.
 large=$work/large.mp4
 server=
 node=
@@ -198,11 +198,18 @@ try() {
     echo "stores: $name: video, cover, ranges, parts, refusal, sweep and restart are fine"
 }
 
-{
-    cat "$clip"
-    printf '\x01\x40\x00\x00free'
-    head --bytes=$(((20 << 20) - 8)) /dev/zero
-} >"$large"
+python3 - "$clip" >"$large" <<'END'
+import struct, sys
+clip, filler = bytearray(open(sys.argv[1], "rb").read()), 20 << 20
+def word(at): return struct.unpack_from(">I", clip, at)[0]
+def last_entry(counter): return counter + 4 * word(counter)
+mdat = clip.index(b"mdat")
+tracks = clip.index(b"trak"), clip.rindex(b"trak", 0, mdat)
+last_track = max(tracks, key=lambda at: word(last_entry(clip.index(b"stco", at) + 8)))
+for size in mdat - 4, last_entry(clip.index(b"stsz", last_track) + 12):
+    struct.pack_into(">I", clip, size, word(size) + filler)
+sys.stdout.buffer.write(clip + bytes(filler))
+END
 head --bytes=20000000 "$large" >"$work/broken.mp4"
 if [ $# -gt 0 ]; then servers=("$@"); fi
 for name in "${servers[@]}"; do

@@ -109,14 +109,9 @@ async fn uploads_that_stand_still_take_no_place_from_other_users() {
     }
 }
 
-/// A clip with 8 MiB after it, which no buffer can hold.
+/// A clip of 8 MiB, which no buffer can hold.
 fn long_clip() -> Vec<u8> {
-    let room = 8 << 20;
-    let mut clip = H264.to_vec();
-    clip.extend_from_slice(&u32::to_be_bytes(room));
-    clip.extend_from_slice(b"free");
-    clip.resize(H264.len() + room as usize, 7);
-    clip
+    harness::clip::with_filler(H264, &vec![7; 8 << 20])
 }
 
 #[tokio::test]

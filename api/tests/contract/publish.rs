@@ -5,7 +5,6 @@ use raft::interface::Role;
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use storage::breaker::BreakerRules;
-use tokio::sync::mpsc;
 
 use crate::support::client::{Client, Got, User};
 use crate::support::clip::{H264, MOV, RECORDED, SOUND, WEBM};
@@ -208,25 +207,23 @@ async fn what_is_refused_leaves_nothing_behind() {
     assert!(published(&client, &user).await.is_empty());
 }
 
-/// The upload to the bucket may still be running when the video is refused.
 #[tokio::test]
-async fn a_refused_video_does_not_arrive_after_it_was_removed() {
+async fn metadata_is_never_served_whenever_the_token_arrives() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
-    cluster.blobs.set_late(Duration::from_secs(1));
+    let located = || Part::bytes([H264, b"\0\0\0\x19uuid+12.3456+012.3456"].concat());
     let token_first = Form::new()
         .text("token", user.token.clone())
         .text("title", "x")
-        .part("data", data(SOUND));
-    client.upload(token_first).await.refused(3008);
-    let arrived = async {
-        while cluster.blobs.open_uploads() > 0 {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(WITHIN, arrived).await.unwrap();
-    assert_clean(&cluster);
+        .part("data", located());
+    for form in [token_first, form(&user, "x", located())] {
+        client.upload(form).await.ok();
+        let list = published(&client, &user).await;
+        let video = reqwest::get(list[0]["play_url"].as_str().unwrap()).await;
+        assert_eq!(video.unwrap().bytes().await.unwrap(), H264);
+    }
+    assert_eq!(cluster.blobs.keys().len(), 4);
 }
 
 #[tokio::test]
@@ -349,20 +346,10 @@ async fn a_bucket_that_restarts_costs_no_upload() {
     let cluster = Cluster::with(1, options).await;
     let client = cluster.client();
     let user = client.register("anna").await;
-    let (chunks, body) = mpsc::channel::<Result<Vec<u8>, std::io::Error>>(1);
-    let body = futures_util::stream::unfold(body, async |mut body| {
-        body.recv().await.map(|chunk| (chunk, body))
-    });
-    let body = reqwest::Body::wrap_stream(Box::pin(body));
-    let token_first = Form::new()
-        .text("token", user.token.clone())
-        .text("title", "x")
-        .part("data", Part::stream(body));
-    let uploading = client.clone();
-    let upload = tokio::spawn(async move { uploading.upload(token_first).await });
-    // Enough to recognise a video: from then on the bucket gets it, too.
-    let (first, rest) = H264.split_at(10_000);
-    chunks.send(Ok(first.to_vec())).await.unwrap();
+    // Slow enough to fail in the middle of the transfer.
+    cluster.blobs.set_slow(Duration::from_secs(1));
+    let (uploading, form) = (client.clone(), form(&user, "x", data(H264)));
+    let upload = tokio::spawn(async move { uploading.upload(form).await });
     let begun = async {
         while cluster.blobs.open_uploads() == 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -370,15 +357,13 @@ async fn a_bucket_that_restarts_costs_no_upload() {
     };
     tokio::time::timeout(WITHIN, begun).await.unwrap();
     cluster.blobs.set_down(true);
-    chunks.send(Ok(rest.to_vec())).await.unwrap();
-    drop(chunks);
-    // Now the bytes are on the disk only.
     let failed = async {
         while cluster.blobs.open_uploads() > 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     tokio::time::timeout(WITHIN, failed).await.unwrap();
+    cluster.blobs.set_slow(Duration::ZERO);
     cluster.blobs.set_down(false);
     upload.await.unwrap().ok();
     let list = published(&client, &user).await;

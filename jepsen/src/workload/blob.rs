@@ -80,7 +80,8 @@ impl Blob {
         let make = |n| async move { self.stage.user(&format!("blob-{n}")).await };
         let author = self.authors.take(make).await;
         let title = client.unique(&format!("blob {}", self.stage.run));
-        let clip = marked(&self.stage.clip, &title);
+        // No two videos are the same.
+        let clip = harness::clip::with_filler(&self.stage.clip, title.as_bytes());
         let torn_at = match client.rng.below(4) {
             0 => Some(client.rng.index(clip.len())),
             _ => None,
@@ -140,16 +141,6 @@ impl Blob {
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
-}
-
-/// Appends a box that players skip, so that no two videos are the same.
-fn marked(clip: &[u8], mark: &str) -> Vec<u8> {
-    let length = u32::try_from(mark.len() + 8).expect("a short mark");
-    let mut clip = clip.to_vec();
-    clip.extend(length.to_be_bytes());
-    clip.extend(b"free");
-    clip.extend(mark.as_bytes());
-    clip
 }
 
 /// Returns half of the SHA-256 in hex. That is enough to tell the videos apart.

@@ -40,7 +40,7 @@ fn once(stage: &Stage) -> Result<u64> {
     Ok(peak.saturating_sub(before))
 }
 
-/// Uploads a valid clip: the small test clip, followed by a large MP4 box that players skip.
+/// Uploads a valid clip: the small test clip with filler data in its last frame.
 fn upload(stage: &Stage) -> Result<()> {
     let chunks = BYTES / CHUNK as u64;
     let token = &stage.world.user(0).token;
@@ -56,12 +56,9 @@ fn upload(stage: &Stage) -> Result<()> {
         "--{BOUNDARY}\r\nContent-Disposition: form-data; name=\"data\"; filename=\"large.mp4\"\r\n\
          Content-Type: video/mp4\r\n\r\n"
     )?;
-    head.extend(load::CLIP);
-    // A box with a 64-bit length.
-    head.extend(1_u32.to_be_bytes());
-    head.extend(b"free");
-    head.extend((16 + chunks * CHUNK as u64).to_be_bytes());
-    let tail = format!("\r\n--{BOUNDARY}--\r\n");
+    let (before, after) = harness::clip::around_filler(load::CLIP, chunks * CHUNK as u64);
+    head.extend(before);
+    let tail = [&after, format!("\r\n--{BOUNDARY}--\r\n").as_bytes()].concat();
     let total = head.len() as u64 + chunks * CHUNK as u64 + tail.len() as u64;
 
     let mut stream = TcpStream::connect(stage.cluster.first_http())?;
@@ -73,11 +70,11 @@ fn upload(stage: &Stage) -> Result<()> {
          Content-Type: multipart/form-data; boundary={BOUNDARY}\r\nContent-Length: {total}\r\n\r\n"
     )?;
     stream.write_all(&head)?;
-    let zeros = vec![0; CHUNK];
+    let filler = vec![0xff; CHUNK];
     for _ in 0..chunks {
-        stream.write_all(&zeros).context("sending")?;
+        stream.write_all(&filler).context("sending")?;
     }
-    stream.write_all(tail.as_bytes())?;
+    stream.write_all(&tail)?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).context("the answer")?;
     ensure!(answer.contains("\"status_code\":0,"), "{answer}");

@@ -3,6 +3,7 @@
 //!
 //! It uses only the binary's command line and HTTP interfaces, and depends on no product crate.
 pub mod client;
+pub mod clip;
 pub mod clock;
 pub mod cluster;
 pub mod ports;

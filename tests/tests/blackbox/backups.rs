@@ -317,15 +317,9 @@ async fn one_node_keeps_the_log_and_says_when_it_cannot() {
     is_kept(&place, 2).await;
 }
 
-/// Returns a valid clip of 8 MiB. After the real clip comes a box that players skip.
+/// Returns a valid clip of 8 MiB.
 fn large_clip() -> Vec<u8> {
-    const PADDING: u32 = 8 << 20;
-    let mut bytes = clip();
-    let end = bytes.len() + PADDING as usize;
-    bytes.extend(PADDING.to_be_bytes());
-    bytes.extend(b"free");
-    bytes.resize(end, 0);
-    bytes
+    harness::clip::with_filler(&clip(), &vec![0xff; 8 << 20])
 }
 
 /// In a directory, the node is killed in the middle. In a bucket, the S3 server is.

@@ -49,10 +49,7 @@ fn get(target: &str) -> String {
 
 /// Publishes a video of 20 MB that differs from those with other numbers. Returns its path.
 async fn publish_large(client: &Client, author: &Login, number: u8) -> String {
-    let mut video = clip();
-    video.extend((8 + VIDEO_BYTES).to_be_bytes());
-    video.extend(b"free");
-    video.extend(vec![number; VIDEO_BYTES as usize]);
+    let video = harness::clip::with_filler(&clip(), &vec![number; VIDEO_BYTES as usize]);
     answered(
         "a large video",
         client.publish(author, "large", video).await,

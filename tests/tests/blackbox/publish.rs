@@ -72,7 +72,7 @@ async fn walk(clients: &[Client]) -> BTreeMap<String, usize> {
     seen
 }
 
-/// Returns a valid clip of about `bytes`. After the real clip comes a box that players skip.
+/// Returns a valid clip of about `bytes`.
 fn large_clip(
     bytes: u64,
 ) -> (
@@ -80,18 +80,15 @@ fn large_clip(
     impl futures_util::Stream<Item = std::io::Result<Bytes>>,
 ) {
     const CHUNK: usize = 1 << 20;
-    let clip = clip();
     let chunks = bytes / CHUNK as u64;
-    let padding = 16 + chunks * CHUNK as u64;
-    let mut head = clip;
-    head.extend(1u32.to_be_bytes());
-    head.extend(b"free");
-    head.extend(padding.to_be_bytes());
-    let total = head.len() as u64 + padding - 16;
-    let zeros = Bytes::from(vec![0; CHUNK]);
-    let rest = futures_util::stream::iter((0..chunks).map(move |_| Ok(zeros.clone())));
-    let head = futures_util::stream::once(async move { Ok(Bytes::from(head)) });
-    (total, head.chain(rest))
+    let (head, tail) = harness::clip::around_filler(&clip(), chunks * CHUNK as u64);
+    let total = (head.len() + tail.len()) as u64 + chunks * CHUNK as u64;
+    let chunk = Bytes::from(vec![0xff; CHUNK]);
+    let filler = (0..chunks).map(move |_| chunk.clone());
+    let pieces = std::iter::once(Bytes::from(head))
+        .chain(filler)
+        .chain([Bytes::from(tail)]);
+    (total, futures_util::stream::iter(pieces.map(Ok)))
 }
 
 /// Returns the peak memory of a process in KiB.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use harness::client::{Client, answered, clip, upload};
+use harness::client::{Client, answered, clip};
 use harness::process::{path, yin};
 use harness::wait::{self, PATIENCE};
 use reqwest::header::RANGE;
@@ -16,7 +16,6 @@ use tests::cluster::Cluster;
 use tests::concurrency;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
 
 /// Stands between a node and its S3 server. Answers that begin with `usual` then begin with `odd`, and come
 /// `late`.
@@ -305,14 +304,9 @@ fn unfinished(dir: &Path) -> Vec<PathBuf> {
     paths.filter(is_unfinished).collect()
 }
 
-/// Returns a video that nodes send in parts. Behind the clip, there is a box that players skip.
+/// Returns a video that nodes send in parts.
 fn large_video() -> Vec<u8> {
-    const ROOM: u32 = 24 << 20;
-    let mut video = clip();
-    video.extend(ROOM.to_be_bytes());
-    video.extend(b"free");
-    video.resize(clip().len() + ROOM as usize, 7);
-    video
+    harness::clip::with_filler(&clip(), &vec![7; 24 << 20])
 }
 
 /// Restarts the S3 server as soon as it has a part of an upload. It has lost that part then.
@@ -332,35 +326,6 @@ async fn forget_half_an_upload(cluster: &mut Cluster) {
 }
 
 /// Some stores keep unfinished uploads in memory. The node has the bytes.
-#[tokio::test]
-async fn a_store_that_restarts_and_forgets_half_an_upload_does_not_cost_it() {
-    let mut cluster = Cluster::start(1).await;
-    let client = cluster.nodes[0].client();
-    let author = client.register("anna").await;
-    let video = large_video();
-    let (sender, pieces) = mpsc::channel::<std::io::Result<Vec<u8>>>(1);
-    let body = futures_util::stream::unfold(pieces, async |mut pieces| {
-        pieces.recv().await.map(|piece| (piece, pieces))
-    });
-    let part = Part::stream(reqwest::Body::wrap_stream(Box::pin(body))).file_name("large.mp4");
-    let form = upload(&author.token, "large", part);
-    let request = client.raw(Method::POST, "/douyin/publish/action/");
-    let published = tokio::spawn(harness::client::send(request.multipart(form)));
-    let (first, rest) = video.split_at(12 << 20);
-    sender.send(Ok(first.to_vec())).await.expect("it is taken");
-    forget_half_an_upload(&mut cluster).await;
-    sender.send(Ok(rest.to_vec())).await.expect("it is taken");
-    drop(sender);
-    let published = published.await.expect("no panic").outcome;
-    let published = answered("publish", published);
-    assert_eq!(published["status_code"], 0, "{published}");
-    let feed = client.get_newest("/douyin/feed/", &[]).await;
-    let url = feed["video_list"][0]["play_url"].as_str().expect("a url");
-    let played = reqwest::get(url).await.expect("an answer");
-    assert!(played.bytes().await.expect("the video") == video);
-}
-
-/// The video comes before the token, so the node sends it to the bucket only when it has all of it.
 #[tokio::test]
 async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
     let _exclusive = concurrency::exclusive().await;

@@ -5,7 +5,7 @@ use std::io::Write;
 use super::ebml::{number, parts};
 use super::read;
 use crate::movie::{CodedPicture, ColorSpace, Movie, Orientation};
-use crate::{Container, InvalidVideo, VideoLimits, remux, wants_remux};
+use crate::{Container, InvalidVideo, VideoLimits, clean_file};
 
 const SEGMENT: &[u8] = &[0x18, 0x53, 0x80, 0x67];
 const CLUSTER: &[u8] = &[0x1F, 0x43, 0xB6, 0x75];
@@ -352,9 +352,66 @@ fn child<'a>(body: &'a [u8], id: &[u8]) -> &'a [u8] {
     children.find(|(id, _)| *id == wanted).unwrap().1
 }
 
+/// Cleans a WebM file that consists of a header and `segments`.
+fn cleaned(segments: &[u8]) -> Result<Vec<u8>, InvalidVideo> {
+    let header = element(&[0x1A, 0x45, 0xDF, 0xA3], &element(&[0x42, 0x82], b"webm"));
+    let dir = tempfile::tempdir().unwrap();
+    let (old, new) = (dir.path().join("old"), dir.path().join("new"));
+    std::fs::write(&old, [&header, segments].concat()).unwrap();
+    clean_file(&old, &new)?;
+    Ok(std::fs::read(new).unwrap())
+}
+
+#[test]
+fn cleaning_keeps_alpha_and_drops_names_and_audio_comments() {
+    let name = element(&[0x53, 0x6E], b"HOME");
+    let vorbis = [&[2, 30, 4][..], &[1; 30], b"HOME", b"setup"].concat();
+    let flac = [
+        &b"fLaC\0\0\0\x22"[..],
+        &[1; 29],
+        b"setup",
+        b"\x84\0\0\x04HOME",
+    ]
+    .concat();
+    for (audio_codec, private) in [(&b"A_VORBIS"[..], vorbis), (b"A_FLAC", flac)] {
+        let video = parent(VIDEO, &[pixels(320, 180), name.clone()]);
+        let audio = [
+            element(&[0xD7], &[7]),
+            element(&[0x83], &[2]),
+            codec(audio_codec),
+            element(&[0x63, 0xA2], &private),
+        ];
+        let tracks = [
+            track(&[codec(b"V_VP8"), video, name.clone()]),
+            parent(TRACK, &audio),
+        ];
+        let alpha = parent(&[0xA6], &[element(&[0xA5], b"alpha"), name.clone()]);
+        let group = [
+            block(&[0xA1], 0, 0, b"frame"),
+            parent(&[0x75, 0xA1], &[alpha]),
+            name.clone(),
+        ];
+        let blocks = [
+            parent(&[0xA0], &group),
+            element(&[0xA3], b"\x87\0\0\x80sound"),
+            element(&[0xA3], b"\x82\0\0\x80HOME"),
+            name.clone(),
+        ];
+        let live = recorded(tracks.concat(), &[cluster(0, &blocks)]);
+        let stored = cleaned(&live).unwrap();
+        let has = |text: &str| {
+            stored
+                .windows(text.len())
+                .any(|part| part == text.as_bytes())
+        };
+        assert!(["setup", "frame", "alpha", "sound"].into_iter().all(has) && !has("HOME"));
+        let twice = cleaned(&[&live[..], &live].concat()).unwrap_err();
+        assert!(twice.to_string().contains("several recordings"), "{twice}");
+    }
+}
+
 #[test]
 fn a_live_recording_is_finished() {
-    let header = element(&[0x1A, 0x45, 0xDF, 0xA3], &element(&[0x42, 0x82], b"webm"));
     let video = parent(VIDEO, &[pixels(320, 180)]);
     let clusters = [
         cluster(0, &[picture(0, b"key"), picture(500, b"another")]),
@@ -363,27 +420,12 @@ fn a_live_recording_is_finished() {
         cluster(2000, &[block(&[0xA3], 0, 0, b"none")]),
     ];
     let live = recorded(track(&[codec(b"V_VP8"), video]), &clusters);
-    let live = [header, live].concat();
-    assert!(wants_remux(&live) && !wants_remux(&live[..12]));
-    let finished = |file: &[u8]| {
-        let mut temporary = tempfile::NamedTempFile::new().unwrap();
-        temporary.write_all(file).unwrap();
-        remux(temporary.path()).unwrap()
-    };
-
-    let whole = finished(&live).unwrap();
+    let stored = cleaned(&live).unwrap();
     let late_cues = element(
         &[0x1C, 0x53, 0xBB, 0x6B],
         b"places, as Mediabunny writes them",
     );
-    let indexed = finished(&[&live[..], &late_cues].concat());
-    assert_eq!(indexed.as_ref(), Some(&whole));
-    let clusters = clusters.concat();
-    let recorded = live.len() as u64 - clusters.len() as u64..live.len() as u64;
-    assert_eq!(whole.parts, [recorded], "as it came");
-    let stored = [whole.front, clusters].concat();
-    assert!(!wants_remux(&stored));
-    assert_eq!(finished(&stored), None, "once is enough");
+    assert_eq!(cleaned(&[live, late_cues].concat()).unwrap(), stored);
     // Six pictures in 2 s; the last one gets the average duration of the others.
     assert_eq!(movie(&stored).unwrap().clip.duration_ms, 2400);
 
@@ -394,8 +436,7 @@ fn a_live_recording_is_finished() {
             let place = child(cue, &[0xB7]);
             assert_eq!(number(child(place, &[0xF7])), 1, "the track");
             let cluster = usize::try_from(number(child(place, &[0xF1]))).unwrap();
-            let begins = segment[cluster..].strip_prefix(CLUSTER).unwrap();
-            let time = number(child(&begins[LIVE.len()..], &[0xE7]));
+            let time = number(child(child(&segment[cluster..], CLUSTER), &[0xE7]));
             (number(child(cue, &[0xB3])), time)
         })
         .collect();

@@ -6,10 +6,11 @@
 )]
 
 mod browser;
+mod clean;
 mod files;
 mod hostile;
+mod phones;
 mod recipes;
-mod remux;
 mod sandbox;
 mod worker;
 

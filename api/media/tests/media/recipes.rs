@@ -22,6 +22,7 @@ use tokio::runtime::Runtime;
 use self::picture::corners;
 use self::recipe::{Outcome, Recipe, Shown, recipes};
 use crate::browser;
+use crate::clean::cleaned;
 use crate::worker::cover_worker;
 
 /// The largest allowed difference of a colour, of 255.
@@ -156,6 +157,9 @@ impl MadeVideo<'_> {
                 shown
             }
         };
+        // The cover and Chromium get the file that a node would store.
+        let stored = cleaned(&std::fs::read(path).unwrap()).map_err(|why| why.to_string())?;
+        std::fs::write(path, stored).unwrap();
         let cover = cover(path, ffmpeg, shown.needs_ffmpeg).await?;
         is_right(self.cover.insert(cover), shown)
     }

@@ -6,7 +6,7 @@ use std::io::Write;
 use super::edits::Edit;
 use crate::mp4::boxes::{FourCc, children, needed};
 use crate::mp4::sample_table::SampleTable;
-use crate::{Remuxed, inspect, remux, wants_remux};
+use crate::{Cleaned, clean_file, compare_samples, inspect};
 
 fn words(words: &[u32]) -> Vec<u8> {
     words.iter().flat_map(|word| word.to_be_bytes()).collect()
@@ -36,7 +36,7 @@ fn track(id: u32, handler: &'static FourCc, timescale: u32) -> TestTrack {
     TestTrack {
         id,
         handler,
-        coded: b"vp09",
+        coded: if handler == b"soun" { b"mp4a" } else { b"vp09" },
         timescale,
         edits: &[],
         lists: [vec![0], vec![0], vec![0, 0], vec![0]],
@@ -150,27 +150,19 @@ fn written(bytes: &[u8]) -> tempfile::NamedTempFile {
 
 /// Returns the stored file, after checks that hold for every file.
 fn stored(bytes: &[u8]) -> Vec<u8> {
-    let came = written(bytes);
-    let new = remux(came.path()).unwrap().expect("it can be rewritten");
-    let Remuxed { front, parts } = &new;
-    let mut stored = front.clone();
-    for part in parts {
-        let [start, end] = [part.start, part.end].map(|at| usize::try_from(at).unwrap());
-        stored.extend(&bytes[start..end]);
-    }
-    assert_eq!(new.bytes(), stored.len() as u64);
-    assert!(wants_remux(bytes) && !wants_remux(&stored));
-    let written = written(&stored);
-    assert_eq!(remux(written.path()), Ok(None), "it stays as it is then");
-    let mut before = inspect(came.path()).unwrap();
-    before.is_faststart = true;
-    assert_eq!(inspect(written.path()), Ok(before));
-    stored
+    let (old, new) = (written(bytes), written(&[]));
+    assert_eq!(clean_file(old.path(), new.path()), Ok(Cleaned::Written));
+    assert_eq!(compare_samples(old.path(), new.path()), Ok(()));
+    let again = clean_file(new.path(), written(&[]).path());
+    assert_eq!(again, Ok(Cleaned::Already));
+    assert_eq!(inspect(new.path()), inspect(old.path()));
+    std::fs::read(new.path()).unwrap()
 }
 
-/// Checks that the file is stored unchanged.
-fn stays(bytes: &[u8]) {
-    assert_eq!(remux(written(bytes).path()), Ok(None));
+#[track_caller]
+fn is_rejected(bytes: &[u8], reason: &str) {
+    let why = clean_file(written(bytes).path(), written(&[]).path()).unwrap_err();
+    assert!(why.to_string().contains(reason), "{why}");
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -234,15 +226,12 @@ fn gaps_and_small_overlaps_keep_their_times() {
 }
 
 #[test]
-fn time_that_goes_back_is_left_alone() {
+fn time_that_goes_back_is_rejected() {
     let moov = moov(&[track(VIDEO, b"vide", 1000)]);
     let first = fragment(&[run(VIDEO, 100, &[10, 10, 10])]);
-    for time in [0, 119, 1 << 40] {
-        stays(&file(&[
-            &moov,
-            &first,
-            &fragment(&[run(VIDEO, time, &[10])]),
-        ]));
+    for time in [0, 119] {
+        let second = fragment(&[run(VIDEO, time, &[10])]);
+        is_rejected(&file(&[&moov, &first, &second]), "discontinuous");
     }
 }
 
@@ -290,11 +279,11 @@ fn an_edit_without_an_end_gets_one() {
 }
 
 #[test]
-fn several_pieces_are_left_alone() {
+fn fragments_with_several_edits_are_rejected() {
     let mut video = track(VIDEO, b"vide", 1000);
     video.edits = &[(20, 0), (20, 60)];
     let fragment = fragment(&[run(VIDEO, 0, &[40; 25])]);
-    stays(&file(&[&moov(&[video]), &fragment]));
+    is_rejected(&file(&[&moov(&[video]), &fragment]), "several parts");
 }
 
 #[test]
@@ -331,7 +320,7 @@ fn samples_of_the_index_come_before_those_of_fragments() {
 }
 
 #[test]
-fn texts_stay_and_tracks_without_samples_go() {
+fn text_tracks_and_empty_tracks_are_dropped() {
     let bytes = file(&[
         &moov(&[
             track(SOUND, b"soun", 48_000),
@@ -340,15 +329,17 @@ fn texts_stay_and_tracks_without_samples_go() {
         ]),
         &fragment(&[run(VIDEO, 0, &[40; 5]), run(3, 0, &[200])]),
     ]);
-    let found = tracks(&stored(&bytes));
-    let data: Vec<_> = found.iter().map(|(_, seen)| seen[0].data.clone()).collect();
-    assert_eq!(data, [[0xda, 1, 0, 0], [0xda, 3, 0, 0]]);
+    let stored = stored(&bytes);
+    assert_eq!(tracks(&stored).len(), 1);
+    let frames: Vec<_> = (0..5).flat_map(|number| [0xda, 1, 0, number]).collect();
+    assert_eq!(needed(&stored, b"mdat").unwrap(), frames);
 }
 
 #[test]
-fn encrypted_videos_are_left_alone() {
+fn samples_that_share_their_bytes_cannot_fill_the_disk() {
     let mut video = track(VIDEO, b"vide", 1000);
-    video.coded = b"encv";
-    let fragment = fragment(&[run(VIDEO, 0, &[40; 25])]);
-    stays(&file(&[&moov(&[video]), &fragment]));
+    // 100 chunks at offset 0, each with one sample of 500 bytes.
+    let offsets = [vec![100], vec![0; 100]].concat();
+    video.lists = [vec![1, 100, 10], vec![1, 1, 1, 1], vec![500, 100], offsets];
+    is_rejected(&file(&[&moov(&[video])]), "its samples overlap");
 }
