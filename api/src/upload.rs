@@ -1,4 +1,4 @@
-//! Receives videos, validates them, and stores them with their covers in the bucket. The sweeper deletes blobs
+//! Receives videos, validates and cleans them, and stores them with their covers in the bucket. The sweeper deletes blobs
 //! that no video refers to.
 pub(crate) mod blob_key;
 pub(crate) mod body;
