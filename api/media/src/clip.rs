@@ -24,6 +24,9 @@ pub struct Clip {
     pub duration_ms: u64,
     /// Whether players can start before they have the end of the file.
     pub is_faststart: bool,
+    /// Whether every client can play the format: MP4 or MOV, not mirrored, with 8-bit 4:2:0 SDR H.264, and AAC or no
+    /// audio. [`Clip::needs_transcoding`] also considers resolution and bit rate.
+    pub plays_everywhere: bool,
 }
 
 /// Limits for the numbers in a file. A file beyond them is refused.

@@ -1,6 +1,6 @@
 //! Extracts the first displayed frame as a small JPEG.
 //!
-//! H.264 only. The decoders read untrusted input: call this in a sandboxed process ([`crate::worker`]), never in
+//! H.264 only. The decoder reads untrusted input: call this in a sandboxed process ([`crate::worker`]), never in
 //! the server.
 
 use std::fs::File;
@@ -14,9 +14,10 @@ use image::{ExtendedColorType, RgbImage};
 use serde::{Deserialize, Serialize};
 
 use crate::clip::read;
-use crate::decoder::{Decoder, Oxideav, RustH264};
+use crate::decoder::RustH264;
 use crate::movie::{CodedPicture, ColorSpace, Movie, Orientation};
 use crate::mp4::Avc;
+use crate::sps::Sps;
 use crate::yuv_frame::YuvFrame;
 use crate::{Clip, InvalidVideo, Picture, VideoLimits};
 
@@ -98,20 +99,10 @@ fn find_cover(movie: &Movie, file: &mut File) -> Result<FoundCover, CoverError> 
     }
     let mut search = CoverSearch::new(movie, avc);
     let all = 0..movie.opening.len();
-    let mut end = search.run(file, &mut RustH264::new(avc), all.clone());
-    let mut is_complete = end.is_ok() && search.next == all.end;
+    let end = search.run(file, all.clone());
+    let is_complete = end.is_ok() && search.next == all.end;
     if end.is_ok() {
-        search.run_later_keyframes(file, RustH264::new);
-    } else if !search.is_found() {
-        // This decoder has too little memory for many large pictures. So it gets the first shown one at most.
-        let count = match (search.is_large, &search.best) {
-            (false, _) => all.end,
-            (true, None) => search.first.saturating_add(1).min(all.end),
-            (true, Some(_)) => 0,
-        };
-        end = search.run(file, &mut Oxideav::new(avc), 0..count);
-        is_complete = end.is_ok() && count > 0 && search.next == all.end;
-        search.run_later_keyframes(file, Oxideav::new);
+        search.run_later_keyframes(file);
     }
     match search.best {
         // Damage behind it does not matter.
@@ -131,14 +122,13 @@ const FRAME_4K: u64 = 36_864 * 256;
 /// Pixels of the largest pictures of all levels, in which 8K is.
 const FRAME_8K: u64 = 139_264 * 256;
 
-/// Whether the decoders would need too much memory, or their pictures would have wrong colours. Then a
-/// drawn poster is better, and an operator's ffmpeg may decode them.
+/// Whether the decoder would need too much memory, or its pictures would have wrong colours. Then a
+/// drawn poster is better, and ffmpeg may decode them.
 fn needs_ffmpeg(avc: &Avc) -> bool {
     // The light is counted for screens of a high dynamic range (ITU-T H.273). On others it looks grey. Cameras
     // record that with 10 bits. Videos with 8 bits get their first picture whatever their codes say.
     let sps = avc.sps.as_ref().filter(|sps| sps.bit_depth > 8);
-    let codes = sps.and_then(|sps| sps.signal?.codes);
-    avc.pixels() > FRAME_8K || matches!(codes, Some([_, 16 | 18, _]))
+    avc.pixels() > FRAME_8K || sps.is_some_and(Sps::is_hdr)
 }
 
 /// Returns whether the decoder needs `sample` for later pictures: it has a reference picture or parameter
@@ -208,14 +198,14 @@ impl<'m> CoverSearch<'m> {
     }
 
     /// Decodes the keyframes that [`CoverSearch::run`] did not reach, each with a new decoder.
-    fn run_later_keyframes<D: Decoder>(&mut self, file: &mut File, decoder: fn(&Avc) -> D) {
+    fn run_later_keyframes(&mut self, file: &mut File) {
         let later = self.movie.opening.iter().enumerate().skip(self.next);
         for (number, _) in later.filter(|(_, picture)| picture.is_key) {
             if self.is_found() || self.started.elapsed() > KEYFRAMES_MAX {
                 break;
             }
             // If this keyframe is damaged, the next one may still be good.
-            let _ = self.run(file, &mut decoder(self.avc), number..number + 1);
+            let _ = self.run(file, number..number + 1);
         }
     }
 
@@ -223,10 +213,10 @@ impl<'m> CoverSearch<'m> {
     fn run(
         &mut self,
         file: &mut File,
-        decoder: &mut dyn Decoder,
         pictures: Range<usize>,
     ) -> Result<(), CoverError> {
         let (movie, avc) = (self.movie, self.avc);
+        let mut decoder = RustH264::new(avc);
         for number in pictures.clone() {
             let Some(sample) = movie.picture(file, number)? else {
                 break;
@@ -238,13 +228,10 @@ impl<'m> CoverSearch<'m> {
             if may_skip && !is_needed_later(avc, &sample)? {
                 continue;
             }
-            // Pictures behind an error are often damaged, and the decoders return them without another one.
+            // Pictures behind an error are often damaged, and the decoder returns them without another one.
             decoder.decode(avc, &sample, &mut |frame| {
                 self.consider(number, frame, is_last);
             })?;
-            if is_last {
-                decoder.finish(&mut |frame| self.consider(number, frame, is_last));
-            }
             if is_last || self.is_found() {
                 break;
             }

@@ -1,240 +1,324 @@
-//! The filters with which an operator's ffmpeg makes a cover. They work with ffmpeg 5.1 and newer.
+//! Finds ffmpeg, and runs it in a sandbox. Versions 5.1 and later are supported.
+//!
+//! The server starts its own executable with an [`Invocation`]. That child limits its resources, enters the
+//! sandbox and executes ffmpeg. `rendition` and `cover` build the invocations.
 
-use crate::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX};
+mod cover;
+mod filters;
+mod rendition;
+mod tone_map;
 
-/// The filters of one run. What ffmpeg prints then tells whether others are better.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FfmpegFilters {
-    /// The picture that players show first, or the first light one if the video fades in.
-    First,
-    /// The same, with the colours that browsers show and ffmpeg would miss.
-    Recolored(ColorCorrection),
-    /// The same for a video with a high dynamic range. Its white would be grey on other screens.
-    HighDynamicRange,
-    /// The first picture, with only those filters that every ffmpeg has.
-    Plain,
+use std::collections::VecDeque;
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::rendition::{DEFAULT_HEIGHT_MAX, Rendition};
+use crate::process::{self, ChildOutput};
+use crate::sandbox::{ResourceLimits, limit_process, sandbox_program};
+use crate::worker::{CoverWorker, EXIT_CHILD_FAILED, print_missing};
+use crate::{Clip, InvalidVideo, inspect};
+
+/// Precedes the [`Invocation`] in the child's arguments.
+pub(crate) const FLAG: &str = "--ffmpeg";
+/// In an invocation's arguments, the child replaces these with the paths of the two files.
+const INPUT: &str = "INPUT";
+const OUTPUT: &str = "OUTPUT";
+
+/// Produces renditions and covers with ffmpeg. See [`CoverWorker::transcoder`].
+#[derive(Clone, Debug)]
+pub struct Transcoder {
+    program: PathBuf,
+    args: Vec<OsString>,
+    ffmpeg: PathBuf,
 }
 
-/// Corrections of a video's colours. ffmpeg keeps its own value for each `None`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ColorCorrection {
-    matrix: Option<&'static str>,
-    range: Option<&'static str>,
-    /// The primaries, if they are not those of screens.
-    primaries: Option<&'static str>,
+/// Why ffmpeg produced no result.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TranscodeError {
+    /// The file is at fault, so another attempt would fail too. `reason` is written for the uploader.
+    #[error("{reason}")]
+    Unsupported { reason: String },
+    /// The machine may be at fault. Retry a limited number of times. `cause` is for the log, and may contain paths.
+    #[error("{cause}")]
+    Retry { cause: String },
 }
 
-/// Stretches the longer side of a pixel that is not square, as browsers do; see `stretched` in the MP4
-/// reader. The limits keep a false ratio from making a huge picture.
-const SQUARE: &str = "scale='round(iw*clip(if(sar,sar,1),1,4))':\
-                      'round(ih/clip(if(sar,sar,1),0.25,1))'";
+impl TranscodeError {
+    fn retry(cause: impl std::fmt::Display) -> Self {
+        let cause = format!("ffmpeg: {cause}");
+        Self::Retry { cause }
+    }
 
-/// Without this, ffmpeg rounds down each of the rows that it mixes into one, if it also changes the matrix. A
-/// row in the cover of an 8K video is mixed from 57 rows, and would be 7 of 255 too dark.
-const ROUNDED: &str = "flags=bicubic+accurate_rnd";
+    fn undecodable() -> Self {
+        let reason = "the video or its audio cannot be decoded: export it as H.264 with AAC audio, and upload it again";
+        Self::Unsupported {
+            reason: reason.to_owned(),
+        }
+    }
 
-/// A JPEG always has the BT.601 matrix and the full range.
-const JPEG: &str = "out_color_matrix=bt601:out_range=pc";
-
-/// White in such videos has 203 nits (ITU-R BT.2408). Brighter parts become white as well, and all others
-/// stay as they are.
-const TONES: &str = "zscale=t=linear:npl=203,format=gbrpf32le,zscale=p=bt709,\
-                     tonemap=tonemap=clip:desat=0,\
-                     zscale=t=bt709:m=bt709:r=tv,format=yuv420p";
-
-impl FfmpegFilters {
-    /// Returns the text for `-vf`.
-    pub(crate) fn text(self) -> String {
-        let fit = |more: &str| {
-            format!(
-                "{SQUARE}:{ROUNDED},setsar=1,\
-                 scale='min({COVER_WIDTH_MAX},iw)':'min({COVER_HEIGHT_MAX},ih)':{ROUNDED}:\
-                 force_original_aspect_ratio=decrease:{more}"
-            )
+    /// Classifies an unsuccessful run by its status and its last lines of output.
+    fn of(status: ExitStatus, printed: &str) -> Self {
+        const MACHINE_FAULTS: [&str; 6] = [
+            "Cannot allocate memory",
+            "Disk quota exceeded",
+            "Input/output error",
+            "No space left on device",
+            "Resource temporarily unavailable",
+            "Too many open files",
+        ];
+        let is_transient = match (status.signal(), status.code()) {
+            // A limit on CPU time, the OOM killer, or an operator.
+            (Some(libc::SIGKILL | libc::SIGTERM | libc::SIGINT), _) => true,
+            // 127: a library is missing. 255: ffmpeg was asked to stop.
+            (_, Some(code)) if [EXIT_CHILD_FAILED.into(), 127, 255].contains(&code) => true,
+            _ => MACHINE_FAULTS.iter().any(|fault| printed.contains(fault)),
         };
-        let light = light();
-        match self {
-            FfmpegFilters::First => format!("{},{light}", fit(JPEG)),
-            FfmpegFilters::Recolored(colors) => {
-                let told = [
-                    colors
-                        .matrix
-                        .map(|matrix| format!("in_color_matrix={matrix}:")),
-                    colors.range.map(|range| format!("in_range={range}:")),
-                ];
-                let told: String = told.into_iter().flatten().collect();
-                let Some(primaries) = colors.primaries else {
-                    return format!("{},{light}", fit(&format!("{told}{JPEG}")));
-                };
-                // `zscale` needs even sides.
-                let small =
-                    format!("{told}out_color_matrix=bt709:out_range=tv:force_divisible_by=2");
-                format!(
-                    "{},{},scale={JPEG},{light}",
-                    fit(&small),
-                    to_screen(primaries)
-                )
-            }
-            // Scaled down before the conversion to floating point, with the even sides that `zscale` needs.
-            FfmpegFilters::HighDynamicRange => {
-                let small = fit("force_divisible_by=2");
-                format!("{small},{TONES},scale={JPEG},{light}")
-            }
-            FfmpegFilters::Plain => fit(JPEG),
+        if is_transient {
+            return Self::retry(format!("{status}: {printed}"));
         }
-    }
-
-    /// Returns better filters for a video with so many lines, by what ffmpeg printed in the first run.
-    /// `None` if there are none.
-    pub(crate) fn better(printed: &str, lines: u32) -> Option<Self> {
-        const HIGH_RANGE: [&str; 2] = ["smpte2084", "arib-std-b67"];
-        // The line looks like `Stream #0:0: Video: vp8, yuv420p(tv, bt470bg/unknown/unknown, progressive),
-        // 1280x720`. JPEG and PNG streams are the cover art in the file, and our output.
-        let is_video = |video: &&str| !video.starts_with("mjpeg") && !video.starts_with("png");
-        let video = printed.split(": Video: ").skip(1).find(is_video)?;
-        let video = video.lines().next()?;
-        if HIGH_RANGE.iter().any(|transfer| video.contains(transfer)) {
-            return Some(FfmpegFilters::HighDynamicRange);
-        }
-        let colors = ColorCorrection::better(video, lines);
-        (colors != ColorCorrection::default()).then_some(FfmpegFilters::Recolored(colors))
+        tracing::info!(%status, printed, "ffmpeg rejected a video");
+        Self::undecodable()
     }
 }
 
-impl ColorCorrection {
-    /// Returns the colours that browsers see differently from ffmpeg, by ffmpeg's description of the video.
-    fn better(video: &str, lines: u32) -> Self {
-        const HD_LINES: u32 = 720;
-        /// Primaries that Chromium converts, by their names in ffmpeg.
-        const OTHERS: [&str; 4] = ["bt470bg", "bt2020", "smpte431", "smpte432"];
-        // Matrix, primaries and transfer, or one name if all three are the same.
-        let mut words = video.split([' ', '(', ')', ',']);
-        let colors = words.find(|word| {
-            let is_one = ["bt709", "smpte170m", "bt470bg", "smpte240m"].contains(word);
-            is_one || word.split('/').count() == 3
-        });
-        let colors = colors.unwrap_or("unknown");
-        let (matrix, others) = colors.split_once('/').unwrap_or((colors, colors));
-        if colors.contains("unknown") {
-            // If the file says nothing, ffmpeg uses the matrix of older television.
-            let (was_hd, is_hd) = (matrix == "bt709", lines >= HD_LINES);
-            // For these codecs browsers guess nothing.
-            let is_guessed = !video.starts_with("vp9") && !video.starts_with("av1");
-            let guess = if is_hd { "bt709" } else { "bt601" };
-            return Self {
-                matrix: (is_guessed && is_hd != was_hd).then_some(guess),
-                ..Self::default()
-            };
-        }
-        let primaries = others.split('/').next().unwrap_or(others);
-        let primaries = OTHERS.into_iter().find(|other| *other == primaries);
-        // VP8 contains no colours, and ffmpeg's decoder replaces those of the container.
-        let is_told_by_file = video.starts_with("vp8");
-        let matrix = match matrix {
-            "bt709" => "bt709",
-            "bt2020nc" => "bt2020",
-            _ => "bt601",
-        };
-        let range = if video.contains("(pc") { "pc" } else { "tv" };
-        let is_usual = (matrix, range) == ("bt601", "tv");
-        let is_other = is_told_by_file && !is_usual;
-        Self {
-            matrix: is_other.then_some(matrix),
-            range: is_other.then_some(range),
-            primaries,
-        }
-    }
+/// How ffmpeg accesses the output file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum OutputAccess {
+    None,
+    /// The file is its standard output, so it needs no right to open files for writing.
+    Stdout,
+    /// It opens the file itself, because it must seek in an MP4 file and read it back.
+    ByPath,
 }
 
-/// Browsers use the curve of sRGB for all ordinary videos.
-fn to_screen(primaries: &str) -> String {
-    const CURVE: &str = "iec61966-2-1";
-    format!("zscale=min=709:rin=tv:pin={primaries}:tin={CURVE}:m=709:r=tv:p=709:t={CURVE}")
+/// One run of ffmpeg.
+#[derive(Debug, Serialize, Deserialize)]
+struct Invocation {
+    args: Vec<String>,
+    limits: ResourceLimits,
+    output: OutputAccess,
+    /// The tone mapping table, which ffmpeg may read.
+    table: Option<PathBuf>,
 }
 
-/// Chooses one picture from the first seconds: the first one if it is not dark, otherwise the first light
-/// one, otherwise the first. Three branches get the same pictures, and the first branch with a result wins.
-fn light() -> String {
-    const FADE_S: u8 = 4;
-    const DARK: u8 = 48;
-    const LIGHT: u8 = 128;
-    let lighter = |than: u8| {
-        format!(
-            "signalstats,metadata=mode=select:key=lavfi.signalstats.YMAX:value={than}:function=greater"
-        )
+/// Returns the arguments that open the input, with `options` applied to it.
+fn input_args(clip: &Clip, options: &str) -> String {
+    // With a fixed container format and protocol, ffmpeg cannot follow a playlist that is disguised as a video.
+    let format = match clip.kind.is_matroska() {
+        true => "matroska",
+        false => "mov",
     };
-    let (first, later) = (lighter(DARK), lighter(LIGHT));
     format!(
-        "trim=duration={FADE_S},split=3[one][all][rest];\
-         [one]trim=end_frame=1,{first}[first];\
-         [all]{later}[later];\
-         [rest]trim=end_frame=1[else];\
-         [first][later][else]concat=n=3"
+        "-nostdin -hide_banner -nostats -filter_threads 1 -protocol_whitelist file -threads 1 {options} \
+         -f {format} -i {INPUT}"
     )
+}
+
+/// Splits a command line in which no argument contains a space.
+fn words(text: &str) -> Vec<String> {
+    text.split_whitespace().map(str::to_owned).collect()
+}
+
+async fn inspect_in_background(path: &Path) -> Result<Clip, TranscodeError> {
+    let path = path.to_owned();
+    let inspected = tokio::task::spawn_blocking(move || inspect(&path)).await;
+    let inspected = inspected.map_err(TranscodeError::retry)?;
+    inspected.map_err(|invalid| match invalid {
+        InvalidVideo::Unreadable { why } => TranscodeError::retry(why),
+        invalid => TranscodeError::Unsupported {
+            reason: invalid.to_string(),
+        },
+    })
+}
+
+impl Transcoder {
+    pub(crate) fn new(worker: &CoverWorker, ffmpeg: &Path) -> Self {
+        Self {
+            program: worker.program.clone(),
+            args: worker.args.clone(),
+            ffmpeg: ffmpeg.to_owned(),
+        }
+    }
+
+    /// Runs ffmpeg, and fails unless it succeeds. `on_line` receives each line of its standard error.
+    async fn run(
+        &self,
+        invocation: &Invocation,
+        files: [&Path; 2],
+        timeout: Duration,
+        mut on_line: impl FnMut(&str),
+    ) -> Result<ChildOutput, TranscodeError> {
+        const LAST_LINES: usize = 8;
+        let message = (std::process::id(), &self.ffmpeg, invocation);
+        let message = serde_json::to_string(&message).map_err(TranscodeError::retry)?;
+        let args = [&self.args[..], &[FLAG.into(), message.into()]].concat();
+        let mut last = VecDeque::new();
+        let on_line = |line: &str| {
+            on_line(line);
+            // Progress reports have the form `key=value`.
+            let is_progress = line
+                .split_once('=')
+                .is_some_and(|(key, _)| !key.contains(' '));
+            if !is_progress {
+                last.push_back(line.to_owned());
+                last.drain(..last.len().saturating_sub(LAST_LINES));
+            }
+        };
+        let child = process::run(&self.program, &args, files, timeout, on_line).await;
+        match child.map_err(TranscodeError::retry)? {
+            child if child.status.success() => Ok(child),
+            child => Err(TranscodeError::of(
+                child.status,
+                &last.make_contiguous().join("\n"),
+            )),
+        }
+    }
+}
+
+impl CoverWorker {
+    /// Returns the transcoder, or `None` if this worker has no ffmpeg that can encode H.264.
+    pub fn transcoder(&self) -> Option<Transcoder> {
+        let ffmpeg = self.ffmpeg.as_ref()?;
+        let is_usable = self.ffmpeg_problem.is_none();
+        is_usable.then(|| Transcoder::new(self, ffmpeg))
+    }
+
+    /// Sets `ffmpeg` and `ffmpeg_problem`, after running the program once in its sandbox.
+    ///
+    /// `configured` is the operator's choice, which is used even without a sandbox; an empty path disables ffmpeg.
+    /// Without a choice, the directories in `search_path` are searched, and the result is used only if both
+    /// Landlock and seccomp are enforced.
+    pub async fn find_ffmpeg(&mut self, configured: Option<&Path>, search_path: &OsStr) {
+        let found = match configured {
+            Some(path) if path.as_os_str().is_empty() => Err("disabled by `media.ffmpeg`"),
+            Some(path) if path.is_relative() => Err("`media.ffmpeg` must be an absolute path"),
+            Some(path) => Ok(path.to_owned()),
+            None => search(search_path)
+                .ok_or("not found on PATH: install it or set `media.ffmpeg`, and restart the node"),
+        };
+        (self.ffmpeg, self.ffmpeg_problem) = match found {
+            Err(problem) => (None, Some(problem.to_owned())),
+            Ok(path) => match self.check_ffmpeg(&path, configured.is_some()).await {
+                Ok(true) => (Some(path), None),
+                Ok(false) => {
+                    let problem = format!(
+                        "{} lacks the libx264 encoder: install a build that has it, and restart the node",
+                        path.display()
+                    );
+                    (Some(path), Some(problem))
+                }
+                Err(problem) => (None, Some(format!("{} {problem}", path.display()))),
+            },
+        };
+    }
+
+    /// Returns whether ffmpeg has libx264, or why it must not be used at all.
+    async fn check_ffmpeg(&self, path: &Path, is_configured: bool) -> Result<bool, String> {
+        const TIMEOUT: Duration = Duration::from_secs(60);
+        let invocation = Invocation {
+            args: words("-hide_banner -h encoder=libx264"),
+            limits: ResourceLimits {
+                memory_bytes: 2 << 30,
+                // The node waits for this check before it starts.
+                niceness: 0,
+                ..ResourceLimits::default()
+            },
+            output: OutputAccess::None,
+            table: None,
+        };
+        let (ffmpeg, mut last) = (Transcoder::new(self, path), String::new());
+        let files = [Path::new("/dev/null"); 2];
+        let on_line = |line: &str| line.clone_into(&mut last);
+        let child = ffmpeg.run(&invocation, files, TIMEOUT, on_line).await;
+        let child = child.map_err(|error| match error {
+            TranscodeError::Retry { cause } => cause,
+            TranscodeError::Unsupported { .. } => last,
+        });
+        let child = child.map_err(|cause| {
+            format!("does not run in the sandbox ({cause}): set `media.ffmpeg` to another build")
+        })?;
+        let missing = child.missing_protections().join(" and ");
+        if !missing.is_empty() && !is_configured {
+            return Err(format!(
+                "is not used, because the sandbox lacks {missing}: enable that, or accept the risk by setting \
+                 `media.ffmpeg` to this path"
+            ));
+        }
+        child.warn_once();
+        Ok(child.stdout.starts_with(b"Encoder libx264"))
+    }
+}
+
+/// Returns the first executable `ffmpeg` in the absolute directories of a `PATH` value.
+fn search(search_path: &OsStr) -> Option<PathBuf> {
+    let is_executable = |path: &PathBuf| {
+        let metadata = path.metadata();
+        metadata.is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+    };
+    let directories = std::env::split_paths(search_path).filter(|it| it.is_absolute());
+    directories.map(|it| it.join("ffmpeg")).find(is_executable)
+}
+
+/// The child's side: sandboxes this process and executes ffmpeg. Returns only if that fails.
+pub(crate) fn exec(message: &OsStr, input: &Path, output: &Path) -> std::io::Result<()> {
+    let (server, ffmpeg, invocation): (u32, PathBuf, Invocation) =
+        serde_json::from_slice(message.as_encoded_bytes())?;
+    // A transcode can take hours, so it must not outlive a server that is killed.
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+    if std::os::unix::process::parent_id() != server {
+        return Err(std::io::Error::other("the server has exited"));
+    }
+    limit_process(&invocation.limits)?;
+    let mut command = std::process::Command::new(&ffmpeg);
+    for argument in &invocation.args {
+        let url = |path: &Path| [OsStr::new("file:"), path.as_os_str()].join(OsStr::new(""));
+        command.arg(match argument.as_str() {
+            INPUT => url(input),
+            OUTPUT => url(output),
+            other => other.into(),
+        });
+    }
+    // A file that cannot be opened is the machine's fault. ffmpeg's exit code would not show that.
+    File::open(input)?;
+    let mut writable = None;
+    match invocation.output {
+        OutputAccess::None => {}
+        OutputAccess::Stdout => drop(command.stdout(File::create(output)?)),
+        OutputAccess::ByPath => writable = File::create(output).map(|_| Some(output))?,
+    }
+    let readable: Vec<&Path> = [input]
+        .into_iter()
+        .chain(invocation.table.as_deref())
+        .collect();
+    print_missing(&sandbox_program(&ffmpeg, &readable, writable));
+    Err(command.exec())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{ColorCorrection, FfmpegFilters};
+    use super::*;
 
     #[test]
-    fn another_look_where_browsers_see_other_colours() {
-        let better = |video: &str, lines| {
-            let words = format!(
-                "Input #0, mov, from 'file:x':\n  Stream #0:0: Video: mjpeg (jpeg), yuvj420p(pc), 8x8\n  \
-                 Stream #0:1(eng): Video: {video}, 30 fps\n\
-                 Output #0, image2pipe, to 'pipe:1':\n  Stream #0:0: Video: mjpeg, yuvj420p(pc, bt709)"
-            );
-            FfmpegFilters::better(&words, lines)
-        };
-        let recolored = |matrix, range, primaries| {
-            Some(FfmpegFilters::Recolored(ColorCorrection {
-                matrix,
-                range,
-                primaries,
-            }))
-        };
-        let hd = recolored(Some("bt709"), None, None);
-        let sd = recolored(Some("bt601"), None, None);
-        let hdr =
-            "hevc (Main 10) (hvc1 / 0x31637668), yuv420p10le(tv, bt2020nc/bt2020/smpte2084), 8x8";
-        assert_eq!(better(hdr, 1080), Some(FfmpegFilters::HighDynamicRange));
-        let none =
-            "hevc (Main) (hvc1 / 0x31637668), yuv420p(tv, progressive), 8x8 [SAR 1:1 DAR 1:1]";
-        assert_eq!((better(none, 720), better(none, 719)), (hd, None));
-        let half = "vp8, yuv420p(tv, bt470bg/unknown/unknown, progressive), 8x8";
-        assert_eq!((better(half, 720), better(half, 180)), (hd, None));
-        let other = "h264 (High 10), yuv420p10le(tv, bt709/unknown/unknown), 8x8";
-        assert_eq!((better(other, 720), better(other, 180)), (None, sd));
-        let whole = "h264 (High 10), yuv420p10le(tv, smpte170m/bt709/bt709), 8x8";
-        assert_eq!(better(whole, 720), None);
-        assert_eq!(better("hevc, yuv420p(tv, bt709), 8x8", 180), None);
-        assert_eq!(better("vp9 (Profile 0), yuv420p(tv), 8x8", 720), None);
-        let recorder = "vp8, yuv420p(pc, bt709/bt709/iec61966-2-1, progressive), 8x8";
-        let told = recolored(Some("bt709"), Some("pc"), None);
-        assert_eq!(better(recorder, 180), told, "Chromium's recorder");
-        let pal = "hevc (Main), yuv420p(tv, smpte170m/bt470bg/bt709), 8x8";
-        assert_eq!(better(pal, 720), recolored(None, None, Some("bt470bg")));
-        assert_eq!(FfmpegFilters::better("file:x: Invalid data", 720), None);
-    }
-
-    #[test]
-    fn filters_are_whole() {
-        for filters in [
-            FfmpegFilters::First,
-            FfmpegFilters::Recolored(ColorCorrection::default()),
-            FfmpegFilters::Recolored(ColorCorrection {
-                matrix: Some("bt709"),
-                range: Some("pc"),
-                primaries: Some("bt2020"),
-            }),
-            FfmpegFilters::HighDynamicRange,
-            FfmpegFilters::Plain,
+    fn only_faults_of_the_machine_are_retried() {
+        let exit = |code: i32| ExitStatus::from_raw(code << 8);
+        for (status, printed, is_retried) in [
+            (exit(1), "Invalid data found when processing input", false),
+            (ExitStatus::from_raw(libc::SIGSEGV), "", false),
+            (ExitStatus::from_raw(libc::SIGXFSZ), "", false),
+            (exit(1), "Error writing trailer: No space left on device", true),
+            (exit(127), "error while loading shared libraries", true),
+            (ExitStatus::from_raw(libc::SIGKILL), "", true),
         ] {
-            let filter = filters.text();
-            assert!(!filter.contains(' '), "{filter}");
-            assert_eq!(filter.matches('\'').count() % 2, 0, "{filter}");
-            assert_eq!(filter.matches('[').count(), filter.matches(']').count());
+            let error = TranscodeError::of(status, printed);
+            let found = matches!(error, TranscodeError::Retry { .. });
+            assert_eq!(found, is_retried, "{status}: {printed}");
         }
     }
 }

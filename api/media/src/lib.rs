@@ -1,7 +1,7 @@
-//! Reads the metadata of an uploaded video and extracts its cover.
+//! Reads the metadata of an uploaded video, extracts its cover, and transcodes it.
 //!
 //! Any file may be malicious. The parsers ([`sniff`], [`inspect`]) are safe Rust with bounded memory and time, so
-//! they may run in the server process. The H.264 decoders behind [`cover`] may not: the server runs them in a
+//! they may run in the server process. The H.264 decoder behind [`cover`] and ffmpeg may not: the server runs them in a
 //! sandboxed child process ([`worker`]).
 //!
 //! Read `clip` (the metadata), then `mp4` and `webm` (the parsers), then `cover` and `worker`. [`remux`] determines
@@ -17,6 +17,7 @@ mod invalid;
 mod movie;
 mod mp4;
 mod picture;
+mod process;
 mod remux;
 mod sandbox;
 mod sniff;
@@ -28,6 +29,7 @@ mod yuv_frame;
 pub use avatar::InvalidImage;
 pub use clip::{Clip, VideoLimits, inspect, inspect_file};
 pub use cover::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, CoverError, cover};
+pub use ffmpeg::{DEFAULT_HEIGHT_MAX, Rendition, TranscodeError, Transcoder};
 pub use invalid::InvalidVideo;
 pub use picture::{Picture, avatar, background, poster};
 pub use remux::{Remuxed, remux, wants_remux};

@@ -25,7 +25,7 @@ mod track;
 use std::collections::BTreeMap;
 use std::fs::File;
 
-pub(crate) use avc::{Avc, push, units_between_start_codes};
+pub(crate) use avc::{Avc, units_between_start_codes};
 pub(crate) use remux::{remux, wants_remux};
 
 use self::boxes::children;
@@ -37,6 +37,7 @@ use self::sample_table::Sample;
 use self::track::Track;
 use crate::clip::check;
 use crate::movie::{CodedPicture, Movie};
+use crate::sps::Sps;
 use crate::{Clip, Container, InvalidVideo, VideoLimits};
 
 /// Reads the index of a file, checks the place of every sample, and returns the movie.
@@ -72,7 +73,8 @@ pub(crate) fn read(
     };
 
     let avc = avc(track, file, first)?;
-    let shown = track.size(avc.as_ref().and_then(|avc| avc.sps.as_ref()));
+    let sps = avc.as_ref().and_then(|avc| avc.sps.as_ref());
+    let shown = track.size(sps);
     let (width, height) = if track.orientation().is_sideways() {
         (shown.1, shown.0)
     } else {
@@ -85,6 +87,7 @@ pub(crate) fn read(
         height,
         duration_ms,
         is_faststart: outline.is_faststart,
+        plays_everywhere: tracks.iter().all(Track::plays_everywhere) && sps.is_some_and(Sps::plays_everywhere),
     };
     check(&clip, limits)?;
     Ok(Movie {

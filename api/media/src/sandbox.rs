@@ -7,9 +7,10 @@ use std::path::Path;
 
 use landlock::RulesetError;
 use rustix::process::{Resource, Rlimit, setrlimit};
+use serde::{Deserialize, Serialize};
 
 /// Limits of a process that reads hostile bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResourceLimits {
     /// Address space.
     pub memory_bytes: u64,
@@ -17,11 +18,9 @@ pub struct ResourceLimits {
     pub cpu_s: u64,
     /// Size of the largest file that it may write.
     pub file_bytes: u64,
+    /// Added to the `nice` value. With 5, the process gets about a quarter of a core that requests also want.
+    pub niceness: i32,
 }
-
-/// The `nice` value of the process. If an ordinary process wants the same processor, this one gets
-/// about a quarter of it. So the requests of clients go first.
-const NICENESS: i32 = 5;
 
 impl Default for ResourceLimits {
     fn default() -> Self {
@@ -30,6 +29,7 @@ impl Default for ResourceLimits {
             memory_bytes: 1 << 30,
             cpu_s: 8,
             file_bytes: 8 << 20,
+            niceness: 5,
         }
     }
 }
@@ -41,7 +41,7 @@ pub fn limit_process(limits: &ResourceLimits) -> std::io::Result<()> {
     limit(Resource::Cpu, limits.cpu_s)?;
     limit(Resource::Fsize, limits.file_bytes)?;
     limit(Resource::Core, 0)?;
-    rustix::process::nice(NICENESS)?;
+    rustix::process::nice(limits.niceness)?;
     rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
     rustix::thread::set_no_new_privs(true)?;
     Ok(())
@@ -59,15 +59,14 @@ pub(crate) fn sandbox_decoder() -> std::io::Result<Vec<String>> {
     Ok(missing(paths, seccomp_filter::allow_decoding()))
 }
 
-/// Restricts this thread to what it needs to become `program` and to read `input`. The program can
-/// change no file, and can't reach the network or another process. It writes to files that are open
-/// already.
+/// Restricts this thread to what it needs to become `program`, to read `readable`, and to write the existing file
+/// `writable` and files that are open already. The program can't reach the network or another process.
 ///
 /// Returns the same as [`sandbox_decoder`]. Without Landlock, `program` can read every file that this process
-/// can read.
-pub(crate) fn sandbox_program(program: &Path, input: &Path) -> Vec<String> {
-    let paths = landlock_rules::allow_program(program, input);
-    missing(paths, seccomp_filter::allow_program())
+/// can read and, if there is a `writable`, write every file that it can write.
+pub(crate) fn sandbox_program(program: &Path, readable: &[&Path], writable: Option<&Path>) -> Vec<String> {
+    let paths = landlock_rules::allow_program(program, readable, writable);
+    missing(paths, seccomp_filter::allow_program(writable.is_some()))
 }
 
 fn missing(

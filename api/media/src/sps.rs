@@ -3,7 +3,7 @@
 
 mod bit_reader;
 
-use self::bit_reader::{BitReader, escaped, unescaped};
+use self::bit_reader::{BitReader, unescaped};
 
 /// A damaged one is none: its video may still be a video.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,8 +17,8 @@ pub(crate) struct Sps {
     /// Width and height of a pixel, as a ratio.
     pub(crate) pixel: Option<(u64, u64)>,
     pub(crate) signal: Option<VideoSignal>,
-    /// The bit that says whether numbers of pictures may be missing.
-    gaps_at: usize,
+    /// `profile_idc`.
+    profile: u32,
 }
 
 /// What the numbers of a picture mean.
@@ -57,7 +57,7 @@ impl Sps {
         picture_order(&mut bits)?;
         // The most reference pictures.
         bits.exp_golomb()?;
-        let gaps_at = bits.at;
+        // Whether frame numbers may have gaps.
         bits.take(1)?;
         let coded = coded_size(&mut bits)?;
         let size = shown(&mut bits, &coded, chroma)?;
@@ -68,18 +68,18 @@ impl Sps {
             bit_depth,
             pixel: vui.pixel,
             signal: vui.signal,
-            gaps_at,
+            profile,
         })
     }
 
-    /// The same unit for `oxideav-h264`; `None` for all other units. It says that numbers of pictures may be
-    /// missing. They are if a video was cut in front of pictures that need earlier ones, and that decoder
-    /// would refuse all that follow.
-    pub(crate) fn with_gaps(unit: &[u8]) -> Option<Vec<u8>> {
-        let sps = Self::parse(unit).filter(|_| unit.len() <= BYTES_MAX)?;
-        let mut bytes = unescaped(unit);
-        *bytes.get_mut(sps.gaps_at / 8)? |= 0x80 >> (sps.gaps_at % 8);
-        Some(escaped(&bytes))
+    /// Returns whether the transfer function is PQ or HLG (ITU-T H.273).
+    pub(crate) fn is_hdr(&self) -> bool {
+        matches!(self.signal.and_then(|it| it.codes), Some([_, 16 | 18, _]))
+    }
+
+    /// Returns whether this is SDR in the Baseline, Main or High profile, which all hardware decoders support.
+    pub(crate) fn plays_everywhere(&self) -> bool {
+        matches!(self.profile, 66 | 77 | 100) && !self.is_hdr()
     }
 }
 
@@ -261,7 +261,8 @@ fn vui(bits: &mut BitReader<'_>) -> Option<Vui> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Sps, VideoSignal, escaped, unescaped};
+    use super::bit_reader::escaped;
+    use super::{Sps, VideoSignal, unescaped};
 
     /// From the `avcC` of clip1.mp4, clip2.mp4 and rotated.mp4.
     const BASELINE: [u8; 26] = [
@@ -328,10 +329,6 @@ mod tests {
             assert_eq!((sps.coded, sps.size), (coded, size));
             assert_eq!((sps.bit_depth, sps.signal), (8, None));
             assert_eq!(sps.pixel, Some((1, 1)));
-            let gaps = Sps::with_gaps(unit).unwrap();
-            assert_ne!(gaps, unit);
-            assert_eq!(Sps::with_gaps(&gaps).unwrap(), gaps);
-            assert_eq!(Sps::parse(&gaps), Sps::parse(unit), "the rest is the same");
         }
     }
 

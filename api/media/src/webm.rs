@@ -86,6 +86,7 @@ pub(crate) fn read(
         height,
         duration_ms,
         is_faststart: true,
+        plays_everywhere: false,
     };
     check(&clip, limits)?;
     Ok(Movie {

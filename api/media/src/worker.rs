@@ -4,37 +4,27 @@
 //! `<program> <args> <in> <out>`. The child calls [`child_main`]: it opens the two files, drops all other access
 //! ([`enter_sandbox`]), decodes, writes the JPEG, and prints a [`CoverReport`] as JSON.
 //!
-//! The optional ffmpeg runs in the same way when the built-in decoders produce no frame, or a dark one. The child
-//! enters its sandbox and executes ffmpeg, with the JPEG file as its standard output. If the first run shows that a
-//! better frame exists, ffmpeg runs again.
+//! ffmpeg, if there is one, runs when the built-in decoder produces no frame, or a dark one.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::Write;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, Stdio};
-use std::sync::Once;
-use std::time::{Duration, Instant};
+use std::process::ExitCode;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::process::Command;
 
 use crate::cover::inspect_with_cover;
-use crate::ffmpeg::FfmpegFilters;
-use crate::sandbox::{ResourceLimits, limit_process, sandbox_decoder, sandbox_program};
-use crate::{Clip, Container, CoverError, InvalidImage, InvalidVideo, VideoLimits, inspect};
+use crate::process::{self, WITHOUT};
+use crate::sandbox::{ResourceLimits, limit_process, sandbox_decoder};
+use crate::{Clip, CoverError, InvalidImage, InvalidVideo, Transcoder, VideoLimits, ffmpeg, inspect};
 
-/// Comes before the path of ffmpeg in the child's arguments.
-const FFMPEG: &str = "--ffmpeg";
 /// Tells the child that its input is an image.
 const AVATAR: &str = "--avatar";
-/// Begins each line on a child's standard error that names a protection which is missing on this system.
-const WITHOUT: &str = "cover: without ";
-/// Limit for each of the child's two output streams.
-const OUTPUT_BYTES_MAX: usize = 16 << 10;
+/// The exit code of a child that could not do its work (`EX_OSERR`). It differs from ffmpeg's codes.
+pub(crate) const EXIT_CHILD_FAILED: u8 = 71;
 
 /// The result of a child.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +36,7 @@ pub enum CoverReport {
     Refused(InvalidVideo),
 }
 
+/// What the output file contains. Except after `Made`, [`Transcoder::cover`] may produce a better cover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CoverOutcome {
@@ -54,6 +45,8 @@ pub enum CoverOutcome {
     /// The output file contains a JPEG of a dark picture, usually the first. The video may fade in, but the
     /// search for a light picture ended early: the time was up, or a picture could not be decoded.
     Dark,
+    /// The output file contains a JPEG with wrong colours, because their correction timed out.
+    Uncorrected,
     /// The output file contains nothing useful.
     None(CoverError),
 }
@@ -72,24 +65,6 @@ pub enum CoverWorkerError {
     InvalidReport { why: String },
 }
 
-impl CoverWorkerError {
-    /// Keeps only the last lines of the program's output, because ffmpeg also prints its progress.
-    fn shortened(self) -> Self {
-        const LINES_MAX: usize = 5;
-        match self {
-            CoverWorkerError::Crashed { status, stderr } => {
-                let lines: Vec<&str> = stderr.lines().collect();
-                let last = lines.len().saturating_sub(LINES_MAX);
-                CoverWorkerError::Crashed {
-                    status,
-                    stderr: lines[last..].join("\n"),
-                }
-            }
-            other => other,
-        }
-    }
-}
-
 /// Which programs decode, and for how long.
 #[derive(Clone, Debug)]
 pub struct CoverWorker {
@@ -99,6 +74,8 @@ pub struct CoverWorker {
     pub args: Vec<OsString>,
     /// For codecs that we can't decode. An absolute path, since the child has no `PATH`.
     pub ffmpeg: Option<PathBuf>,
+    /// Why this worker cannot transcode, and what the operator can do. See [`CoverWorker::find_ffmpeg`].
+    pub ffmpeg_problem: Option<String>,
     /// Time limit for one child, and for all runs of ffmpeg together.
     pub timeout: Duration,
 }
@@ -114,6 +91,7 @@ impl CoverWorker {
             program: program.into(),
             args,
             ffmpeg: None,
+            ffmpeg_problem: None,
             timeout: Duration::from_secs(10),
         }
     }
@@ -142,7 +120,7 @@ impl CoverWorker {
                 clip,
                 cover: CoverOutcome::None(_),
             }) => clip,
-            // Our decoders may need more time or memory than the child may use, and ffmpeg less.
+            // Our decoder may need more time or memory than the child may use, and ffmpeg less.
             Err(
                 failure @ (CoverWorkerError::TimedOut { .. } | CoverWorkerError::Crashed { .. }),
             ) => match clip_of(input).await {
@@ -154,14 +132,15 @@ impl CoverWorker {
             },
             made_or_refused_or_failed => return made_or_refused_or_failed,
         };
-        let made = self.make_cover_with_ffmpeg(ffmpeg, &clip, input, output);
+        let ffmpeg = Transcoder::new(self, ffmpeg);
+        let made = ffmpeg.cover_within(&clip, None, [input, output], self.timeout);
         let cover = match (made.await, dark) {
-            (Ok(()), _) => Ok(CoverOutcome::Made),
+            (Ok(outcome), _) => Ok(outcome),
             (Err(why), Some(dark)) => {
                 tracing::debug!(%why, "ffmpeg produced no cover, so the dark frame is used");
                 restore(output, dark).await.map(|()| CoverOutcome::Dark)
             }
-            (Err(why), None) => Err(why),
+            (Err(why), None) => Err(why.to_string()),
         };
         let cover = cover.unwrap_or_else(|why| CoverOutcome::None(CoverError::Undecodable { why }));
         Ok(CoverReport::Clip { clip, cover })
@@ -175,67 +154,7 @@ impl CoverWorker {
         output: &Path,
     ) -> Result<Result<(), InvalidImage>, CoverWorkerError> {
         let args = [&self.args[..], &[AVATAR.into()]].concat();
-        let printed = run(&self.program, &args, input, output, self.timeout).await?;
-        parse_report(&printed)
-    }
-
-    /// Makes the cover with ffmpeg. A second run follows if the first one fails (then with the simplest
-    /// filters), or if it shows how the picture could be better.
-    async fn make_cover_with_ffmpeg(
-        &self,
-        ffmpeg: &Path,
-        clip: &Clip,
-        input: &Path,
-        output: &Path,
-    ) -> Result<(), String> {
-        let started = Instant::now();
-        let first = self.run_ffmpeg(
-            ffmpeg,
-            clip,
-            FfmpegFilters::First,
-            input,
-            output,
-            self.timeout,
-        );
-        let (filters, good) = match first.await {
-            Ok(printed) => match FfmpegFilters::better(&printed, clip.height) {
-                Some(filters) => (filters, tokio::fs::read(output).await.ok()),
-                None => return Ok(()),
-            },
-            Err(why) if started.elapsed() >= self.timeout => return Err(why),
-            Err(_) => (FfmpegFilters::Plain, None),
-        };
-        let timeout = self.timeout.saturating_sub(started.elapsed());
-        let second = self.run_ffmpeg(ffmpeg, clip, filters, input, output, timeout);
-        match (second.await, good) {
-            (Ok(_), _) => Ok(()),
-            (Err(_), Some(good)) => restore(output, good).await,
-            (Err(why), None) => Err(why),
-        }
-    }
-
-    /// Runs ffmpeg once. Returns what it printed, or why there is no picture.
-    async fn run_ffmpeg(
-        &self,
-        ffmpeg: &Path,
-        clip: &Clip,
-        filters: FfmpegFilters,
-        input: &Path,
-        output: &Path,
-        timeout: Duration,
-    ) -> Result<String, String> {
-        let own: [OsString; 4] = [
-            FFMPEG.into(),
-            ffmpeg.into(),
-            clip.kind.extension.into(),
-            filters.text().into(),
-        ];
-        let args = [&self.args[..], &own].concat();
-        match run(&self.program, &args, input, output, timeout).await {
-            Ok(printed) if is_jpeg(output).await => Ok(printed.stderr),
-            Ok(_) => Err("ffmpeg produced no image".into()),
-            Err(failure) => Err(format!("ffmpeg: {}", failure.shortened())),
-        }
+        run(&self.program, &args, [input, output], self.timeout).await
     }
 }
 
@@ -261,113 +180,30 @@ pub async fn run_cover_child(
     output: &Path,
     timeout: Duration,
 ) -> Result<CoverReport, CoverWorkerError> {
-    parse_report(&run(program, args, input, output, timeout).await?)
+    run(program, args, [input, output], timeout).await
 }
 
-fn parse_report<T: DeserializeOwned>(printed: &ChildOutput) -> Result<T, CoverWorkerError> {
-    serde_json::from_slice(&printed.stdout).map_err(|error| CoverWorkerError::InvalidReport {
+/// Runs a child, and parses the report on its standard output.
+async fn run<T: DeserializeOwned>(
+    program: &Path,
+    args: &[OsString],
+    files: [&Path; 2],
+    timeout: Duration,
+) -> Result<T, CoverWorkerError> {
+    let child = process::run(program, args, files, timeout, |_| {}).await?;
+    if !child.status.success() {
+        return Err(CoverWorkerError::Crashed {
+            status: child.status.to_string(),
+            stderr: child.stderr,
+        });
+    }
+    child.warn_once();
+    serde_json::from_slice(&child.stdout).map_err(|error| CoverWorkerError::InvalidReport {
         why: error.to_string(),
     })
 }
 
-/// The first bytes of what a child printed.
-struct ChildOutput {
-    stdout: Vec<u8>,
-    stderr: String,
-}
-
-/// Runs a child and fails unless it succeeds.
-async fn run(
-    program: &Path,
-    args: &[OsString],
-    input: &Path,
-    output: &Path,
-    timeout: Duration,
-) -> Result<ChildOutput, CoverWorkerError> {
-    let start = |error: std::io::Error| CoverWorkerError::Start {
-        program: program.display().to_string(),
-        why: error.to_string(),
-    };
-    let mut child = Command::new(program)
-        .args(args)
-        .args([input, output])
-        .env_clear()
-        .current_dir("/")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0)
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(start)?;
-    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-    let all = async {
-        let (stdout, stderr) = tokio::join!(beginning(stdout), beginning(stderr));
-        (child.wait().await, stdout, stderr)
-    };
-    let Ok((status, stdout, stderr)) = tokio::time::timeout(timeout, all).await else {
-        // Dropping the child kills it too. Waiting for its end here leaves no zombie.
-        child.kill().await.map_err(start)?;
-        return Err(CoverWorkerError::TimedOut {
-            after_ms: timeout.as_millis(),
-        });
-    };
-    let stderr = String::from_utf8_lossy(&stderr).trim().to_owned();
-    match status.map_err(start)? {
-        status if status.success() => {
-            warn_once(&stderr);
-            Ok(ChildOutput { stdout, stderr })
-        }
-        status => Err(CoverWorkerError::Crashed {
-            status: status.to_string(),
-            stderr,
-        }),
-    }
-}
-
-/// Warns the operator about protections that this machine lacks. All children find the same, so the first
-/// warning is enough.
-fn warn_once(stderr: &str) {
-    static WARNED: Once = Once::new();
-    let missing: Vec<&str> = stderr
-        .lines()
-        .filter_map(|line| line.strip_prefix(WITHOUT))
-        .collect();
-    if !missing.is_empty() {
-        WARNED.call_once(|| {
-            tracing::warn!(
-                missing = missing.join(", "),
-                "uploads are decoded with less protection than Linux offers: allow it in the kernel, the \
-                 container's profile or the systemd unit; see docs/concepts/security.md for the risks"
-            );
-        });
-    }
-}
-
-/// Returns the first bytes of a stream. The rest is read and dropped, so that the writer does not block.
-async fn beginning(stream: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
-    let mut beginning = Vec::new();
-    let Some(mut stream) = stream else {
-        return beginning;
-    };
-    let mut piece = vec![0; 4096];
-    // A broken pipe counts as the end of the stream.
-    while let Ok(bytes @ 1..) = stream.read(&mut piece).await {
-        let room = OUTPUT_BYTES_MAX - beginning.len();
-        beginning.extend_from_slice(&piece[..bytes.min(room)]);
-    }
-    beginning
-}
-
-async fn is_jpeg(path: &Path) -> bool {
-    let mut first = [0; 3];
-    match tokio::fs::File::open(path).await {
-        Ok(mut file) => file.read_exact(&mut first).await.is_ok() && first == [0xff, 0xd8, 0xff],
-        Err(_) => false,
-    }
-}
-
-/// The `main` of the child. Arguments: `<in> <out>`, or `--ffmpeg <ffmpeg> <kind> <filter> <in> <out>`.
+/// The `main` of the child. Arguments: `[--avatar | --ffmpeg <invocation>] <in> <out>`.
 ///
 /// Prints a [`CoverReport`] on standard output and succeeds, even if the report refuses the file. Fails with
 /// a line on standard error if it could not read the file.
@@ -376,8 +212,8 @@ pub fn child_main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let done = match &args[..] {
         [input, output] => decode(Path::new(input), Path::new(output)),
         [flag, input, output] if flag == AVATAR => avatar(Path::new(input), Path::new(output)),
-        [flag, ffmpeg, kind, filter, input, output] if flag == FFMPEG => {
-            exec_ffmpeg(ffmpeg, kind, filter, input, output)
+        [flag, invocation, input, output] if flag == ffmpeg::FLAG => {
+            ffmpeg::exec(invocation, Path::new(input), Path::new(output))
         }
         _ => Err(std::io::Error::other("usage: <in> <out>")),
     };
@@ -386,7 +222,7 @@ pub fn child_main(args: impl Iterator<Item = OsString>) -> ExitCode {
         Err(error) => {
             // If standard error is closed, the exit code still reports the failure.
             let _ = writeln!(std::io::stderr(), "cover: {error}");
-            ExitCode::FAILURE
+            ExitCode::from(EXIT_CHILD_FAILED)
         }
     }
 }
@@ -400,7 +236,7 @@ pub fn enter_sandbox(input: &Path, output: &Path) -> std::io::Result<(File, File
     Ok(files)
 }
 
-fn print_missing(missing: &[String]) {
+pub(crate) fn print_missing(missing: &[String]) {
     for protection in missing {
         // If standard error is closed, the other protections still hold.
         let _ = writeln!(std::io::stderr(), "{WITHOUT}{protection}");
@@ -440,45 +276,4 @@ fn print_report(report: &impl Serialize) -> std::io::Result<()> {
     let mut stdout = std::io::stdout().lock();
     serde_json::to_writer(&mut stdout, report)?;
     stdout.flush()
-}
-
-/// Sandboxes this process and turns it into ffmpeg. Returns only if that fails.
-fn exec_ffmpeg(
-    ffmpeg: &OsStr,
-    kind: &OsStr,
-    filter: &OsStr,
-    input: &OsStr,
-    output: &OsStr,
-) -> std::io::Result<()> {
-    // ffmpeg gets the container and the only allowed protocol by name. So it does not follow a playlist
-    // that pretends to be a video.
-    let container = if kind == Container::WEBM.extension || kind == Container::MATROSKA.extension {
-        "matroska"
-    } else {
-        "mov"
-    };
-    let mut source = OsString::from("file:");
-    source.push(input);
-    // ffmpeg maps much more memory than it uses.
-    limit_process(&ResourceLimits {
-        memory_bytes: 2 << 30,
-        ..ResourceLimits::default()
-    })?;
-    // ffmpeg gets the open file, so it needs no right to write to any path.
-    let output = File::create(output)?;
-    print_missing(&sandbox_program(Path::new(ffmpeg), Path::new(input)));
-    let error = std::process::Command::new(ffmpeg)
-        // `FfmpegFilters::better` reads what ffmpeg prints about the video.
-        .args(["-nostdin", "-hide_banner", "-nostats", "-v", "info"])
-        .args(["-protocol_whitelist", "file", "-threads", "1"])
-        .args(["-f", container, "-ss", "0", "-i"])
-        .arg(source)
-        // Without a track number, ffmpeg takes the track that players show.
-        .args(["-frames:v", "1", "-vf"])
-        .arg(filter)
-        .args(["-threads", "1", "-q:v", "4"])
-        .args(["-f", "image2pipe", "-c:v", "mjpeg", "pipe:1"])
-        .stdout(output)
-        .exec();
-    Err(error)
 }

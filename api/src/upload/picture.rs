@@ -105,7 +105,7 @@ impl Pictures {
                 Ok(CoverReport::Refused(why)) => return Err(refused(&why)),
                 Ok(CoverReport::Clip {
                     clip,
-                    cover: CoverOutcome::Made | CoverOutcome::Dark,
+                    cover: CoverOutcome::Made | CoverOutcome::Dark | CoverOutcome::Uncorrected,
                 }) => {
                     match read_cover(output).await {
                         Ok(cover) => return Ok(cover),

@@ -115,7 +115,6 @@ pub(crate) const HOMES: [(&str, &[&str]); 17] = [
     ("governor", &["api"]),
     ("mysql_async", &["bench"]),
     ("object_store", &["storage"]),
-    ("oxideav-h264", &["media"]),
     ("openraft", &["raft"]),
     ("quinn", &["bench", "transport"]),
     ("rust_h264", &["media"]),

@@ -120,7 +120,7 @@ pub(crate) fn units_between_start_codes(stream: &[u8]) -> impl Iterator<Item = &
 }
 
 /// Appends a start code and the unit to `out`.
-pub(crate) fn push(unit: &[u8], out: &mut Vec<u8>) {
+fn push(unit: &[u8], out: &mut Vec<u8>) {
     out.extend(START_CODE);
     out.extend(unit);
 }

@@ -24,6 +24,8 @@ pub(super) struct Track<'a> {
     /// The size to show, before turning; 0 if the file does not say.
     shown: (u32, u32),
     duration: u64,
+    /// The format of the first sample description, such as `mp4a`.
+    format: Option<FourCc>,
     /// The first sample description.
     description: Option<SampleDescription<'a>>,
 }
@@ -92,6 +94,7 @@ impl<'a> Track<'a> {
             matrix: header.matrix.then(movie_header.matrix),
             shown: header.shown,
             duration,
+            format: first_format(stbl),
             description,
         })
     }
@@ -115,6 +118,11 @@ impl<'a> Track<'a> {
             b"hvc1" | b"hev1" | b"dvh1" | b"vp08" | b"vp09" | b"av01" => Ok(name),
             _ => Err(InvalidVideo::Codec { codec: name }),
         }
+    }
+
+    /// Returns whether all players support its format and its matrix. Some cannot mirror.
+    pub(super) fn plays_everywhere(&self) -> bool {
+        matches!(self.format.as_ref(), Some(b"avc1" | b"mp4a")) && !self.orientation().is_mirrored()
     }
 
     /// Returns what an H.264 decoder needs first; `None` for other codecs.
@@ -264,6 +272,12 @@ fn mdhd(body: &[u8]) -> Result<(u32, u64), InvalidVideo> {
             u64::MAX
         };
     Ok((timescale, if is_unknown { 0 } else { duration }))
+}
+
+fn first_format(stbl: &[u8]) -> Option<FourCc> {
+    // Version, flags and the number of entries come first.
+    let entries = needed(stbl, b"stsd").ok()?.get(8..)?;
+    Some(children(entries).next()?.ok()?.0)
 }
 
 fn description(stsd: &[u8]) -> Result<Option<SampleDescription<'_>>, InvalidVideo> {

@@ -24,12 +24,12 @@ const SYSTEM: [&str; 7] = [
 /// Forbids this thread to open files, to use TCP, and to signal other processes. Returns false if there is
 /// no Landlock.
 pub(super) fn forbid_all() -> Result<bool, RulesetError> {
-    restrict(&[], &[])
+    restrict(&[], &[], None)
 }
 
-/// Like [`forbid_all`], but `input` can be read and `program` can be started. It finds the system's
+/// Like [`forbid_all`], but allows the given files, and `program` can be started. It finds the system's
 /// libraries, and those in `lib` in or beside its own folder (`/opt/ffmpeg/bin/ffmpeg`, `/opt/ffmpeg/lib`).
-pub(super) fn allow_program(program: &Path, input: &Path) -> Result<bool, RulesetError> {
+pub(super) fn allow_program(program: &Path, read: &[&Path], write: Option<&Path>) -> Result<bool, RulesetError> {
     // If the program is missing, the later attempt to start it reports that.
     let found = program.canonicalize().unwrap_or_default();
     let folders = found.ancestors().skip(1).take(2);
@@ -37,11 +37,12 @@ pub(super) fn allow_program(program: &Path, input: &Path) -> Result<bool, Rulese
     let mut run: Vec<&Path> = SYSTEM.iter().map(Path::new).collect();
     run.push(program);
     run.extend(libraries.iter().map(PathBuf::as_path));
-    restrict(&run, &[input])
+    restrict(&run, read, write)
 }
 
 /// Paths that do not exist are ignored.
-fn restrict(run: &[&Path], read: &[&Path]) -> Result<bool, RulesetError> {
+fn restrict(run: &[&Path], read: &[&Path], write: Option<&Path>) -> Result<bool, RulesetError> {
+    let writing = AccessFs::ReadFile | AccessFs::WriteFile | AccessFs::Truncate;
     let status = Ruleset::default()
         .handle_access(AccessFs::from_all(RIGHTS))?
         .handle_access(AccessNet::from_all(RIGHTS))?
@@ -49,6 +50,7 @@ fn restrict(run: &[&Path], read: &[&Path]) -> Result<bool, RulesetError> {
         .create()?
         .add_rules(path_beneath_rules(run, AccessFs::from_read(RIGHTS)))?
         .add_rules(path_beneath_rules(read, AccessFs::ReadFile))?
+        .add_rules(path_beneath_rules(write, writing))?
         .restrict_self()?;
     Ok(status.ruleset != RulesetStatus::NotEnforced)
 }

@@ -112,10 +112,10 @@ pub(super) fn allow_decoding() -> Result<(), Error> {
 }
 
 /// Allows this thread what it needs to become another program, which decodes. That program may read
-/// files and start threads, but writes only to files that are open already.
-pub(super) fn allow_program() -> Result<(), Error> {
+/// files and start threads, but opens files for writing only if `may_write`. Landlock decides which.
+pub(super) fn allow_program(may_write: bool) -> Result<(), Error> {
     let writing = libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC;
-    let conditions = [
+    let mut conditions = vec![
         own_signals(),
         // Only threads: another process would outlive the child that the server kills.
         (libc::SYS_clone, 0, libc::CLONE_THREAD, libc::CLONE_THREAD),
@@ -132,6 +132,12 @@ pub(super) fn allow_program() -> Result<(), Error> {
         // Only for this process: otherwise it could also change the limits of the server.
         (libc::SYS_prlimit64, 0, ALL_BITS, 0),
     ];
+    if may_write {
+        // `O_RDONLY | O_TRUNC` stays forbidden: before Linux 6.2, Landlock allows it for every readable file.
+        conditions.push((libc::SYS_openat, 2, libc::O_ACCMODE, libc::O_WRONLY));
+        #[cfg(target_arch = "x86_64")]
+        conditions.push((libc::SYS_open, 1, libc::O_ACCMODE, libc::O_WRONLY));
+    }
     apply_filter(&filter(&[DECODING, STARTING, OLD].concat(), &conditions)?)
 }
 

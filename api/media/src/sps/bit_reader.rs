@@ -1,10 +1,10 @@
-//! Reads and writes H.264 bit streams, with emulation prevention so that no NAL unit contains a start code.
+//! Reads H.264 bit streams, with emulation prevention so that no NAL unit contains a start code.
 
 /// Reads bits from the front.
 pub(super) struct BitReader<'a> {
     bytes: &'a [u8],
     /// How many bits are read.
-    pub(super) at: usize,
+    at: usize,
 }
 
 impl<'a> BitReader<'a> {
@@ -65,6 +65,7 @@ pub(super) fn unescaped(unit: &[u8]) -> Vec<u8> {
     bytes
 }
 
+#[cfg(test)]
 pub(super) fn escaped(bytes: &[u8]) -> Vec<u8> {
     let mut unit = Vec::with_capacity(bytes.len() + 8);
     let mut zeros = 0;

@@ -1,0 +1,116 @@
+//! Runs a child process with a timeout and bounded output. This is the server's side of every sandboxed process.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::{ExitStatus, Stdio};
+use std::sync::Once;
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::process::Command;
+
+use crate::worker::CoverWorkerError;
+
+/// Begins each line on a child's standard error that names a protection which is missing on this system.
+pub(crate) const WITHOUT: &str = "cover: without ";
+/// Limit for each of the child's two output streams.
+const OUTPUT_BYTES_MAX: usize = 16 << 10;
+/// Longer lines are truncated.
+const LINE_BYTES_MAX: usize = 1024;
+
+/// The exit status of a child, and the first bytes of what it printed.
+pub(crate) struct ChildOutput {
+    pub(crate) status: ExitStatus,
+    pub(crate) stdout: Vec<u8>,
+    pub(crate) stderr: String,
+}
+
+impl ChildOutput {
+    /// Returns the sandbox mechanisms that the child could not enable.
+    pub(crate) fn missing_protections(&self) -> Vec<&str> {
+        let lines = self.stderr.lines();
+        lines.filter_map(|it| it.strip_prefix(WITHOUT)).collect()
+    }
+
+    /// Warns the operator about protections that this machine lacks. All children find the same, so the first
+    /// warning is enough.
+    pub(crate) fn warn_once(&self) {
+        static WARNED: Once = Once::new();
+        let missing = self.missing_protections();
+        if !missing.is_empty() {
+            WARNED.call_once(|| {
+                tracing::warn!(
+                    missing = missing.join(", "),
+                    "uploads are decoded with less protection than Linux offers: allow it in the kernel, the \
+                     container's profile or the systemd unit; see docs/concepts/security.md for the risks"
+                );
+            });
+        }
+    }
+}
+
+/// Runs `<program> <args> <input> <output>` with an empty environment, and passes each line of its standard
+/// error to `on_line`. The child is killed after `timeout`, or when the future is dropped.
+pub(crate) async fn run(
+    program: &Path,
+    args: &[OsString],
+    files: [&Path; 2],
+    timeout: Duration,
+    on_line: impl FnMut(&str),
+) -> Result<ChildOutput, CoverWorkerError> {
+    let start = |error: std::io::Error| CoverWorkerError::Start {
+        program: program.display().to_string(),
+        why: error.to_string(),
+    };
+    let mut child = Command::new(program)
+        .args(args)
+        .args(files)
+        .env_clear()
+        .current_dir("/")
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .process_group(0)
+        .kill_on_drop(true)
+        .spawn()
+        .map_err(start)?;
+    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let all = async {
+        let (stdout, stderr) = tokio::join!(drain(stdout, |_| {}), drain(stderr, on_line));
+        (child.wait().await, stdout, stderr)
+    };
+    let Ok((status, stdout, stderr)) = tokio::time::timeout(timeout, all).await else {
+        // Dropping the child kills it too. Waiting for its end here leaves no zombie.
+        child.kill().await.map_err(start)?;
+        return Err(CoverWorkerError::TimedOut {
+            after_ms: timeout.as_millis(),
+        });
+    };
+    Ok(ChildOutput {
+        status: status.map_err(start)?,
+        stdout,
+        stderr: String::from_utf8_lossy(&stderr).trim().to_owned(),
+    })
+}
+
+/// Reads a stream to its end, so that the writer does not block, and returns its first bytes.
+async fn drain(stream: Option<impl AsyncRead + Unpin>, mut on_line: impl FnMut(&str)) -> Vec<u8> {
+    let (mut beginning, mut line) = (Vec::new(), Vec::new());
+    let Some(mut stream) = stream else {
+        return beginning;
+    };
+    let mut buffer = vec![0; 4096];
+    // A broken pipe counts as the end of the stream.
+    while let Ok(bytes @ 1..) = stream.read(&mut buffer).await {
+        let room = OUTPUT_BYTES_MAX - beginning.len();
+        beginning.extend_from_slice(&buffer[..bytes.min(room)]);
+        for part in buffer[..bytes].split_inclusive(|byte| *byte == b'\n') {
+            line.extend_from_slice(&part[..part.len().min(LINE_BYTES_MAX - line.len())]);
+            if part.ends_with(b"\n") {
+                on_line(String::from_utf8_lossy(&line).trim_end());
+                line.clear();
+            }
+        }
+    }
+    beginning
+}
