@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help bench bench-before bench-depth bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
-	check-deploy rocksdb release-rocksdb deps test-deps long-deps clean-data
+	check-deploy rocksdb release-rocksdb deps demo-deps test-deps long-deps clean-data
 
 ENV := source deploy/env.sh
 # The release build links RocksDB statically and uses jemalloc.
@@ -34,7 +34,7 @@ help: ## lists the targets
 # Only the programs of the demo. Their libraries have the features that the tests need
 # (deploy/demo/Cargo.toml).
 DEMO_PARTS = -p node -p demo --bins
-demo: deps rocksdb ## runs an S3 server and three nodes with sample data until Ctrl-C (DETACH=1: in the background)
+demo: demo-deps rocksdb ## runs an S3 server and three nodes with sample data until Ctrl-C (DETACH=1: in the background)
 	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes 5 to 10 minutes on two cores"; fi; \
 		$(HUGE_PAGES) cargo build --locked $(DEMO_PARTS)
 	@$(ENV); exec $(DEMO) up $(DEMO_FLAGS) --clips tests/fixtures $(if $(filter 1,$(DETACH)),--detach)
@@ -100,6 +100,7 @@ test: test-deps rocksdb ## runs all tests except the long ones; ends with "N pas
 
 test-long: long-deps release ## runs all tests, all chaos profiles and the timing assertions (three hours or more)
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
+		YIN_CURRENT_FFMPEG="$$(tests/scripts/current-ffmpeg.sh)" \
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
 	@tests/scripts/foreign-s3.sh
 	@tests/stores/run.sh
@@ -178,6 +179,9 @@ release-rocksdb: deps
 
 deps: ## installs missing system packages with apt-get
 	@deploy/install-deps.sh
+
+demo-deps:
+	@deploy/install-deps.sh --demo
 
 test-deps: ## also installs the packages for the tests
 	@deploy/install-deps.sh --tests

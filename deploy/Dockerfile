@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# A small image with the binary and no build tools. From the repository's root:
+# An image with the binary and ffmpeg, and no build tools. From the repository's root:
 #
 #   docker build -f deploy/Dockerfile --build-arg YIN_COMMIT="$(git rev-parse HEAD)" -t yin .
 #
@@ -25,11 +25,11 @@ RUN --mount=type=cache,target=/cache \
     && install -m 0755 "$CARGO_TARGET_DIR/release/yin" /usr/local/bin/yin
 
 FROM debian:bookworm-slim
-# libstdc++ is for RocksDB and the cover decoder, the CA certificates are for an S3 server over
+# ffmpeg transcodes uploads, libstdc++ is for RocksDB, and the CA certificates are for an S3 server over
 # https. tini passes signals on and collects ended processes: as the first process of a container, a
 # node that is starting would ignore a stop.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates libstdc++6 tini \
+    && apt-get install -y --no-install-recommends ca-certificates ffmpeg libstdc++6 tini \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --system --gid 10001 yin \
     && useradd --system --uid 10001 --gid yin --home-dir /var/lib/yin --shell /usr/sbin/nologin yin \

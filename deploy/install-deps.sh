@@ -3,6 +3,7 @@
 #
 #   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make, curl, and
 #                                   Maven, which downloads RocksDB (deploy/rocksdb.sh)
+#   deploy/install-deps.sh --demo   also ffmpeg, which transcodes uploads
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
 #                                   (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
 #   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini
@@ -15,6 +16,7 @@ set -euo pipefail
 packages=(ca-certificates curl g++ libclang-dev make)
 case ${1:-} in
     "") ;;
+    --demo) command -v ffmpeg >/dev/null || packages+=(ffmpeg) ;;
     --tests) packages+=(e2fsprogs ffmpeg git mount python3 strace) ;;
     --long)
         packages+=(e2fsprogs ffmpeg git mount mpv openssl python3 python3-venv strace)
@@ -24,14 +26,14 @@ case ${1:-} in
         ;;
     --ci) packages+=(e2fsprogs ffmpeg git mount python3 python3-venv shellcheck strace systemd) ;;
     *)
-        echo "usage: deploy/install-deps.sh [--tests | --long | --ci]" >&2
+        echo "usage: deploy/install-deps.sh [--demo | --tests | --long | --ci]" >&2
         exit 2
         ;;
 esac
 # The package maven includes a Java runtime, so a Maven that was installed by hand is enough.
 command -v mvn >/dev/null || packages+=(maven)
 
-if [ $# -gt 0 ]; then
+if [ $# -gt 0 ] && [ "$1" != --demo ]; then
     packages+=(python3-aiosmtpd)
     # Programs for the web app's tests. Some systems have them in packages with other names.
     for program in chromium node npm; do

@@ -6,7 +6,7 @@
 #   YIN_TOKEN=TOKEN deploy/server.sh YIN --join HOST:PORT   first start of each other machine
 #
 # The first start needs /etc/yin/yin.toml and the files access-key and secret-key in /etc/yin/credentials. Without
-# them, it puts an example there and ends.
+# them, it puts an example there and ends. ffmpeg is installed with apt-get if it is missing.
 set -euo pipefail
 
 deploy=$(dirname "${BASH_SOURCE[0]}")
@@ -41,8 +41,19 @@ ready() {
     say "ready: $version"
 }
 
+# install_ffmpeg: a node works without ffmpeg, so a failure does not stop the installation.
+install_ffmpeg() {
+    local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -q)
+    ! command -v ffmpeg >/dev/null || return 0
+    say "installing ffmpeg"
+    if ! { "${apt[@]}" update && "${apt[@]}" install -y --no-install-recommends ffmpeg; } >&2; then
+        say "ffmpeg could not be installed, so this node will not transcode. Install it, and restart the node"
+    fi
+}
+
 if [ $# -eq 1 ]; then
     [ -e "$data/identity.json" ] || fail "there is no node on this machine yet: add --found or --join HOST:PORT"
+    install_ffmpeg
     # The old binary runs, so it is moved, not written. It may also be the one to install.
     install -m 0755 "$binary" /usr/local/bin/yin.new
     # However many builds fail, the way back must lead to the last one that worked.
@@ -74,6 +85,7 @@ for key in access-key secret-key; do
     [ -s "/etc/yin/credentials/$key" ] || fail "write the bucket's $key to /etc/yin/credentials/$key (mode 0600)"
 done
 
+install_ffmpeg
 install -m 0755 "$binary" /usr/local/bin/yin
 install -D -m 0644 "$deploy/yin.sysusers" /usr/lib/sysusers.d/yin.conf
 systemd-sysusers yin.conf

@@ -210,11 +210,7 @@ impl<'m> CoverSearch<'m> {
     }
 
     /// Decodes these `pictures` of the opening, until one is good enough. The first must be a keyframe.
-    fn run(
-        &mut self,
-        file: &mut File,
-        pictures: Range<usize>,
-    ) -> Result<(), CoverError> {
+    fn run(&mut self, file: &mut File, pictures: Range<usize>) -> Result<(), CoverError> {
         let (movie, avc) = (self.movie, self.avc);
         let mut decoder = RustH264::new(avc);
         for number in pictures.clone() {

@@ -79,19 +79,19 @@ impl RustH264 {
             if !is_slice(unit) {
                 self.send_parameters(unit);
             } else if let Some(earlier) = self.send(unit)? {
-                convert_rust_h264(&earlier, on_picture);
+                convert(&earlier, on_picture);
             }
         }
         // Otherwise the picture comes only with the next sample. If a sample has one field, the picture has every
         // second row, which is enough for a cover.
         if let Some(picture) = without_panic(|| self.0.flush())? {
-            convert_rust_h264(&picture, on_picture);
+            convert(&picture, on_picture);
         }
         Ok(())
     }
 }
 
-fn convert_rust_h264(picture: &RustH264Frame, on_picture: &mut dyn FnMut(&YuvFrame<'_>)) {
+fn convert(picture: &RustH264Frame, on_picture: &mut dyn FnMut(&YuvFrame<'_>)) {
     let lost = u32::from(picture.bit_depth.saturating_sub(8));
     let planes = [&picture.y, &picture.u, &picture.v];
     let [luma, blue, red] = planes.map(|plane| in_eight_bits(plane, lost));

@@ -63,8 +63,8 @@ impl TranscodeError {
         }
     }
 
-    /// Classifies an unsuccessful run by its status and its last lines of output.
-    fn of(status: ExitStatus, printed: &str) -> Self {
+    /// Classifies a run by its status and its last lines of output. ffmpeg 5.1 may exit with 0 after a write error.
+    fn check(status: ExitStatus, printed: &str) -> Result<(), Self> {
         const MACHINE_FAULTS: [&str; 6] = [
             "Cannot allocate memory",
             "Disk quota exceeded",
@@ -81,10 +81,13 @@ impl TranscodeError {
             _ => MACHINE_FAULTS.iter().any(|fault| printed.contains(fault)),
         };
         if is_transient {
-            return Self::retry(format!("{status}: {printed}"));
+            return Err(Self::retry(format!("{status}: {printed}")));
+        }
+        if status.success() {
+            return Ok(());
         }
         tracing::info!(%status, printed, "ffmpeg rejected a video");
-        Self::undecodable()
+        Err(Self::undecodable())
     }
 }
 
@@ -172,13 +175,9 @@ impl Transcoder {
             }
         };
         let child = process::run(&self.program, &args, files, timeout, on_line).await;
-        match child.map_err(TranscodeError::retry)? {
-            child if child.status.success() => Ok(child),
-            child => Err(TranscodeError::of(
-                child.status,
-                &last.make_contiguous().join("\n"),
-            )),
-        }
+        let child = child.map_err(TranscodeError::retry)?;
+        TranscodeError::check(child.status, &last.make_contiguous().join("\n"))?;
+        Ok(child)
     }
 }
 
@@ -312,11 +311,15 @@ mod tests {
             (exit(1), "Invalid data found when processing input", false),
             (ExitStatus::from_raw(libc::SIGSEGV), "", false),
             (ExitStatus::from_raw(libc::SIGXFSZ), "", false),
-            (exit(1), "Error writing trailer: No space left on device", true),
+            (
+                exit(0),
+                "Error writing trailer: No space left on device",
+                true,
+            ),
             (exit(127), "error while loading shared libraries", true),
             (ExitStatus::from_raw(libc::SIGKILL), "", true),
         ] {
-            let error = TranscodeError::of(status, printed);
+            let error = TranscodeError::check(status, printed).unwrap_err();
             let found = matches!(error, TranscodeError::Retry { .. });
             assert_eq!(found, is_retried, "{status}: {printed}");
         }

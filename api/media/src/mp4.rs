@@ -87,7 +87,8 @@ pub(crate) fn read(
         height,
         duration_ms,
         is_faststart: outline.is_faststart,
-        plays_everywhere: tracks.iter().all(Track::plays_everywhere) && sps.is_some_and(Sps::plays_everywhere),
+        plays_everywhere: tracks.iter().all(Track::plays_everywhere)
+            && sps.is_some_and(Sps::plays_everywhere),
     };
     check(&clip, limits)?;
     Ok(Movie {

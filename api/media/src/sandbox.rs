@@ -64,7 +64,11 @@ pub(crate) fn sandbox_decoder() -> std::io::Result<Vec<String>> {
 ///
 /// Returns the same as [`sandbox_decoder`]. Without Landlock, `program` can read every file that this process
 /// can read and, if there is a `writable`, write every file that it can write.
-pub(crate) fn sandbox_program(program: &Path, readable: &[&Path], writable: Option<&Path>) -> Vec<String> {
+pub(crate) fn sandbox_program(
+    program: &Path,
+    readable: &[&Path],
+    writable: Option<&Path>,
+) -> Vec<String> {
     let paths = landlock_rules::allow_program(program, readable, writable);
     missing(paths, seccomp_filter::allow_program(writable.is_some()))
 }

@@ -19,7 +19,9 @@ use serde::{Deserialize, Serialize};
 use crate::cover::inspect_with_cover;
 use crate::process::{self, WITHOUT};
 use crate::sandbox::{ResourceLimits, limit_process, sandbox_decoder};
-use crate::{Clip, CoverError, InvalidImage, InvalidVideo, Transcoder, VideoLimits, ffmpeg, inspect};
+use crate::{
+    Clip, CoverError, InvalidImage, InvalidVideo, Transcoder, VideoLimits, ffmpeg, inspect,
+};
 
 /// Tells the child that its input is an image.
 const AVATAR: &str = "--avatar";

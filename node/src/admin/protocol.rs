@@ -36,6 +36,12 @@ pub(crate) struct StatusResponse {
     /// immediately.
     #[serde(default)]
     pub(crate) breakers: BTreeMap<String, String>,
+    /// The path of the ffmpeg that this node uses.
+    #[serde(default)]
+    pub(crate) ffmpeg: Option<String>,
+    /// Why this node cannot transcode, and what to do.
+    #[serde(default)]
+    pub(crate) ffmpeg_problem: Option<String>,
     /// Why this replica stopped, if it did.
     pub(crate) stopped: Option<String>,
     /// Problems that need an operator; empty if the cluster is healthy.

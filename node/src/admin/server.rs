@@ -69,6 +69,7 @@ pub(crate) struct AdminContext {
     pub(crate) settings: ClusterSettings,
     pub(crate) backups: Backups,
     pub(crate) jobs: jobs::Runner,
+    pub(crate) cover_worker: media::worker::CoverWorker,
     /// Set when `yin drain` requests a shutdown.
     pub(crate) leave: watch::Sender<Option<drain::Departure>>,
     /// Why the cluster does not accept this node at its address.

@@ -87,6 +87,12 @@ pub(crate) async fn show(
             .breakers()
             .map(|it| (it.name().to_owned(), it.status().name().to_owned()))
             .collect(),
+        ffmpeg: admin
+            .cover_worker
+            .ffmpeg
+            .as_ref()
+            .map(|it| it.display().to_string()),
+        ffmpeg_problem: admin.cover_worker.ffmpeg_problem.clone(),
         stopped: status.stopped.clone(),
         warnings: Vec::new(),
         // The survey is some seconds old, and a new cluster has none yet.

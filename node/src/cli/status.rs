@@ -63,6 +63,7 @@ fn status(status: &StatusResponse) -> String {
         ),
         ("free disk", gib(status.disk_free_bytes)),
         ("circuit breakers", breakers(status)),
+        ("ffmpeg", ffmpeg(status)),
         ("feature level", level(status)),
         (
             "latest backup",
@@ -105,6 +106,14 @@ fn readiness(readiness: &ReadinessResponse) -> String {
         return "ready".to_owned();
     }
     format!("not ready: {}", readiness.reasons.join("; "))
+}
+
+fn ffmpeg(status: &StatusResponse) -> String {
+    match (&status.ffmpeg_problem, &status.ffmpeg) {
+        (Some(problem), _) => format!("{problem}. This node does not transcode"),
+        (None, Some(path)) => path.clone(),
+        (None, None) => "unknown".to_owned(),
+    }
 }
 
 fn level(status: &StatusResponse) -> String {

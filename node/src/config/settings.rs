@@ -137,8 +137,8 @@ pub(crate) struct StorageConfig {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct MediaConfig {
-    /// Absolute path of ffmpeg, which makes covers for videos that are not H.264. Without it, they get a
-    /// generated poster. It is also tried for H.264 if the built-in decoder finds no picture, or only dark ones.
+    /// Absolute path of ffmpeg, for renditions and covers; empty to disable it. By default it is found on `PATH`,
+    /// if its sandbox can be enforced.
     pub(crate) ffmpeg: Option<PathBuf>,
 }
 

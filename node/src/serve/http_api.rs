@@ -44,6 +44,7 @@ pub(crate) struct ApiDependencies {
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) draining: watch::Receiver<bool>,
     pub(crate) traces: Traces,
+    pub(crate) cover_worker: CoverWorker,
 }
 
 /// The API, ready to serve.
@@ -91,7 +92,6 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         &parts.data,
         parts.config.storage.spool_reserve_bytes,
     ));
-    let own = std::env::current_exe().context("finding the path of this executable")?;
     let options = parts.config.api.clone();
     let cities = CityData::find(parts.config.admin.city_data.as_deref());
     let feeds = Arc::new(FeedCounter::new(cities, hour_of(parts.clock.now())));
@@ -108,7 +108,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         blocking: Arc::new(ThreadPool),
         hashing: Arc::new(LowPriorityThreads),
         logins: Arc::new(parts.logins),
-        cover_worker: cover_worker(own, &parts.config),
+        cover_worker: parts.cover_worker,
         mailer: parts.config.mailer()?,
         spool: parts.data.join("spool"),
         room: Arc::new(move || !disk_space::check(&spool_reserve).is_low),
@@ -162,10 +162,19 @@ pub(crate) fn own_url(
     (url, UrlSource::Listening)
 }
 
-/// Returns the worker that reads uploaded videos: this program again, as a sandboxed process.
-fn cover_worker(own: PathBuf, config: &Config) -> CoverWorker {
-    CoverWorker {
-        ffmpeg: config.media.ffmpeg.clone(),
-        ..CoverWorker::new(own, ["internal", "cover"])
+/// Returns the worker that reads uploaded videos: this program again, as a sandboxed process. Looks for ffmpeg.
+pub(crate) async fn cover_worker(config: &Config) -> Result<CoverWorker> {
+    let own = std::env::current_exe().context("finding the path of this executable")?;
+    let mut worker = CoverWorker::new(own, ["internal", "cover"]);
+    let (configured, path) = (config.media.ffmpeg.as_deref(), std::env::var_os("PATH"));
+    worker
+        .find_ffmpeg(configured, &path.unwrap_or_default())
+        .await;
+    if let Some(problem) = &worker.ffmpeg_problem {
+        tracing::warn!(
+            problem,
+            "ffmpeg is unavailable, so this node does not transcode"
+        );
     }
+    Ok(worker)
 }

@@ -163,6 +163,7 @@ struct RunningNode {
     directory: Arc<DataDirectory>,
     bucket: MonitoredBucket,
     sweeper: Sweeper,
+    cover_worker: media::worker::CoverWorker,
     runner: Runner,
     stores: LogAndState,
     reserve: Arc<Reserve>,
@@ -188,6 +189,7 @@ impl RunningNode {
         stores: LogAndState,
         tasks: NodeTasks,
     ) -> Result<Self> {
+        let cover_worker = http_api::cover_worker(config).await?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let reserved_bytes = config.storage.disk_reserve_bytes;
         let reserve = Arc::new(Reserve::new(directory.path(), reserved_bytes));
@@ -233,6 +235,7 @@ impl RunningNode {
             directory,
             bucket,
             sweeper,
+            cover_worker,
             runner: Runner::new(replica.clone(), clock.clone()),
             stores,
             reserve,

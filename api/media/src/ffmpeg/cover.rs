@@ -39,7 +39,9 @@ impl Transcoder {
         let made = self.cover_within(&clip, at_ms, [input, output], JOB_TIMEOUT);
         match made.await? {
             CoverOutcome::Made => Ok(()),
-            _ => Err(TranscodeError::retry("the colour correction did not finish")),
+            _ => Err(TranscodeError::retry(
+                "the colour correction did not finish",
+            )),
         }
     }
 
@@ -121,7 +123,8 @@ impl Transcoder {
         };
         let mut video = None;
         let on_line = |line: &str| video = video.take().or_else(|| video_stream(line));
-        self.run(&invocation, request.files, timeout, on_line).await?;
+        self.run(&invocation, request.files, timeout, on_line)
+            .await?;
         match is_jpeg(request.files[1]).await {
             true => Ok(video.unwrap_or_default()),
             false => Err(TranscodeError::undecodable()),

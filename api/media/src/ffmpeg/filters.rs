@@ -202,7 +202,11 @@ mod tests {
             ColorCorrection::needed(&words.lines().find_map(video_stream)?, lines)
         };
         let recolored = |matrix, range, primaries| {
-            Some(ColorCorrection { matrix, range, primaries })
+            Some(ColorCorrection {
+                matrix,
+                range,
+                primaries,
+            })
         };
         let hd = recolored(Some("bt709"), None, None);
         let sd = recolored(Some("bt601"), None, None);

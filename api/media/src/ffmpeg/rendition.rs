@@ -160,7 +160,8 @@ impl Transcoder {
             table: None,
         };
         let on_line = |line: &str| probe.read_line(line);
-        self.run(&invocation, [input, output], timeout, on_line).await?;
+        self.run(&invocation, [input, output], timeout, on_line)
+            .await?;
 
         let table = match probe.video.as_deref().and_then(Transfer::of) {
             Some(transfer) => Some(TableFile::beside(output, transfer).await?),
@@ -186,7 +187,8 @@ impl Transcoder {
                 progress(percent);
             }
         };
-        self.run(&invocation, [input, output], timeout, on_line).await?;
+        self.run(&invocation, [input, output], timeout, on_line)
+            .await?;
         let rendition = verify(output).await?;
         progress(100);
         Ok(rendition)

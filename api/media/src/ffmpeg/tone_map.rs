@@ -70,7 +70,8 @@ impl Transfer {
     fn cube(self) -> String {
         let rows = (0..SIZE.pow(3)).map(|index| {
             let steps = [index % SIZE, index / SIZE % SIZE, index / SIZE / SIZE];
-            let [red, green, blue] = self.to_sdr(steps.map(|it| f64::from(it) / f64::from(SIZE - 1)));
+            let [red, green, blue] =
+                self.to_sdr(steps.map(|it| f64::from(it) / f64::from(SIZE - 1)));
             format!("{red:.5} {green:.5} {blue:.5}\n")
         });
         let header = format!("LUT_3D_SIZE {SIZE}\n");

@@ -29,7 +29,11 @@ pub(super) fn forbid_all() -> Result<bool, RulesetError> {
 
 /// Like [`forbid_all`], but allows the given files, and `program` can be started. It finds the system's
 /// libraries, and those in `lib` in or beside its own folder (`/opt/ffmpeg/bin/ffmpeg`, `/opt/ffmpeg/lib`).
-pub(super) fn allow_program(program: &Path, read: &[&Path], write: Option<&Path>) -> Result<bool, RulesetError> {
+pub(super) fn allow_program(
+    program: &Path,
+    read: &[&Path],
+    write: Option<&Path>,
+) -> Result<bool, RulesetError> {
     // If the program is missing, the later attempt to start it reports that.
     let found = program.canonicalize().unwrap_or_default();
     let folders = found.ancestors().skip(1).take(2);

@@ -18,6 +18,7 @@ fn clip(kind: Container, codec: &str, duration_ms: u64, is_faststart: bool) -> C
         height: 640,
         duration_ms,
         is_faststart,
+        plays_everywhere: kind != Container::MATROSKA && codec.starts_with("avc1"),
     }
 }
 

@@ -11,6 +11,7 @@ mod hostile;
 mod recipes;
 mod remux;
 mod sandbox;
+mod transcode;
 mod worker;
 
 use std::path::{Path, PathBuf};

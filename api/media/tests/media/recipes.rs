@@ -7,6 +7,7 @@
 mod edit;
 mod picture;
 mod recipe;
+pub(crate) mod renditions;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -74,7 +75,7 @@ fn every_cover_shows_what_chromium_shows() {
 }
 
 /// Returns the path of ffmpeg; `None` if the environment says that it may be missing.
-fn ffmpeg() -> Option<PathBuf> {
+pub(crate) fn ffmpeg() -> Option<PathBuf> {
     if harness::tier::skipped_by("YIN_WITHOUT_FFMPEG") {
         return None;
     }
@@ -278,6 +279,8 @@ struct Seen {
     height: u32,
     /// Red, green and blue of `SIDE` rows with `SIDE` pixels each.
     pictures: Vec<Vec<u8>>,
+    /// The largest sample of its sound, from 0 to 1, if the page played it.
+    audio_peak: f64,
     /// Why Chromium does not play it.
     why: String,
 }

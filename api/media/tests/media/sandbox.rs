@@ -10,15 +10,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use landlock::{CompatLevel, Compatible, Ruleset, RulesetAttr, Scope};
-use media::worker::{CoverOutcome, CoverReport, CoverWorker, enter_sandbox};
-use media::{CoverError, ResourceLimits, limit_process};
+use media::worker::enter_sandbox;
+use media::{ResourceLimits, limit_process};
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, TargetArch, apply_filter};
 
 use crate::fixture;
-use crate::worker::cover_worker;
+use crate::transcode::transcoder;
 
-const LANDLOCK: i64 = libc::SYS_landlock_create_ruleset;
-const SECCOMP: i64 = libc::SYS_seccomp;
+pub(crate) const LANDLOCK: i64 = libc::SYS_landlock_create_ruleset;
+pub(crate) const SECCOMP: i64 = libc::SYS_seccomp;
 
 /// A sandbox can't be left. So such a test starts itself again in another process, which finds
 /// its folder in this variable.
@@ -45,7 +45,7 @@ fn text(bytes: &[u8]) -> String {
 
 /// Runs `run` on a thread for which the system refuses these calls, like the profile of a
 /// container.
-fn where_refused<T: Send>(calls: &[i64], run: impl FnOnce() -> T + Send) -> T {
+pub(crate) fn where_refused<T: Send>(calls: &[i64], run: impl FnOnce() -> T + Send) -> T {
     let rules = calls.iter().map(|&call| (call, Vec::new())).collect();
     let refuse = SeccompAction::Errno(libc::EPERM.cast_unsigned());
     let processor = TargetArch::try_from(std::env::consts::ARCH).unwrap();
@@ -68,7 +68,7 @@ fn decode(output: &Path) -> Output {
 
 /// Whether Landlock on this machine forbids everything that is tried here, as it does since Linux
 /// 6.12.
-fn has_landlock() -> bool {
+pub(crate) fn has_landlock() -> bool {
     let all = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
     let has = all.scope(Scope::Signal).is_ok();
     if !has {
@@ -88,6 +88,7 @@ fn a_limited_process_takes_little() {
         memory_bytes: 2 << 30,
         cpu_s: 5,
         file_bytes: 4096,
+        niceness: 5,
     };
     let niceness = || rustix::process::nice(0).unwrap();
     let own = niceness();
@@ -206,25 +207,26 @@ async fn an_ffmpeg_that_was_taken_over_reads_its_upload_and_changes_nothing() {
     fs::copy(fixture("hevc.mp4"), file("upload")).unwrap();
     fs::write(file("other"), "other").unwrap();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/media/taken-over.sh");
-    let worker = CoverWorker {
-        ffmpeg: Some(script),
-        ..cover_worker()
-    };
-    let report = worker
-        .make_cover(&file("upload"), &file("cover"))
+    let (transcoder, upload) = (transcoder(&script), file("upload"));
+    transcoder
+        .cover(&upload, None, &file("cover"))
         .await
-        .unwrap();
-    let CoverReport::Clip {
-        cover: CoverOutcome::None(CoverError::Undecodable { why }),
-        ..
-    } = report
-    else {
-        panic!("{report:?}")
-    };
-    assert!(why.contains("rm: "), "it came to its end: {why}");
+        .unwrap_err();
     let could = fs::read_to_string(file("cover")).unwrap();
-    let is_less = !has_landlock() && could == "read the upload\nread another file\n";
-    assert!(could == "read the upload\n" || is_less, "{could}");
+    let is_less = !has_landlock() && could == "read the upload\nread another file\nended\n";
+    assert!(could == "read the upload\nended\n" || is_less, "{could}");
+    if has_landlock() {
+        // Now it may open files for writing, and only Landlock decides which.
+        let made = transcoder
+            .transcode(&upload, 720, &file("rendition"), &|_| {})
+            .await;
+        assert!(made.is_err());
+        assert_eq!(fs::read_to_string(file("rendition")).unwrap(), "written\n");
+    }
+    assert_eq!(
+        fs::read(upload).unwrap(),
+        fs::read(fixture("hevc.mp4")).unwrap()
+    );
     assert_eq!(fs::read_to_string(file("other")).unwrap(), "other");
     assert!(!file("new").exists());
 }

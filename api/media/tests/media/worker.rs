@@ -42,7 +42,7 @@ fn output() -> (tempfile::TempDir, PathBuf) {
 }
 
 /// Waits until a process has ended.
-async fn gone(pid: &str) {
+pub(crate) async fn gone(pid: &str) {
     let deadline = Instant::now() + Duration::from_secs(10);
     let stat = PathBuf::from(format!("/proc/{pid}/stat"));
     // A zombie has ended, too.
@@ -53,7 +53,7 @@ async fn gone(pid: &str) {
 }
 
 /// Waits until a child has written its process id, and returns it.
-async fn pid_in(path: &Path) -> String {
+pub(crate) async fn pid_in(path: &Path) -> String {
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
         match std::fs::read_to_string(path) {
@@ -113,10 +113,10 @@ async fn a_dark_cover_stays_unless_ffmpeg_makes_another() {
         cover,
     };
     let dark = serde_json::to_string(&report(CoverOutcome::Dark)).unwrap();
-    let jpeg = r"printf '\377\330\377' > $5";
+    let jpeg = r"printf '\377\330\377' > $3";
     for (ffmpeg, outcome, picture) in [
         (None, CoverOutcome::Dark, b"dark".as_slice()),
-        (Some(": > $5; exit 1"), CoverOutcome::Dark, b"dark"),
+        (Some(": > $3; exit 1"), CoverOutcome::Dark, b"dark"),
         (Some(jpeg), CoverOutcome::Made, b"\xff\xd8\xff"),
     ] {
         // One script replaces the decoder and ffmpeg. Its last argument is the output file.
@@ -244,8 +244,8 @@ async fn a_child_that_takes_too_long_is_killed() {
 #[tokio::test]
 async fn ffmpeg_gets_its_turn_after_a_child_that_was_killed() {
     let (_dir, output) = output();
-    // `$0` is the input for our decoders. For ffmpeg, its path, the kind and the filters come first.
-    let script = r#"case "$0" in --ffmpeg) printf '\377\330\377' > "$5";; *) kill -KILL $$;; esac"#;
+    // `$0` is the input for our decoders. For ffmpeg, its invocation comes first.
+    let script = r#"case "$0" in --ffmpeg) printf '\377\330\377' > "$3";; *) kill -KILL $$;; esac"#;
     let worker = CoverWorker {
         ffmpeg: Some("/nowhere/ffmpeg".into()),
         ..CoverWorker::new("/bin/sh", ["-c", script])

@@ -35,6 +35,7 @@ impl RunningNode {
             members: self.gossip.members(),
             draining: self.draining.subscribe(),
             traces: self.services.traces.requests.clone(),
+            cover_worker: self.cover_worker.clone(),
         }
     }
 
@@ -79,6 +80,7 @@ impl RunningNode {
             traces: self.services.traces.clone(),
             https,
             jobs: self.runner.clone(),
+            cover_worker: self.cover_worker.clone(),
         }
     }
 

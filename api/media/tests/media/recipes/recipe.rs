@@ -30,6 +30,7 @@ pub(crate) struct Shown {
     /// In the corners; `None` if only a player can tell.
     pub(crate) colors: Option<[[u8; 3]; 4]>,
     pub(crate) needs_ffmpeg: bool,
+    pub(crate) has_sound: bool,
     /// The cover may be any picture of the first second except a dark one.
     pub(crate) fades_in: bool,
     /// Chromium shows it differently from what is meant.
@@ -138,6 +139,7 @@ impl Outcome {
             size,
             colors: (colors != "----").then(|| seen(colors, coded, read, has("grey"))),
             needs_ffmpeg: has("needs-ffmpeg"),
+            has_sound: has("with-sound"),
             fades_in: has("fades-in"),
             is_other_in_chromium: has("other-in-chromium"),
         }))
@@ -161,6 +163,7 @@ fn in_full(word: &str, input: &str) -> String {
         "vp8" => "-c:v libvpx -deadline realtime -cpu-used 8 -b:v 1M",
         "vp9" => "-c:v libvpx-vp9 -deadline realtime -cpu-used 8",
         "av1" => "-c:v libaom-av1 -cpu-used 8",
+        "tone" => "-f lavfi -i sine=duration=0.2",
         "copy" => "-c copy",
         "fragmented" => "-movflags +frag_keyframe+empty_moov+default_base_moof",
         // Adds a white frame, which the stream tells players to cut off.
@@ -196,7 +199,7 @@ fn in_full(word: &str, input: &str) -> String {
 /// Converts BT.709 to a high dynamic range. White gets 203 candelas per square metre, as in television.
 fn hdr(transfer: &str) -> String {
     format!(
-        "-vf zscale=pin=709:tin=709:min=709:rin=limited:p=2020:t={transfer}:m=2020_ncl:r=limited:npl=203,\
+        "-vf zscale=pin=709:tin=709:min=709:rin=limited:p=2020:t={transfer}:m=2020_ncl:r=limited:npl=203:agamma=0,\
          format=yuv420p10le -color_primaries bt2020 -color_trc {transfer} \
          -colorspace bt2020nc -color_range tv"
     )

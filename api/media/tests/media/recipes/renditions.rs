@@ -1,0 +1,74 @@
+//! Transcodes videos of the table, and checks in headless Chromium that each rendition plays to its end, upright,
+//! in the right colours, and with sound if its source has any.
+
+use std::path::Path;
+
+use image::RgbImage;
+
+use super::picture::corners;
+use super::recipe::{Outcome, Recipe, recipes};
+use super::{OFF_MAX, SIDE, Seen, ffmpeg, have_same_shape, off, page};
+use crate::browser;
+use crate::transcode::transcoder;
+
+/// Checks the recipes that imitate files of real phones, and a browser's recording.
+pub(crate) async fn check_phone_videos(transcoding: &Path) {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    if harness::tier::skipped_by("YIN_WITHOUT_CHROMIUM") {
+        return;
+    }
+    let mut recipes = recipes();
+    recipes.retain(|it| it.name.starts_with("device-") || it.name == "recorded-vp8.webm");
+    let (sources, renditions) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let transcoder = transcoder(transcoding);
+    for recipe in &recipes {
+        let source = recipe.make(&ffmpeg, sources.path()).unwrap();
+        let clip = media::inspect(&source).unwrap();
+        assert_eq!(
+            clip.plays_everywhere,
+            recipe.name.contains("-plays"),
+            "{}",
+            recipe.name
+        );
+        let output = renditions.path().join(&recipe.name);
+        let made = transcoder.transcode(&source, 720, &output, &|_| {}).await;
+        let made = made.unwrap_or_else(|error| panic!("{}: {error}", recipe.name));
+        assert!(
+            made.duration_ms.abs_diff(clip.duration_ms) < 80,
+            "{clip:?}: {made:?}"
+        );
+    }
+    let page = page(&recipes).replace("PLAYS = false", "PLAYS = true");
+    let answers = browser::ask(page, renditions.path(), recipes.len()).await;
+    let complaints = recipes.iter().zip(answers).filter_map(|(recipe, answer)| {
+        let complaint = compare(recipe, &serde_json::from_str(&answer).unwrap()).err()?;
+        Some(format!("{}: {complaint}", recipe.name))
+    });
+    assert_eq!(complaints.collect::<Vec<_>>(), [""; 0]);
+}
+
+fn compare(recipe: &Recipe, seen: &Seen) -> Result<(), String> {
+    let (Outcome::Shown(shown), Some(picture)) = (&recipe.outcome, seen.pictures.first()) else {
+        return Err(format!("not played: {}", seen.why));
+    };
+    have_same_shape("the rendition", (seen.width, seen.height), shown.size)?;
+    let found = corners(
+        &RgbImage::from_raw(SIDE, SIDE, picture.clone()).unwrap(),
+        10,
+        19,
+    );
+    let expected = shown.colors.unwrap().map(|color| color.map(u32::from));
+    if off(&found, &expected) > OFF_MAX {
+        return Err(format!("the corners are {found:?} instead of {expected:?}"));
+    }
+    match (seen.audio_peak > 0.05) == shown.has_sound {
+        true => Ok(()),
+        false => Err(format!("the peak of its sound is {}", seen.audio_peak)),
+    }
+}
+
+#[tokio::test]
+async fn renditions_of_phone_videos_play_in_chromium() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    check_phone_videos(&ffmpeg).await;
+}
