@@ -29,6 +29,8 @@ pub(super) struct Track<'a> {
     /// The size to show, before turning; 0 if the file does not say.
     shown: (u32, u32),
     duration: u64,
+    /// The format of the first sample description, such as `mp4a`.
+    format: Option<FourCc>,
     /// The first sample description.
     description: Option<SampleDescription<'a>>,
 }
@@ -101,6 +103,7 @@ impl<'a> Track<'a> {
             matrix: header.matrix.then(movie_header.matrix),
             shown: header.shown,
             duration,
+            format: first_format(stbl),
             description,
         })
     }
@@ -124,6 +127,11 @@ impl<'a> Track<'a> {
             b"hvc1" | b"hev1" | b"dvh1" | b"vp08" | b"vp09" | b"av01" => Ok(name),
             _ => Err(InvalidVideo::Codec { codec: name }),
         }
+    }
+
+    /// Returns whether all players support its format and its matrix. Some cannot mirror.
+    pub(super) fn plays_everywhere(&self) -> bool {
+        matches!(self.format.as_ref(), Some(b"avc1" | b"mp4a")) && !self.orientation().is_mirrored()
     }
 
     /// Returns what an H.264 decoder needs first; `None` for other codecs.
@@ -298,6 +306,12 @@ pub(super) fn nal_format(codec: &FourCc, boxes: &[u8]) -> Option<NalFormat> {
     };
     let record = child(boxes, name).ok().flatten();
     Some(NalFormat::new(is_hevc, record.unwrap_or_default()))
+}
+
+fn first_format(stbl: &[u8]) -> Option<FourCc> {
+    // Version, flags and the number of entries come first.
+    let entries = needed(stbl, b"stsd").ok()?.get(8..)?;
+    Some(children(entries).next()?.ok()?.0)
 }
 
 fn description(stsd: &[u8]) -> Result<Option<SampleDescription<'_>>, InvalidVideo> {

@@ -12,6 +12,7 @@ mod hostile;
 mod phones;
 mod recipes;
 mod sandbox;
+mod transcode;
 mod worker;
 
 use std::path::{Path, PathBuf};

@@ -39,6 +39,7 @@ impl RunningNode {
             members: self.gossip.members(),
             draining: self.draining.subscribe(),
             traces: self.services.traces.requests.clone(),
+            cover_worker: self.cover_worker.clone(),
         }
     }
 
@@ -83,6 +84,7 @@ impl RunningNode {
             traces: self.services.traces.clone(),
             https,
             jobs: self.runner.clone(),
+            cover_worker: self.cover_worker.clone(),
         }
     }
 
