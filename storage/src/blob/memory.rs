@@ -32,7 +32,6 @@ struct MemoryBlobsInner {
     is_down: bool,
     is_refusing: bool,
     slowness: Duration,
-    lateness: Duration,
     failures: usize,
 }
 
@@ -55,7 +54,6 @@ impl MemoryBlobs {
             is_down: false,
             is_refusing: false,
             slowness: Duration::ZERO,
-            lateness: Duration::ZERO,
             failures: 0,
         };
         Self {
@@ -76,11 +74,6 @@ impl MemoryBlobs {
     /// Makes every request wait this long.
     pub fn set_slow(&self, slowness: Duration) {
         self.lock().slowness = slowness;
-    }
-
-    /// Sets how long a sent upload takes to appear. It appears even if the sender no longer waits.
-    pub fn set_late(&self, lateness: Duration) {
-        self.lock().lateness = lateness;
     }
 
     /// Makes the next `requests` requests fail, as with a 5xx.
@@ -263,18 +256,8 @@ impl Writer for MemoryUpload {
 
     async fn finish(mut self: Box<Self>) -> Result<(), Error> {
         self.blobs.simulate_faults().await?;
-        let lateness = self.blobs.lock().lateness;
-        if lateness.is_zero() {
-            self.arrive();
-            return Ok(());
-        }
-        let arriving = tokio::spawn(async move {
-            tokio::time::sleep(lateness).await;
-            self.arrive();
-        });
-        arriving
-            .await
-            .map_err(|error| Error::unavailable(error.to_string()))
+        self.arrive();
+        Ok(())
     }
 
     async fn abort(self: Box<Self>) -> Result<(), Error> {
