@@ -176,7 +176,10 @@ pub(crate) fn sniff(first: &[u8]) -> Result<Container, ApiError> {
 
 fn refused(why: &InvalidVideo) -> ApiError {
     if let InvalidVideo::Unreadable { why } = why {
-        tracing::error!(why, "an upload cannot be read or written in the spool directory");
+        tracing::error!(
+            why,
+            "an upload cannot be read or written in the spool directory"
+        );
         return Code::Internal.into();
     }
     ApiError::new(Code::NotAVideo, why.to_string())

@@ -272,7 +272,7 @@ fn finish(at: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
             (media.status, media.renditions) = (Status::Ready, renditions);
         }
         (Task::Transcode, JobResult::Failed(why), Some(media)) => {
-            media.status = Status::Failed(why)
+            media.status = Status::Failed(why);
         }
         (_, JobResult::Failed(_), _) => return Ok(()),
         // The result belongs to another task.

@@ -267,7 +267,7 @@ fn authors_take_turns_in_the_job_queue() {
     use model::job::{self, ClaimJob, Task};
 
     let mut world = World::at(1000);
-    world.run("", model::level::raise(model::level::RENDITIONS));
+    world.run("", level::raise(level::RENDITIONS));
     let [alice, bob] = ["alice", "bob"].map(|name| world.register(name));
     for (number, name) in ["alice", "alice", "alice", "bob", "bob"]
         .into_iter()

@@ -9,6 +9,7 @@ use model::media::{ChooseCover, Need, Properties, PublishVideo, RecordCleaning, 
 use model::replaced::{BEFORE_UPGRADE, HoldBlobs};
 use model::sweep::RetireBlob;
 use model::time::Timestamp;
+use model::video::BlobRef;
 
 use super::{MINUTE_MS, Oracle, Steps, video};
 
@@ -65,15 +66,7 @@ impl Steps {
             }
             .into(),
             16..20 => {
-                let result = match rng.below(5) {
-                    0 => JobResult::Failed("why".to_owned()),
-                    1 | 2 => JobResult::Cover(file),
-                    _ => JobResult::Renditions(vec![Rendition {
-                        file,
-                        width,
-                        height,
-                    }]),
-                };
+                let result = result(rng, file);
                 FinishJob { job, lease, result }.into()
             }
             20 => SettleJobs {}.into(),
@@ -88,5 +81,18 @@ impl Steps {
             }
             .into(),
         }
+    }
+}
+
+fn result(rng: &mut Rng, file: BlobRef) -> JobResult {
+    let (width, height) = (16, 9);
+    match rng.below(5) {
+        0 => JobResult::Failed("why".to_owned()),
+        1 | 2 => JobResult::Cover(file),
+        _ => JobResult::Renditions(vec![Rendition {
+            file,
+            width,
+            height,
+        }]),
     }
 }

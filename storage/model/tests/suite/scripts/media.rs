@@ -4,7 +4,7 @@ use model::id::{NodeId, UserId, VideoId};
 use model::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::media::{ChooseCover, Need, PublishVideo, RecordCleaning};
+use model::media::{ChooseCover, Need, Properties, PublishVideo, RecordCleaning};
 use model::replaced::HoldBlobs;
 use model::time::Timestamp;
 use model::video::Publish;
@@ -36,21 +36,7 @@ pub(super) fn operation(
     };
     let (node, lease) = (NodeId(1), args.number("lease").unwrap_or(1));
     Some(match word {
-        "publish_video" => {
-            let title = args.word(0).to_owned();
-            let publish = Publish {
-                video: blob(&format!("{title}.mp4"), "video/mp4"),
-                cover: blob(&format!("{title}.jpg"), "image/jpeg"),
-                title,
-            };
-            let needs_cover = args.option("cover") == Some("poster");
-            PublishVideo {
-                publish,
-                properties,
-                needs_cover,
-            }
-            .into()
-        }
+        "publish_video" => publish_video(args, properties).into(),
         "record_cleaning" => {
             let cleaned = args.option("file").map(|key| blob(key, "video/mp4"));
             RecordCleaning {
@@ -100,4 +86,19 @@ pub(super) fn operation(
         .into(),
         _ => return None,
     })
+}
+
+fn publish_video(args: &Args, properties: Properties) -> PublishVideo {
+    let title = args.word(0).to_owned();
+    let publish = Publish {
+        video: blob(&format!("{title}.mp4"), "video/mp4"),
+        cover: blob(&format!("{title}.jpg"), "image/jpeg"),
+        title,
+    };
+    let needs_cover = args.option("cover") == Some("poster");
+    PublishVideo {
+        publish,
+        properties,
+        needs_cover,
+    }
 }
