@@ -111,6 +111,8 @@ class Cluster:
             f"node{node}", "serve", "--config", self.config, "--data", self.work / f"node{node}",
             "--http-listen", f"127.0.0.1:{port}", "--cluster-listen", f"127.0.0.1:{self.cluster[node]}",
             "--s3-endpoint", f"http://127.0.0.1:{self.s3}", "--s3-path-style", *flags,
+            # The tests compare what is served with what was uploaded.
+            "--media-jobs-max", "0",
         )
         ready = f"{self.urls[node]}/readyz"
         until(f"node {node} to be ready", lambda: urllib.request.urlopen(ready, timeout=5).status == 200)

@@ -60,6 +60,11 @@ impl Cluster {
         Self::start_as(count, "", |dir, n| dir.join(format!("n{n}")), equip).await
     }
 
+    /// Starts one node that does not transcode, for tests that need a heavy or unusual video to stay as it is.
+    pub async fn start_without_transcoding() -> Self {
+        Self::start_configured(1, "[media]\njobs_max = 0\n").await
+    }
+
     pub(crate) async fn start_as(
         count: usize,
         lines: &str,

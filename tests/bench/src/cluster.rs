@@ -366,6 +366,8 @@ impl Cluster {
         let mut command = node.command(&program, &self.config_file(), self.s3.address);
         command.env(THREADS, threads.to_string());
         command.env("RUST_BACKTRACE", "0");
+        // Transcoding the large uploads would disturb later measurements.
+        command.env("YIN_MEDIA_JOBS_MAX", "0");
         // `yin init` has created the first node. The others join once.
         if n > 0 && !node.data.join("identity.json").exists() {
             let first = self.members[0].cluster.to_string();

@@ -325,7 +325,7 @@ fn large_clip() -> Vec<u8> {
 /// In a directory, the node is killed in the middle. In a bucket, the S3 server is.
 #[tokio::test]
 async fn a_backup_that_breaks_off_is_marked_and_never_restored() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::start_without_transcoding().await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
     let anna = client.register("anna").await;

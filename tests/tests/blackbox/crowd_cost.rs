@@ -25,7 +25,7 @@ const SAMPLES: usize = 41;
 const VIDEO_BYTES: u32 = 20_000_000;
 
 async fn start() -> PinnedNode {
-    let pinned = PinnedNode::start(MANY_UPLOADS).await;
+    let pinned = PinnedNode::start(&format!("{MANY_UPLOADS}[media]\njobs_max = 0\n")).await;
     allow_open_files();
     pinned
 }

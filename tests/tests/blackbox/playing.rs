@@ -84,7 +84,9 @@ async fn a_large_fragmented_upload_costs_little_more_than_a_plain_one() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
-    let cluster = Cluster::start(1).await;
+    let cluster = Cluster::start_without_transcoding().await;
+    let unlimited = ["set", "api.upload.duration_s_max", "0"];
+    crate::config::config(&cluster.nodes[0], &unlimited).expect("it is set");
     // 25 MB for any pictures: the encoder pads to a constant bit rate.
     let clip = "-v error -f lavfi -i testsrc2=size=1280x720:rate=25:duration=10 -pix_fmt yuv420p \
                 -c:v libx264 -preset ultrafast -g 50 -b:v 20M -minrate 20M -maxrate 20M -bufsize 20M \

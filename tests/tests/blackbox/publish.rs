@@ -106,7 +106,7 @@ pub(crate) fn resident_kib(pid: u32) -> u64 {
 async fn a_large_upload_needs_no_large_memory() {
     let _exclusive = concurrency::exclusive().await;
     let bytes: u64 = if tier::is_long() { 2 << 30 } else { 300 << 20 };
-    let cluster = Cluster::start(1).await;
+    let cluster = Cluster::start_without_transcoding().await;
     let client = cluster.nodes[0].client();
     let author = client.register("large").await;
     answered("warm up", client.publish(&author, "small", clip()).await);
@@ -139,7 +139,7 @@ async fn a_large_upload_needs_no_large_memory() {
 /// What Chromium's recorder writes for H.264, and a file type that pages send by mistake.
 #[tokio::test]
 async fn a_recording_of_a_browser_is_taken_and_a_refusal_says_what_to_do() {
-    let cluster = Cluster::start(1).await;
+    let cluster = Cluster::start_without_transcoding().await;
     let client = cluster.nodes[0].client();
     let author = client.register("recorder").await;
     let recorded = include_bytes!("../../fixtures/recorded.mkv").to_vec();
