@@ -78,7 +78,6 @@ impl SpoolWriter {
         Ok(SpooledFile {
             path: self.path,
             sha256: self.hash.finalize().into(),
-            bytes: self.bytes,
         })
     }
 }
@@ -88,7 +87,6 @@ impl SpoolWriter {
 pub(crate) struct SpooledFile {
     pub(crate) path: TempPath,
     pub(crate) sha256: [u8; 32],
-    pub(crate) bytes: u64,
 }
 
 #[cfg(test)]

@@ -138,7 +138,7 @@ impl Source {
                 SEGMENT => segment_end = Some(elements.open_end(size)?),
                 CLUSTER => opens_cluster = true,
                 CLUSTER_TIME => {
-                    (cluster_time, opens_cluster) = (number(&elements.body(size)?), true)
+                    (cluster_time, opens_cluster) = (number(&elements.body(size)?), true);
                 }
                 SIMPLE_BLOCK => block = elements.block(size)?,
                 BLOCK_GROUP => block = self.group(&mut elements, size, group.insert(Vec::new()))?,
