@@ -46,7 +46,7 @@ def until(what, found):
     """Waits until `found()` returns something true, and returns it."""
     end = time.monotonic() + PATIENCE_S
     while not (result := found()):
-        require(time.monotonic() < end, f"waited {PATIENCE_S} s in vain for {what}")
+        require(time.monotonic() < end, f"timed out after {PATIENCE_S} s waiting for {what}")
         time.sleep(0.1)
     return result
 

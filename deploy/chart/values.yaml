@@ -14,7 +14,7 @@ s3:
   bucket: yin
   region: us-east-1
   pathStyle: false
-  # Name of a Secret with the keys `access-key` and `secret-key`. The chart never makes or stores secrets.
+  # Name of a Secret with the keys `access-key` and `secret-key`. The chart never creates or stores secrets.
   existingSecret: ""
   # On AWS, instead of the Secret: name of a ServiceAccount with a role for the bucket. The pods get temporary keys.
   serviceAccount: ""
@@ -28,7 +28,7 @@ voters:
     # Default: the storage class of the Kubernetes cluster.
     className: ""
   resources:
-    # Without a limit for the processor: a node that is throttled looks dead to the others.
+    # No CPU limit: a throttled node appears dead to the others.
     requests: { cpu: 500m, memory: 1Gi }
     limits: { memory: 2Gi }
   nodeSelector: {}
@@ -42,11 +42,11 @@ learners:
     enabled: true
     minReplicas: 1
     maxReplicas: 10
-    # Percent of the requested processor time.
+    # Percent of the requested CPU.
     targetCPU: 60
   # Only without autoscaling.
   replicas: 1
-  # The most disk space that a learner may use.
+  # The maximum disk space of a learner.
   storageLimit: 20Gi
   resources:
     requests: { cpu: 500m, memory: 1Gi }
@@ -58,8 +58,8 @@ learners:
 # Azure's gateway needs 40.
 drainSeconds: 15
 
-# What makes a pod ready. `reads`: a pod that lost the majority still gets requests, and shows what it has.
-# `writes`: it gets none, so without a majority there is no pod for any request.
+# What makes a pod ready. `reads`: a pod without a quorum still gets requests, and serves reads from its local data.
+# `writes`: it gets none, so without a quorum no pod serves any request.
 readyFor: reads
 
 # More settings, in the form of deploy/yin.toml. The chart sets data, addresses, zone and bucket itself.
@@ -82,14 +82,14 @@ ingress:
   host: ""
   # Name of a Secret with the certificate. Empty: plain HTTP.
   tlsSecret: ""
-  # For nginx: videos of any size, sent on while they arrive. Other controllers ignore these.
+  # For nginx: no body size limit, and no request buffering. Other controllers ignore these.
   annotations:
     nginx.ingress.kubernetes.io/proxy-body-size: "0"
     nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
 
 # HTTPS and HTTP/2 at the pods themselves, for clients that come without an Ingress. Then set `service.port: 443`.
 https:
-  # Name of a Secret of the type kubernetes.io/tls, for example one of cert-manager. The pods take renewed
+  # Name of a Secret of the type kubernetes.io/tls, for example one of cert-manager. The pods load renewed
   # certificates without a restart.
   existingSecret: ""
 

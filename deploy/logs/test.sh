@@ -75,7 +75,7 @@ await() {
     until "$@"; do
         tries=$((tries + 1))
         if [ "$tries" -gt 600 ]; then
-            echo "logs: waited 60 s in vain for $what" >&2
+            echo "logs: timed out after 60 s waiting for $what" >&2
             cat "$work/rsyslog.log" >&2
             exit 1
         fi
@@ -91,7 +91,7 @@ mkdir "$work/logs" "$work/spool"
 } >"$work/rsyslog.conf"
 sed 's/type="imfile"/type="imfiles"/' "$work/rsyslog.conf" >"$work/broken.conf"
 if (rsyslogd -N 1 -f "$work/broken.conf") >"$work/output" 2>&1; then
-    echo "logs: rsyslogd accepted a broken file, so its yes means nothing" >&2
+    echo "logs: rsyslogd accepted a broken file, so its check proves nothing" >&2
     exit 1
 fi
 (rsyslogd -N 1 -f "$work/rsyslog.conf") >"$work/output" 2>&1 || {

@@ -34,7 +34,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Starts what is not running, adds the sample data once, and waits for Ctrl-C.
+    /// Starts the processes that are not running, adds the sample data once, and waits for Ctrl-C.
     Up {
         #[command(flatten)]
         place: Place,
