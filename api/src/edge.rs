@@ -31,10 +31,10 @@ use crate::http::base_url::BaseUrl;
 /// How many new measurements wait for [`Edge::take_news`]. Further ones stay on this node.
 const NEWS_MAX: usize = 4_096;
 
-/// What this node knows of the other nodes and of the ways to its clients. Clones share it.
+/// The cluster's nodes, and the measured latencies between them and clients. Clones share the data.
 ///
-/// The node fills it: [`Edge::set_nodes`] when something changes, and [`Edge::learn`] with what other nodes
-/// got from their [`Edge::take_news`].
+/// The node calls [`Edge::set_nodes`] after each change, and passes the result of other nodes'
+/// [`Edge::take_news`] to [`Edge::learn`].
 #[derive(Clone, Default)]
 pub struct Edge(Arc<EdgeState>);
 
@@ -73,7 +73,7 @@ impl ClientLocation {
 }
 
 impl Edge {
-    /// Replaces what is known of the nodes. `me` is this node.
+    /// Replaces the list of nodes. `me` is this node.
     pub fn set_nodes(&self, me: NodeId, nodes: NodeMap) {
         let is_far = |node: &NodeId| nodes.between(me, *node).is_some_and(|time| time >= MARGIN);
         let is_spread = nodes.nodes.keys().any(is_far);
@@ -85,15 +85,15 @@ impl Edge {
         self.0.living.store(living, Ordering::Relaxed);
     }
 
-    /// Returns what clients of this node have measured since the last call, and their TCP handshakes: at most
-    /// 4,096 round trips. The other nodes should [`Edge::learn`] them.
+    /// Returns up to 4,096 round-trip times that this node's clients reported, or that TCP
+    /// handshakes showed, since the last call. The other nodes should [`Edge::learn`] them.
     #[must_use]
     pub fn take_news(&self) -> Vec<Measurement> {
         std::mem::take(&mut *self.0.news.lock())
     }
 
-    /// Returns the round trips between clients and `node`, at most 4,096. A node that has just come needs
-    /// them.
+    /// Returns up to 4,096 round-trip times between clients and `node`, to initialize a node that
+    /// has just started.
     #[must_use]
     pub fn measured_at(&self, node: NodeId) -> Vec<Measurement> {
         let mut measured = self.0.measurements.lock().at(node, Instant::now());
@@ -101,7 +101,7 @@ impl Edge {
         measured
     }
 
-    /// Takes over what another node has learned.
+    /// Merges measurements from another node.
     pub fn learn(&self, measured: &[Measurement]) {
         count("node", measured.len());
         let now = Instant::now();

@@ -16,7 +16,7 @@ const SERVER_CODES: u16 = 5_000;
 /// The HTTP statuses with which a route begins: success, and the faults of this node or the cluster.
 const STATUSES: [&str; 3] = ["200", "500", "503"];
 
-/// Describes the metrics to the recorder, and lets the counters begin at zero.
+/// Registers the metrics' descriptions, and initializes the counters to zero.
 pub fn describe() {
     describe_counter!(
         "yin_http_requests_total",

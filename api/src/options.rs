@@ -19,43 +19,43 @@ pub struct Options {
     pub time_zone: String,
     /// Trusted proxies: their `X-Forwarded-*` headers are used. Addresses or networks (`10.0.0.0/8`).
     pub trusted_proxies: Vec<String>,
-    /// Browsers and players that ask for the first page, a video or a cover are sent on to a clearly nearer
-    /// node (HTTP 307), if one is known.
+    /// Redirects (HTTP 307) requests for the start page, videos and covers to a significantly
+    /// closer node, if one is known.
     pub redirect_to_nearest: bool,
-    /// Connections at the same time. 0: as many as the process may open files, without those that it needs for
-    /// its data.
+    /// The maximum number of connections. 0: the open file limit, minus the descriptors reserved
+    /// for storage.
     pub connections_max: usize,
-    /// The concurrency limit for requests; further ones get 503. One client address gets as
-    /// many as are free, half of all at most. So does each kind: reads, writes, logins.
+    /// The concurrency limit for requests; further ones get 503. One client address, and one class
+    /// (reads, writes, logins), may use at most half.
     pub requests_max: usize,
     /// The concurrency limit for lists with more than 100 elements; further ones get 503. One
-    /// client address gets as many as are free.
+    /// client address may use at most half.
     pub lists_max: usize,
-    /// When requests wait longer than this for a thread, writes get 503, and at twice this time also
-    /// reads. 0: none is.
+    /// Load shedding: when requests wait longer than this for a thread, writes get 503; at twice
+    /// this time, reads do too. 0 disables it.
     pub overload_wait_ms: u64,
     /// How long one request may take, except uploads.
     pub request_timeout_ms: u64,
-    /// How long a connection may be idle. A balancer must not keep its connections to a node for longer: it
-    /// would send a request just when the node closes. nginx and AWS keep them for 60 s, Traefik for 90 s,
-    /// Caddy for 120 s, Google for 600 s.
+    /// The idle timeout of a connection. It must exceed the load balancer's, which could otherwise
+    /// send a request just as the node closes the connection. nginx and AWS use 60 s, Traefik 90 s,
+    /// Caddy 120 s, and Google 600 s.
     pub idle_timeout_ms: u64,
-    /// How long a read may wait for the freshness that it needs.
+    /// How long a read may wait for the node to catch up.
     pub read_timeout_ms: u64,
     /// How long a write may wait for its commit.
     pub write_timeout_ms: u64,
-    /// The largest body of a request, except uploads.
+    /// The maximum size of a request body, except for uploads.
     pub body_bytes_max: usize,
-    /// The most elements of one list when the client names no limit.
+    /// The maximum length of a list if the client specifies no limit.
     pub list_items_max: usize,
-    /// The most friends in one list. It is sorted by message, so it is made in memory.
+    /// The maximum length of a friend list, which is sorted in memory by latest message.
     pub friends_max: usize,
     /// The maximum number of messages in one response.
     pub chat_messages_max: usize,
     /// The longest wait of a chat poll; `request_timeout_ms` limits it too.
     pub chat_wait_ms_max: u64,
-    /// The concurrency limit for long polls; further ones return immediately. One client address gets
-    /// as many as are free.
+    /// The concurrency limit for long polls; further ones return immediately. One client address
+    /// may use at most half.
     pub chat_waiting_max: usize,
     /// A chat poll also returns the user's own messages, for clients that do not show them by themselves.
     pub chat_poll_includes_own: bool,
@@ -91,15 +91,15 @@ pub struct PasswordOptions {
 pub struct UploadOptions {
     /// The largest video.
     pub bytes_max: u64,
-    /// Uploads at the same time; one client address, and one user, gets as many as are free.
+    /// The concurrency limit for uploads. One client address, and one user, may use at most half.
     pub parallel_max: usize,
     /// How long an upload may be queued before it gets 503.
     pub wait_ms: u64,
-    /// The longest silence within an upload.
+    /// The idle timeout of an upload.
     pub stall_ms: u64,
-    /// An upload with fewer bytes a second, over a minute, is ended: it keeps others waiting.
+    /// An upload is aborted if its average rate over a minute falls below this.
     pub bytes_per_second_min: u64,
-    /// The longest upload.
+    /// The maximum duration of an upload.
     pub timeout_ms: u64,
     /// Bytes of all uploads on this disk for which no valid token has arrived yet.
     pub unproven_bytes_max: u64,
@@ -109,7 +109,7 @@ pub struct UploadOptions {
     pub cover_wait_ms: u64,
     /// How long a complete upload waits for an unavailable bucket before it fails.
     pub bucket_wait_ms: u64,
-    /// A blob that no video names is deleted when it is older than this.
+    /// An unreferenced blob is deleted when it is older than this.
     pub orphan_age_s: u64,
 }
 
@@ -126,8 +126,8 @@ pub struct Rate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RateLimits {
-    /// The limits hold for the whole cluster, not for each node: each allows its share of them. Only for
-    /// clients that a balancer spreads over all nodes. It does not change `requests`.
+    /// Applies the limits to the cluster as a whole: each node allows its share. Use it only if a
+    /// load balancer spreads clients evenly. It does not affect `requests`.
     pub cluster_wide: bool,
     /// All requests to endpoints of this node. Videos, pictures and health checks do not count.
     pub requests: Rate,
@@ -138,7 +138,7 @@ pub struct RateLimits {
     pub read_per_user: Rate,
     pub register_per_address: Rate,
     pub login_per_address: Rate,
-    /// Has no effect, and only remains so that older files can be read. It locked owners out.
+    /// Ignored; accepted only so that older configuration files remain valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login_per_name: Option<Rate>,
     pub upload_per_address: Rate,
@@ -147,7 +147,7 @@ pub struct RateLimits {
     pub write_per_user: Rate,
 }
 
-/// Sensitive words, and what happens to texts of users that have them. Texts from before stay as they are.
+/// Sensitive words, and the action for user text that contains them. Stored text is not affected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WordOptions {

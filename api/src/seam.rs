@@ -4,12 +4,12 @@ use std::sync::Arc;
 use rand::RngCore as _;
 use tokio::sync::oneshot;
 
-/// Makes bytes that no client can guess: tokens, blob keys, salts.
+/// A source of cryptographically secure random bytes, for tokens, blob keys and salts.
 pub trait Random: Send + Sync + 'static {
     fn fill(&self, bytes: &mut [u8]);
 
-    /// Fills as [`Random::fill`] does, for values that must be unique but are no secret: ids of
-    /// requests.
+    /// Like [`Random::fill`], for values that must be unique but are not secret, such as request
+    /// ids.
     fn fill_id(&self, bytes: &mut [u8]) {
         self.fill(bytes);
     }
@@ -64,7 +64,7 @@ impl BlockingExecutor for ThreadPool {
 /// Starts a thread with a low priority for each piece of work, so that all other work of this node
 /// goes first.
 ///
-/// Use it for long computations of which few run at once, since nothing here limits their number.
+/// Use it for long computations whose concurrency the caller limits.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LowPriorityThreads;
 

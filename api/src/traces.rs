@@ -21,7 +21,7 @@ const OWN_FAULTS: u16 = Code::Unavailable.number();
 /// Requests in a second that clients may mark as sampled. Each costs work, so only trusted proxies may mark more.
 const MARKED_MAX: u64 = 10;
 
-/// Takes the requests that leave a trace. Clones share the way to the node.
+/// Receives the requests that are traced. Clones share the channel to the node.
 #[derive(Clone, Debug)]
 pub struct Traces {
     finished: mpsc::Sender<FinishedRequest>,
@@ -29,7 +29,7 @@ pub struct Traces {
     marked: Arc<MarkedRequests>,
 }
 
-/// A request that leaves a trace.
+/// A completed request that is traced.
 #[derive(Clone, Debug)]
 pub struct FinishedRequest {
     pub trace: u128,
@@ -51,23 +51,23 @@ pub struct FinishedRequest {
     pub waited: Duration,
     /// The parts of the request that took time, in the order in which they ended.
     pub steps: Vec<TimedStep>,
-    /// False for a request that only was the slowest of its minute.
+    /// False if the request was kept only as the slowest of its minute.
     pub is_exported: bool,
     /// False for a request that is only a sample for the collector. `yin trace` does not show it.
     pub is_shown: bool,
 }
 
-/// A part of a request.
+/// A span within a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimedStep {
     pub name: &'static str,
-    /// Its beginning, counted from that of the request.
+    /// The start time, relative to the start of the request.
     pub after: Duration,
     pub took: Duration,
     pub is_failed: bool,
-    /// The span that the bucket knows as its parent.
+    /// The span id that was sent to the bucket as the parent.
     pub span: Option<u64>,
-    /// What became of a write.
+    /// The outcome of a write.
     pub entry: Option<WrittenEntry>,
 }
 
@@ -80,7 +80,7 @@ pub struct WrittenEntry {
 }
 
 impl FinishedRequest {
-    /// Returns whether the request failed, and not by the client's fault.
+    /// Returns whether the request failed with a server error.
     #[must_use]
     pub fn is_failed(&self) -> bool {
         is_own_fault(self.status, self.code)
@@ -136,7 +136,7 @@ impl Default for Traces {
     }
 }
 
-/// Returns the trace of the request for which the present task works. `None` outside of requests.
+/// Returns the trace of the current task's request; `None` outside a request.
 #[must_use]
 pub fn current() -> Option<u128> {
     trace::current_id()

@@ -101,10 +101,10 @@ impl fmt::Debug for WordFilter {
 }
 
 impl WordFilter {
-    /// Makes the filter for these lines. 100,000 of them take about 0.3 s and 20 MB.
+    /// Builds the filter for these lines. 100,000 of them take about 0.3 s and 20 MB.
     ///
     /// # Errors
-    /// Says why, when there are too many.
+    /// If there are too many words.
     pub fn new<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
         let (mut sensitive, mut allowed) = (Vec::new(), Vec::new());
         for line in lines {
@@ -264,10 +264,10 @@ fn covered_by(mut places: Vec<Range<usize>>) -> impl Fn(&Range<usize>) -> bool {
     }
 }
 
-/// Checks that this node can use a file with words. This blocks the thread.
+/// Checks that this node can use a word list file. This blocks the thread.
 ///
 /// # Errors
-/// Says why not.
+/// The reason why it cannot.
 pub fn check_file(path: &str) -> Result<(), String> {
     read(path).map(drop)
 }

@@ -1,5 +1,4 @@
-//! The wire contract: requests in, responses out. The replicas are real; disk, network and bucket
-//! are in memory.
+//! Tests of the HTTP APIs. The replicas are real; disk, network and bucket are in memory.
 #![allow(
     clippy::unwrap_used,
     reason = "a test that cannot go on has failed; helpers are not #[test] functions"

@@ -22,7 +22,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(10);
 pub struct Options {
     /// Messages of other clusters are ignored.
     pub cluster_id: String,
-    /// Time between two rounds: 200 to 500 ms in one place, 1 s between continents.
+    /// The interval between rounds: 200 to 500 ms within a region, 1 s between continents.
     pub interval: Duration,
     /// How long a dead node is remembered.
     pub dead_grace: Duration,

@@ -267,7 +267,7 @@ impl Running {
         let found = converge::judge(&self.world, stalled_ms, stall_max_ms).await;
         self.phase("converge");
         drop(scene);
-        let load = Arc::into_inner(load).context("a fault still holds the load")?;
+        let load = Arc::into_inner(load).context("a fault is still controlling the load")?;
         let histories = load.finish(LAST_READS_MAX).await;
         self.phase("final");
         let samples = watch.end();

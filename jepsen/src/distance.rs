@@ -78,7 +78,7 @@ pub(crate) struct Distance {
 }
 
 impl Distance {
-    /// Returns the exit code: 0 if all promises were kept, 1 if one was broken, 3 if one could not be measured.
+    /// Returns the exit code: 0 if all guarantees held, 1 if one was violated, 3 if one could not be measured.
     /// Call it on the main thread before any other thread exists.
     ///
     /// # Errors

@@ -13,13 +13,14 @@ use storage::state::SharedView;
 
 use crate::read::position::Position;
 
-/// One request to change something.
+/// A write request.
 #[derive(Clone, Debug)]
 pub struct Proposal {
     /// The same for every retry.
     pub request: RequestId,
-    /// `None`: now, in request time. Only a request that may be repeated through another node names a time:
-    /// the same for all repeats, and at most an hour before [`model::time::request_time`].
+    /// The issue time, in request time; `None` means now. Set it only if the request may be retried
+    /// through another node. It must be the same for all retries, and at most an hour before
+    /// [`model::time::request_time`].
     pub issued: Option<Timestamp>,
     pub actor: Option<TokenHash>,
     pub operation: Operation,
@@ -30,20 +31,21 @@ pub struct Proposal {
 pub struct Written {
     pub reply: Reply,
     pub position: Position,
-    /// How long the leader took to answer. After that, this node only had to apply the change itself.
+    /// How long the leader took to respond. This excludes applying the change on this node.
     pub answered_after: Duration,
 }
 
-/// How fresh a read must be.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consistency {
     /// What this node has applied.
     Local,
-    /// Everything that was committed this long before the read began. Asks the leader only if this node
-    /// cannot prove that it has that.
+    /// Everything that was committed at least this long before the read began. The leader is
+    /// queried only if this node cannot prove that bound.
     Bounded(Duration),
-    /// At least what clients with this token wrote, or saw in reads of this kind, at any node. A node that
-    /// such reads stay with asks no other node for them. Use it only for tokens that exist.
+    /// At least everything that clients with this token wrote, or saw in reads of this kind, on any
+    /// node. While such reads stay on one node, they need no inter-node requests. Use it only for
+    /// tokens that exist.
     Token(TokenHash),
     /// At least this position. `None`: what was committed when the read began (a shared read index).
     Session(Option<Position>),
@@ -64,10 +66,11 @@ pub struct Reading {
 /// Why a write or read did not happen, or may not have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Certainly not applied: no leader, no quorum, no room or overload. Try again after `retry_after`.
+    /// Definitely not applied: no leader, no quorum, no disk space, or overload. Retry after
+    /// `retry_after`.
     #[error("not applied: {why}")]
     Unavailable { why: String, retry_after: Duration },
-    /// The answer was lost, so it may have been applied. The same request id may be retried.
+    /// The response was lost, so it may have been applied. The same request id may be retried.
     #[error("the outcome is unknown: {why}")]
     Unknown { why: String },
     /// The position is ahead of everything this cluster has.
@@ -100,7 +103,7 @@ pub struct Status {
     pub snapshot_index: u64,
     pub purged_index: u64,
     pub voters: Vec<NodeId>,
-    /// A change of the voters is half way: `voters` has the old and the new ones.
+    /// Whether joint consensus is in progress: `voters` then has both the old and the new voters.
     pub is_changing: bool,
     pub learners: Vec<NodeId>,
     pub addresses: BTreeMap<NodeId, SocketAddr>,
@@ -110,9 +113,9 @@ pub struct Status {
     pub quorum_age_ms: Option<u64>,
     /// Why it stopped, if it did.
     pub stopped: Option<String>,
-    /// What the disk failed to read in the last minute: some requests fail on this node.
+    /// The latest disk read error within the last minute. Some requests on this node fail.
     pub refused: Option<String>,
-    /// Writes are refused: too little room on this node's disk.
+    /// Whether this node rejects writes because it is low on disk space.
     pub is_disk_low: bool,
     /// This node has applied everything that was committed before it started: local reads do not go back in
     /// time.

@@ -11,7 +11,7 @@ use transport::network::Network;
 
 use crate::time::clock::Clock;
 
-/// Returns true while too little room is left on the disk that holds log and state.
+/// Returns true while the disk that holds the log and the state is low on space.
 pub type Room = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// The identity, timing and limits of a replica.
@@ -21,11 +21,11 @@ pub struct Options {
     pub timing: Timing,
     pub limits: Limits,
     pub blocking: Blocking,
-    /// The highest feature level that this build knows. Tests lower it to play an older build.
+    /// The highest feature level that this build knows. Tests lower it to imitate an older build.
     pub level: u32,
 }
 
-/// Where long work on the state is done.
+/// Runs long operations on the state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Blocking {
     /// On threads that may block.
@@ -48,7 +48,7 @@ impl Options {
     }
 }
 
-/// When requests of clients that need the leader fail at once, unless the operator says otherwise.
+/// The default thresholds of the leader's circuit breaker.
 pub const BREAKER_RULES: BreakerRules = BreakerRules::new(1_000, 20);
 
 /// On a long line, a write waits at most about this long for the next request or entry that may leave.
@@ -56,7 +56,8 @@ const WAIT_MS: u64 = 16;
 /// The other end handles so many appends at once.
 const IN_FLIGHT_MAX: usize = 64;
 
-/// The longest round trips between two voters, in milliseconds, for which the times of a profile are made.
+/// The maximum round-trip time between two voters that each profile is designed for, in
+/// milliseconds.
 pub const LAN_ROUND_TRIP_MS: u64 = 80;
 pub const WAN_ROUND_TRIP_MS: u64 = 250;
 
@@ -71,13 +72,13 @@ pub struct Timing {
     pub election_max_ms: u64,
     /// A wall clock that is further than this from the majority's is reported as wrong.
     pub clock_skew_ms_max: u64,
-    /// How often every node checks its disk and asks the other members how they are.
+    /// How often every node checks its disk and polls the status of the other members.
     pub watch_ms: u64,
 }
 
 impl Timing {
-    /// Derives all times from the longest round trip between two voters. The lower limits are for a busy
-    /// machine, which may stand still for some 100 ms.
+    /// Derives all timeouts from the longest round trip between two voters. The lower limits are
+    /// for a busy machine, which may stall for a few hundred milliseconds.
     ///
     /// | round trip | heartbeats | elections | failover |
     /// |---|---|---|---|
@@ -106,23 +107,22 @@ impl Timing {
     }
 }
 
-/// Every bound of a replica.
+/// The size and concurrency limits of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Writes that wait at the leader to be proposed; more are refused.
+    /// The maximum number of writes queued on the leader; further ones are rejected.
     pub waiting_writes_max: usize,
-    /// Writes of this node's clients that may be under way at once; more are refused.
+    /// The concurrency limit for writes of this node's clients; further ones are rejected.
     pub writes_max: usize,
     /// Commands in one log entry.
     pub entry_commands_max: usize,
     /// Encoded bytes in one log entry, unless a single command is larger.
     pub entry_bytes_max: usize,
-    /// Entries that are proposed and not yet applied. More of them cost more syncs and processor
-    /// time; fewer leave the log idle between two batches. Nodes that are far apart need more.
+    /// Entries that are proposed and not yet applied. More of them cost more syncs and CPU time;
+    /// fewer leave the log idle between two batches. Nodes that are far apart need more.
     pub entries_in_flight_max: usize,
-    /// Appends to one follower, and requests with writes to the leader, that are under way at once. With
-    /// more, each carries less, which costs more processor time; with fewer, a write waits longer for the
-    /// next one.
+    /// The maximum number of appends in flight to one follower, and of write batches in flight to
+    /// the leader. More mean smaller batches and more CPU time; fewer mean higher write latency.
     pub requests_in_flight_max: usize,
     /// A snapshot is due after this many applied entries.
     pub snapshot_entries: u64,
@@ -135,18 +135,18 @@ pub struct Limits {
     pub keep_entries: u64,
     /// Encoded bytes of entries in one append, unless a single entry is larger.
     pub append_bytes_max: usize,
-    /// A snapshot transfer that makes no progress for this long is ended.
+    /// A snapshot transfer that makes no progress for this long is aborted.
     pub transfer_stall: Duration,
     /// Batches of events that wait for a slow listener before it misses some.
     pub events_waiting_max: usize,
-    /// How long a leader waits for a node that may still serve a client's session. All nodes must have the
-    /// same, whatever their other times are: a leader also waits for what the one before it granted.
+    /// How long a leader waits for a node that may still serve a client's session. It must be the
+    /// same on all nodes, because a leader also waits for the leases that its predecessor granted.
     pub lease: Duration,
 }
 
 impl Limits {
-    /// The defaults for nodes whose longest round trip is `longest_ms`: so many requests are under way that
-    /// a new write need not wait for an answer from the other end.
+    /// The defaults for a maximum round-trip time of `longest_ms`. They allow enough requests in
+    /// flight that a new write need not wait for an earlier response.
     pub fn for_round_trip(longest_ms: u64) -> Self {
         let near = Self::default();
         if longest_ms <= LAN_ROUND_TRIP_MS {
@@ -194,7 +194,7 @@ pub struct Parts {
     pub metadata: Arc<dyn MetadataStore>,
     /// A random number that names this start of the node.
     pub start: u64,
-    /// `None`: there is always room.
+    /// `None`: disk space is not checked.
     pub room: Option<Room>,
 }
 

@@ -61,8 +61,8 @@ impl Drop for SharedReplica {
 }
 
 impl Replica {
-    /// Opens the replica on its stores and starts it. Serve the handlers on the network first, together with
-    /// those of other crates: without them this node cannot answer its peers.
+    /// Opens the replica on its stores and starts it. Serve the handlers on the network first,
+    /// together with those of other crates: without them this node cannot respond to its peers.
     ///
     /// # Errors
     /// [`Error::Stopped`] when the options contradict themselves or the stores cannot be read.
@@ -116,8 +116,8 @@ impl Replica {
         Ok((Self { shared, asker }, handlers))
     }
 
-    /// Returns a handle for the requests of clients. Those that need the leader fail at once while it is too
-    /// slow or missing: see [`Replica::breaker`].
+    /// Returns a handle for the requests of clients. Those that need the leader fail immediately
+    /// while it is too slow or missing: see [`Replica::breaker`].
     #[must_use]
     pub fn for_clients(&self) -> Self {
         Self {
@@ -150,9 +150,9 @@ impl Replica {
         membership::bootstrap(&self.shared.core, address).await
     }
 
-    /// Applies a change: here if this node leads, otherwise in one hop at the leader. Retries with the same
-    /// request id until `within` is used up. Returns once this node has applied the change, so that a later
-    /// read here sees it.
+    /// Applies a change: here if this node leads, otherwise in one hop at the leader. Retries with
+    /// the same request id until the timeout `within` expires. Returns once this node has applied
+    /// the change, so that a later read here sees it.
     ///
     /// A rejection is a [`Reply`](model::command::Reply), not an error.
     ///
@@ -198,11 +198,11 @@ impl Replica {
         session_lease::member::read_at_once(&self.shared.core, token)
     }
 
-    /// Returns how old an answer can be that is sent now, from a view with this [`Reading::complete_until`].
-    /// `None`: this node cannot tell.
+    /// Returns the staleness bound of a response that is sent now from a view with this
+    /// [`Reading::complete_until`]; `None` if it is unknown.
     ///
-    /// If the bound is not fresh, the node asks the leader for a new one in the background, for later
-    /// answers.
+    /// If the bound is not fresh, the node asks the leader for a new one in the background, for
+    /// later responses.
     pub fn age(&self, complete_until: Option<Duration>) -> Option<Duration> {
         let core = &self.shared.core;
         let age = complete_until.map(|until| core.clock.since_boot().saturating_sub(until));
@@ -254,8 +254,8 @@ impl Replica {
         gauges::update(&self.shared.core);
     }
 
-    /// Returns a receiver for changes of the status. It gets roles and leaders at once, and
-    /// figures every 50 ms.
+    /// Returns a receiver for status changes. Roles and leaders are published immediately, and
+    /// indexes every 50 ms.
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.shared.core.status.subscribe()
     }
@@ -348,7 +348,7 @@ impl Replica {
         self.shared.core.level()
     }
 
-    /// Returns the members' latest answers, which are a few seconds old at most.
+    /// Returns the members' latest status reports, which are at most a few seconds old.
     pub fn survey(&self) -> Arc<Survey> {
         Arc::clone(&self.shared.core.survey.lock())
     }
@@ -372,8 +372,8 @@ impl Replica {
         snapshot_schedule::take_now(&self.shared.core).await
     }
 
-    /// Stops the replica, and waits until no part of it runs any more, so that the stores may be closed. Call
-    /// [`Replica::transfer_leader`] first to spare clients an election.
+    /// Stops the replica, and waits until no part of it runs any more, so that the stores may be
+    /// closed. Call [`Replica::transfer_leader`] first to avoid an election.
     pub async fn stop(&self) {
         self.shared.core.stopping.send_replace(true);
         let tasks = std::mem::take(&mut *self.shared.tasks.lock());

@@ -1,4 +1,4 @@
-//! Writes and reads without any faults.
+//! Tests writes and reads without faults.
 use std::collections::BTreeSet;
 
 use transport::network::Network;

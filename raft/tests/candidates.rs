@@ -1,4 +1,5 @@
-//! Only voters may lead. A node with an old list of voters checks it before it refuses a leader.
+//! Only voters may become leaders. A node with an outdated membership refreshes it before it
+//! rejects a leader.
 use std::collections::BTreeSet;
 
 use bytes::Bytes;

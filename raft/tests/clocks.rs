@@ -1,4 +1,4 @@
-//! Wrong clocks: no write is refused, and log time stays close to the right time.
+//! Clock skew: no write is rejected, and log time stays close to real time.
 use std::time::Duration;
 
 use model::command::Reply;

@@ -1,4 +1,4 @@
-//! Nodes that are far apart, and slow disks and lines: none of them is a reason for an election.
+//! Tests that high latency, slow disks and slow links do not cause elections.
 use std::time::Duration;
 
 use futures_util::future::join_all;

@@ -1,4 +1,4 @@
-//! Writes while nodes are cut off, answers are lost and leaders change.
+//! Writes during partitions, lost responses and leader changes.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

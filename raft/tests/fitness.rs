@@ -1,4 +1,4 @@
-//! Leaders that should not lead, because their disk is full.
+//! Tests that a leader with a full disk steps down.
 use std::time::Duration;
 
 use crate::interface::{Consistency, Error};

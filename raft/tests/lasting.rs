@@ -1,4 +1,4 @@
-//! Data that survives restarts, power cuts and purged logs.
+//! Tests durability across restarts, power failures and log purges.
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 

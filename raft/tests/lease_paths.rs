@@ -1,7 +1,8 @@
-//! Explores how the pure parts of session leases play together. Two clients share a token and use two nodes,
+//! Model-checks the pure parts of session leases. Two clients share a token and use two nodes,
 //! steps happen in every order, messages get lost, and time passes at any point.
 //!
-//! No read may miss what the token wrote or saw in a request that ended before the read began.
+//! A read must include everything that earlier, completed requests with the same token wrote or
+//! read.
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;

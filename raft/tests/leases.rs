@@ -1,5 +1,5 @@
-//! Session leases and bounded reads on whole clusters: what a client wrote or saw is never missing later, and
-//! a client that stays asks no other node.
+//! Session leases and bounded-staleness reads on whole clusters: read-your-writes and monotonic
+//! reads hold, and a client that stays on one node causes no inter-node requests.
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 

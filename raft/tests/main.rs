@@ -1,4 +1,4 @@
-//! Tests of a replica's promises, on whole clusters in one process. All tests are one binary that
+//! Tests of a replica's guarantees, on whole clusters in one process. All tests are one binary that
 //! sees the private parts of the crate: openraft's own test suite runs on the adapters, and the
 //! codec's bytes are compared with fixed ones.
 mod agreement;

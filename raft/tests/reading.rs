@@ -1,4 +1,5 @@
-//! How fresh reads are, and how many requests they cost.
+//! Tests the staleness of reads at each consistency level, and the inter-node requests that they
+//! cause.
 use std::time::Duration;
 
 use futures_util::future::join_all;

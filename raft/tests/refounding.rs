@@ -1,4 +1,4 @@
-//! A new cluster that is founded from the state and the log of an old one.
+//! Tests creating a new cluster from the state and the log of an old one.
 use std::sync::Arc;
 
 use model::id::NodeId;

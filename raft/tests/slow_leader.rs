@@ -1,4 +1,5 @@
-//! Requests of clients fail at once while the leader is too slow or missing, and all others wait for it.
+//! Tests the leader's circuit breaker: client requests fail immediately while the leader is slow or
+//! absent, and internal requests keep waiting.
 use std::time::Duration;
 
 use futures_util::future::join_all;

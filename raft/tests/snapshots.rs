@@ -1,4 +1,4 @@
-//! Which snapshot on a disk is current, and which ones are removed.
+//! Tests snapshot retention: which snapshot is current, and which are deleted.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

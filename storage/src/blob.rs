@@ -41,10 +41,10 @@ use futures_util::stream::BoxStream;
 pub enum Error {
     #[error("blob {key} does not exist")]
     NotFound { key: String },
-    /// The store is down, slow, or cannot answer now. A later try may succeed.
+    /// The store is down, slow or overloaded. A retry may succeed.
     #[error("the blob store is unavailable: {why}")]
     Unavailable { why: String },
-    /// The store refuses the request. Credentials, bucket or configuration are probably wrong.
+    /// The store rejects the request. Credentials, bucket or configuration are probably wrong.
     #[error("the blob store rejected the request: {why}")]
     Refused { why: String },
 }
@@ -65,7 +65,7 @@ pub struct Download {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ByteRange {
     Whole,
-    /// From the first to the last byte, both included. It is cut at the end of the blob.
+    /// An inclusive range of bytes, clamped to the end of the blob.
     Bounded(u64, u64),
     /// From this byte to the end.
     From(u64),
@@ -78,7 +78,7 @@ pub enum ByteRange {
 pub trait Writer: Send {
     /// Sends the next bytes. Waits while too many bytes are in flight.
     async fn write(&mut self, chunk: Bytes) -> Result<(), Error>;
-    /// Completes the blob. Returns when it is complete and safe in the bucket.
+    /// Completes the blob. Returns when it is complete and durable in the bucket.
     async fn finish(self: Box<Self>) -> Result<(), Error>;
     /// Stops the upload and removes its parts.
     async fn abort(self: Box<Self>) -> Result<(), Error>;
@@ -92,7 +92,7 @@ pub trait Blobs: Send + Sync + 'static {
     async fn read(&self, key: &str, wanted: ByteRange) -> Result<Download, Error>;
     /// Returns the size in bytes.
     async fn size(&self, key: &str) -> Result<u64, Error>;
-    /// Deletes a blob. A missing blob is no error.
+    /// Deletes a blob. A missing blob is not an error.
     async fn delete(&self, key: &str) -> Result<(), Error>;
     /// Lists all keys with a prefix, with their age in seconds.
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>>;

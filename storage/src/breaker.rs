@@ -25,26 +25,26 @@ const PARTS: u64 = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BreakerRules {
-    /// A call is slow when its answer begins later than this, or when it fails.
+    /// A call is slow if its response starts later than this, or if it fails.
     pub slow_ms: u64,
-    /// The calls that ended within this time count.
+    /// The sliding window in which completed calls are counted.
     pub window_ms: u64,
-    /// The breaker opens when at least this part of them were slow.
+    /// The breaker opens when at least this share of the calls in the window were slow.
     pub slow_percent: u64,
     /// With fewer calls, it stays closed. With 0, it never opens.
     pub calls_min: u64,
-    /// How long calls fail at once, before one may try.
+    /// How long the breaker stays open before it allows a trial call.
     pub recovery_ms: u64,
 }
 
-/// Whether calls pass.
+/// The state of a circuit breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BreakerStatus {
-    /// All do.
+    /// All calls are allowed.
     Closed,
-    /// One tries the service; the others fail at once.
+    /// One trial call is allowed; the others fail immediately.
     HalfOpen,
-    /// All fail at once.
+    /// All calls fail immediately.
     Open,
 }
 
@@ -60,8 +60,8 @@ struct SharedBreaker {
     state: Mutex<BreakerState>,
 }
 
-/// A call that the breaker let pass. If it is dropped before its end is told, it says nothing about the
-/// service, and the next call may try.
+/// A call that the breaker admitted. If it is dropped without an outcome, it is not counted, and
+/// the next call may be the trial.
 #[derive(Debug)]
 #[must_use]
 pub struct BreakerCall {
@@ -100,7 +100,8 @@ struct PartCounts {
 }
 
 impl BreakerRules {
-    /// Returns the usual rules: half of the calls in 5 s open the breaker for 3 s.
+    /// Returns the default rules: the breaker opens for 3 s if half of the calls within 5 s are
+    /// slow.
     #[must_use]
     pub const fn new(slow_ms: u64, calls_min: u64) -> Self {
         Self {
@@ -126,7 +127,7 @@ impl BreakerStatus {
 }
 
 impl CircuitBreaker {
-    /// Makes a closed breaker. `name` is its label in the metrics.
+    /// Creates a closed breaker. `name` is its label in the metrics.
     #[must_use]
     pub fn new(name: &'static str, rules: BreakerRules) -> Self {
         let state = BreakerState {
@@ -143,10 +144,10 @@ impl CircuitBreaker {
         }
     }
 
-    /// Lets a call pass.
+    /// Admits a call.
     ///
     /// # Errors
-    /// The call has to fail at once. Another one may try after the returned time.
+    /// If the breaker is open. The value is the time until the next trial call.
     pub fn admit(&self) -> Result<BreakerCall, Duration> {
         let phase = self.lock().admit(self.now())?;
         Ok(BreakerCall {
@@ -156,13 +157,13 @@ impl CircuitBreaker {
         })
     }
 
-    /// Returns after what time a call is slow.
+    /// Returns the latency above which a call is slow.
     #[must_use]
     pub fn slow_after(&self) -> Duration {
         Duration::from_millis(self.lock().rules.slow_ms)
     }
 
-    /// Tells that an answer which had begun broke off.
+    /// Records that a response was interrupted after it had started.
     pub fn broke_off(&self) {
         let now = self.now();
         let mut state = self.lock();
@@ -172,7 +173,8 @@ impl CircuitBreaker {
         }
     }
 
-    /// Tells that the service answered a request that did not pass the breaker: the next call may try.
+    /// Records that the service responded to a request that bypassed the breaker. The next call may
+    /// be a trial.
     pub fn is_back(&self) {
         let now = self.now();
         if let Gate::Open { until } = &mut self.lock().gate {
@@ -180,12 +182,12 @@ impl CircuitBreaker {
         }
     }
 
-    /// Closes the breaker and forgets the calls before: another machine has the service now.
+    /// Closes the breaker and clears its history, because the service has moved to another machine.
     pub fn reset(&self) {
         self.lock().reset();
     }
 
-    /// Uses other rules. If they differ, the breaker begins anew.
+    /// Replaces the rules. If they differ, the breaker is reset.
     pub fn set_rules(&self, rules: BreakerRules) {
         let mut state = self.lock();
         if state.rules != rules {
@@ -230,8 +232,8 @@ impl CircuitBreaker {
 }
 
 impl BreakerCall {
-    /// Waits for `answer`. If `late` ends before, the call counts as slow at that moment, since the answer may
-    /// never come.
+    /// Waits for `answer`. If `late` completes first, the call counts as slow immediately, because
+    /// the response may never arrive.
     pub async fn watch<T>(
         &mut self,
         late: impl Future<Output = ()>,
@@ -246,12 +248,12 @@ impl BreakerCall {
         answer.await
     }
 
-    /// Tells that the service answered. Has no effect after [`Self::failed`].
+    /// Records that the service responded. Has no effect after [`Self::failed`].
     pub fn answered(&mut self) {
         self.tell(false);
     }
 
-    /// Tells that the service is too slow, or failed.
+    /// Records that the service was too slow, or failed.
     pub fn failed(&mut self) {
         self.tell(true);
     }

@@ -14,7 +14,7 @@ const RETURN_PERCENT: u64 = 110;
 pub struct FreeSpace {
     /// Bytes that this process may still write.
     pub free_bytes: u64,
-    /// Whether the node should refuse writes.
+    /// Whether the node should reject writes.
     pub is_low: bool,
 }
 
@@ -43,11 +43,11 @@ impl Reserve {
         self.reserve_bytes
     }
 
-    /// Measures the free space. After low space, `is_low` ends only at 110 % of the reserve, so that it
-    /// does not switch back and forth at the limit.
+    /// Measures the free space. Once set, `is_low` is cleared only at 110 % of the reserve, so that
+    /// it does not flap.
     ///
     /// # Errors
-    /// When the file system does not answer.
+    /// When the file system cannot be queried.
     pub fn check(&self) -> io::Result<FreeSpace> {
         Ok(self.judge(free_bytes(&self.path)?))
     }
@@ -67,7 +67,7 @@ impl Reserve {
 /// Returns the bytes that this process may still write on the file system that holds `path`.
 ///
 /// # Errors
-/// When the file system does not answer.
+/// When the file system cannot be queried.
 pub fn free_bytes(path: &Path) -> io::Result<u64> {
     let found = rustix::fs::statvfs(path)?;
     Ok(found.f_bavail.saturating_mul(found.f_frsize))

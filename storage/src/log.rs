@@ -31,7 +31,7 @@ pub struct LogStatus {
     /// The marker of the last purge.
     pub purged: Option<Bytes>,
     pub vote: Option<Bytes>,
-    /// The marker of the last committed entry. It may be too old.
+    /// The marker of the last committed entry. It may be outdated.
     pub committed: Option<Bytes>,
 }
 
@@ -65,7 +65,7 @@ pub enum LogOpenError {
 /// The log of one node. Clones share it. Calls take effect one after another.
 #[async_trait]
 pub trait LogStore: Send + Sync + 'static {
-    /// Says what is damaged, if a read found damage since the opening.
+    /// Describes the corruption, if a read has found any since the log was opened.
     fn damage(&self) -> Option<String> {
         None
     }

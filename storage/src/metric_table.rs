@@ -2,7 +2,7 @@
 //! `docs/reference/metrics.md`.
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram};
 
-/// Describes the metrics to the recorder, and lets the counters begin at zero.
+/// Registers the metrics' descriptions, and initializes the counters to zero.
 pub fn describe() {
     describe_counter!(
         "yin_log_syncs_total",

@@ -45,7 +45,7 @@ pub enum StateOpenError {
         found: u64,
         durable: u64,
     },
-    /// Files of the state are damaged.
+    /// Files of the state are corrupt.
     #[error("the state is corrupt: {what}; this node must rejoin as a new learner")]
     Damaged { what: String },
     /// The directory belongs to another node.
@@ -96,29 +96,29 @@ pub trait SnapshotSink: Send {
     /// When the disk fails or the stream is not a snapshot.
     fn write(&mut self, chunk: &[u8]) -> Result<(), Fault>;
 
-    /// Checks that the whole snapshot arrived undamaged and makes it durable. It does not install it.
+    /// Checks that the whole snapshot arrived intact and makes it durable. It does not install it.
     ///
     /// # Errors
-    /// When bytes are missing or damaged.
+    /// When bytes are missing or corrupt.
     fn finish(self: Box<Self>) -> Result<SnapshotInfo, Fault>;
 }
 
 /// The state of one node. All calls block: call them outside async threads when they may take long.
 pub trait StateStore: Send + Sync + 'static {
-    /// Says what is damaged, if damage was found since the state was opened. After that the node must
-    /// not answer from this state, and it can never be opened again.
+    /// Describes the corruption, if any was found since the state was opened. The node must then
+    /// stop serving from this state, which can never be opened again.
     fn damage(&self) -> Option<String> {
         None
     }
 
-    /// Says which read failed in the last minute, if one did. Some reads may fail now, though the state
-    /// may be undamaged.
+    /// Describes a read that failed in the last minute, if any. Further reads may fail, although
+    /// the state may be intact.
     fn refused(&self) -> Option<String> {
         None
     }
 
-    /// Records damage that the caller found, for example entries that neither the state nor the log
-    /// has.
+    /// Records corruption that the caller found, for example entries that neither the state nor the
+    /// log has.
     fn note_damage(&self, _what: &str) {}
 
     /// Returns a view of the last commit.
@@ -150,7 +150,7 @@ pub trait StateStore: Send + Sync + 'static {
     }
 
     /// Does the same as [`StateStore::build_snapshot`], but can be cancelled. It calls `is_wanted`
-    /// again and again while it writes. When that returns false, it stops and removes what it wrote.
+    /// repeatedly while it writes. When that returns false, it stops and removes what it wrote.
     ///
     /// # Errors
     /// When the disk fails, or `is_wanted` returned false.

@@ -1,4 +1,4 @@
-//! Tests each call of the log on disk.
+//! Tests each operation of the on-disk log.
 use std::io;
 use std::sync::mpsc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Tests which data the state has after kills and damage.
+//! Tests which data the state retains after kills and corruption.
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Tests flipped bits in an open state, unreadable files, and a disk that refuses files for a while.
+//! Tests flipped bits in an open state, unreadable files, and transient write failures.
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Tests that a snapshot is complete or absent: in transfer, on disk and in the state.
+//! Tests that snapshots are atomic: in transfer, on disk and when installed.
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};

@@ -38,7 +38,7 @@ def until(what, found):
         except (OSError, ValueError) as error:
             last = error
         if time.monotonic() > end:
-            raise SystemExit(f"waited {PATIENCE_S} s in vain for {what}: {last}")
+            raise SystemExit(f"timed out after {PATIENCE_S} s waiting for {what}: {last}")
         time.sleep(0.05)
 
 

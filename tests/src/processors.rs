@@ -32,7 +32,7 @@ impl PinnedNode {
         let cluster = cluster.await;
         // Counted after the start: until then, another test may have pinned this process.
         let count = std::thread::available_parallelism().expect("a number");
-        assert!(count.get() > 1, "this test needs two processors");
+        assert!(count.get() > 1, "this test needs two CPUs");
         let last = count.get() - 1;
         let bucket = cluster.s3.process.as_ref().expect("it runs").pid();
         for process in [std::process::id(), bucket] {

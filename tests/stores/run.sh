@@ -39,7 +39,7 @@ within_60_s() {
     local what=$1 end=$((SECONDS + 60))
     shift
     until "$@" >/dev/null 2>&1; do
-        if [ "$SECONDS" -ge "$end" ]; then fail "waited 60 s in vain for $what"; fi
+        if [ "$SECONDS" -ge "$end" ]; then fail "timed out after 60 s waiting for $what"; fi
         sleep 0.2
     done
 }

@@ -42,7 +42,8 @@ pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
         (None, None) => Part::Latest,
         (None, Some(message)) => Part::Before(message),
         (Some(_), Some(_)) => {
-            let why = "cursor asks for older messages and pre_msg_time for newer ones: send only one of them";
+            let why =
+                "cursor selects older messages and pre_msg_time newer ones: send only one of them";
             return Err(ApiError::new(Code::NumberInvalid, why));
         }
         (Some(moment), None) => Part::After {

@@ -7,7 +7,7 @@ use model::id::NodeId;
 
 use crate::http::base_url::BaseUrl;
 
-/// What a node knows of all nodes, itself included.
+/// This node's view of all nodes, including itself.
 #[derive(Clone, Debug, Default)]
 pub struct NodeMap {
     pub nodes: BTreeMap<NodeId, EdgeNode>,
@@ -16,7 +16,7 @@ pub struct NodeMap {
 /// One node, as it reports itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EdgeNode {
-    /// The address for clients, without a slash at the end, e.g. `https://tokyo.yin.example`.
+    /// The base URL for clients, without a trailing slash, e.g. `https://tokyo.yin.example`.
     pub url: String,
     pub url_source: UrlSource,
     /// The operator's label for its location; may be empty.
@@ -30,14 +30,14 @@ pub struct EdgeNode {
     pub round_trips: BTreeMap<NodeId, Duration>,
 }
 
-/// Where a node's address for clients comes from. It decides which clients can use the address.
+/// The source of a node's client URL, which determines which clients can use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum UrlSource {
-    /// `http.advertise_url`: every client reaches this node there, and no other.
+    /// `http.advertise_url`: this URL always reaches this node.
     Advertised,
-    /// `api.public_url`: it may lead to any node.
+    /// `api.public_url`: this URL may reach any node.
     Shared,
-    /// The node listens there. From outside, this may lead nowhere.
+    /// The node's listen address, which may be unreachable for clients.
     Listening,
 }
 
@@ -47,7 +47,7 @@ pub enum Availability {
     Serving,
     /// It is alive, but draining, joining or corrupt.
     Unready,
-    /// It gives no sign of life.
+    /// It does not respond.
     Gone,
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct ServingNode<'a> {
     pub(crate) lag: u64,
 }
 
-/// Checks an address that a node tells to clients.
+/// Validates the URL that a node advertises to clients.
 ///
 /// # Errors
 /// If it is not of the form `https://host`, `http://host:port` or `https://host/prefix`. The text says so.

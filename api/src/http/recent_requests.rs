@@ -1,4 +1,4 @@
-//! Counts the requests of the last hour by minute, for the operators' page.
+//! Counts the requests of the last hour by minute, for the operator page.
 use std::array;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +10,7 @@ const MINUTE_MS: u64 = 60_000;
 /// How many minutes are kept, the present one included.
 const MINUTES: usize = 60;
 
-/// The requests that this node answered in the last hour. Clones share the counts.
+/// Counts this node's completed requests of the last hour. Clones share the counts.
 #[derive(Clone, Debug)]
 pub struct RecentRequests(Arc<[MinuteSlot; MINUTES]>);
 
@@ -20,7 +20,7 @@ pub struct MinuteCount {
     /// Minutes since 1970.
     pub minute: u64,
     pub requests: u64,
-    /// Those that failed, and not by the client's fault.
+    /// Requests that failed with a server error.
     pub failed: u64,
 }
 

@@ -1,8 +1,9 @@
 //! Limits the number of connections, and chooses which one to close when the limit is reached.
 //!
-//! An address may hold as many connections as remain free. If it opens more, or if none is free, another connection
-//! is closed: one of the address that holds the most, or any if no address holds many. Idle connections are closed
-//! first, least recently used first.
+//! A client address may keep opening connections while it holds fewer than remain free, so it gets
+//! at most half. Beyond that, or at the limit, each new connection evicts an existing one. The
+//! victim belongs to the address with the most connections, or to any address if none has many.
+//! Idle connections are closed first, least recently used first.
 //!
 //! Example: a client opens 10,000 connections and sends nothing. It keeps half of all slots, and each of its new
 //! connections replaces one of its old ones. Other clients still connect immediately.

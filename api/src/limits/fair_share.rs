@@ -1,9 +1,10 @@
 //! Shares a limited resource (request slots, upload slots, memory for bodies) among clients, so that none can
 //! exhaust it.
 //!
-//! A client gets more only if it would then hold no more than was free. A single client therefore gets at most
-//! half. Three greedy clients get a quarter each, and the last quarter remains free. Example: of 4,096 request
-//! slots, a client that sends 10,000 concurrent requests gets 2,048.
+//! A request is granted only if the client's resulting share does not exceed the amount that is
+//! currently free. A single client therefore gets at most half. Three greedy clients get a quarter
+//! each, and the last quarter remains free. Example: of 4,096 request slots, a client that sends
+//! 10,000 concurrent requests gets 2,048.
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::hash::Hash;

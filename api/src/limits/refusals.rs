@@ -27,7 +27,7 @@ const WINDOW: Duration = Duration::from_secs(600);
 /// goes on with its count, so counts may then be too high, but no frequent client is missed.
 const ENTRIES_MAX: usize = 256;
 
-/// The refusals of this node in the last 10 to 20 minutes. Clones share them.
+/// Counts this node's rejections in the last 10 to 20 minutes. Clones share the counts.
 #[derive(Clone, Debug, Default)]
 pub struct Refusals(Arc<Mutex<RefusalWindows>>);
 

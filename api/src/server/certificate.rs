@@ -30,13 +30,13 @@ const DAY: Duration = Duration::from_secs(24 * 3_600);
 /// for 47 days 15 days before. For shorter ones, it is a quarter of their time.
 const WARN_BEFORE: Duration = Duration::from_secs(10 * 24 * 3_600);
 
-/// The node's `[https]` settings. Without them, the port for clients speaks only HTTP.
+/// The node's `[https]` settings. Without them, the client port serves only HTTP.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct HttpsFiles {
-    /// The certificate, and behind it those that signed it, as PEM.
+    /// A PEM file with the certificate, followed by its intermediate certificates.
     pub certificate_file: Option<PathBuf>,
-    /// Its private key, as PEM. Default: `certificate_file` has it, too.
+    /// A PEM file with the private key. Default: `certificate_file`.
     pub key_file: Option<PathBuf>,
 }
 
@@ -107,7 +107,7 @@ impl UsedCertificate {
         let files = match (&files.certificate_file, &files.key_file) {
             (None, None) => return Ok(None),
             (None, Some(key)) => {
-                let why = "this is only the key: name the certificate in https.certificate_file";
+                let why = "this file contains only the key: set https.certificate_file to the certificate";
                 return Err(unusable(key, why));
             }
             (Some(certificate), key) => PemFiles {
@@ -272,8 +272,8 @@ impl PemFiles {
             rustls::Error::InconsistentKeys(_) => {
                 let certificate = self.certificate.display();
                 let why = format!(
-                    "this key does not belong to the first certificate in {certificate}: put the server's \
-                     certificate first, and name the key that was made for it in https.key_file"
+                    "this key does not belong to the first certificate in {certificate}: put the server's certificate first, \
+                     and set https.key_file to its key"
                 );
                 unusable(&self.key, why)
             }
@@ -305,13 +305,19 @@ impl Certificate {
 
     /// Returns which certificate of the chain is not valid at `now`, and what to do.
     fn outdated(&self, now: Duration) -> Option<String> {
-        self.validities.iter().find_map(|Validity { of, begins, ends }| {
-            if now > *ends {
-                Some(format!("{of} has expired: replace it, or set this machine's clock"))
-            } else {
-                (now < *begins).then(|| format!("{of} is not valid yet: wait for its first day, or set this machine's clock"))
-            }
-        })
+        self.validities
+            .iter()
+            .find_map(|Validity { of, begins, ends }| {
+                if now > *ends {
+                    Some(format!(
+                        "{of} has expired: replace it, or set this machine's clock"
+                    ))
+                } else {
+                    (now < *begins).then(|| {
+                        format!("{of} is not valid yet: wait, or set this machine's clock")
+                    })
+                }
+            })
     }
 
     fn report(&self) {

@@ -28,7 +28,7 @@ const BUFFER_BYTES: usize = 16 << 10;
 /// What balancers and supervisors ask without a certificate.
 const CHECKS: [&str; 2] = ["/healthz", "/readyz"];
 
-/// Speaks TLS with the latest usable certificate. Clones share it.
+/// Terminates TLS with the latest usable certificate. Clones share it.
 #[derive(Clone)]
 pub struct Https {
     certificate: Arc<UsedCertificate>,
@@ -71,7 +71,7 @@ impl Https {
         }))
     }
 
-    /// Returns what operators should know about the certificate: it ends soon, or a new one is useless.
+    /// Returns warnings for operators: the certificate expires soon, or a new one was rejected.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         self.certificate.warnings()

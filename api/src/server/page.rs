@@ -126,7 +126,7 @@ pub(crate) async fn file(path: Result<Path<(String, String)>, PathRejection>) ->
     Ok(sent(&name, bytes, keep))
 }
 
-/// Returns a file of the web app by its name in `api/web`, such as `vendor/preact.mjs`. The operators' page uses
+/// Returns a file of the web app by its name in `api/web`, such as `vendor/preact.mjs`. The operator page uses
 /// some, too.
 #[must_use]
 pub fn app_file(name: &str) -> Option<&'static [u8]> {

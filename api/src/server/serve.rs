@@ -51,7 +51,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How often a silent connection gets a ping.
 const PING_EVERY: Duration = Duration::from_secs(20);
 
-/// Bounds of the HTTP server.
+/// The connection limit and timeouts of the HTTP server.
 #[derive(Clone)]
 pub struct Bounds {
     connections: ConnectionLimit,
@@ -77,11 +77,11 @@ struct PausesMax {
 }
 
 impl Bounds {
-    /// Allows `connections_max` connections at the same time, or fewer if `options` says so. The clients'
-    /// addresses share them. After the stop, requests in flight may take `grace`.
+    /// Allows `connections_max` concurrent connections, shared among client addresses, or fewer if
+    /// `options` sets a lower limit. At shutdown, requests in flight have `grace` to finish.
     ///
     /// # Errors
-    /// [`InvalidSetting`] when `options` names a trusted proxy that is no address.
+    /// [`InvalidSetting`] when `options` contains an invalid trusted proxy.
     pub fn new(
         options: &Options,
         connections_max: usize,
@@ -100,14 +100,14 @@ impl Bounds {
         })
     }
 
-    /// Lets clients use HTTPS, too. Plain requests are sent on to it, except health checks and those of trusted
-    /// proxies.
+    /// Enables HTTPS. Plain requests are redirected, except for health checks and requests from
+    /// trusted proxies.
     #[must_use]
     pub fn with_https(self, https: Option<Https>) -> Self {
         Self { https, ..self }
     }
 
-    /// Lets `tuner` change the number of connections later, and show the clients that have too many.
+    /// Lets `tuner` change the connection limit later, and report the clients that exceed it.
     #[must_use]
     pub fn tuned_by(mut self, tuner: &Tuner) -> Self {
         self.connections.wanted = Arc::clone(&tuner.0.connections_max);
@@ -116,9 +116,9 @@ impl Bounds {
     }
 }
 
-/// Serves `router` on `listener` until `shutdown` is done; then takes no more connections, finishes
-/// the requests in flight and returns, after `bounds.grace` at the latest. Stalled connections are closed
-/// after a few seconds.
+/// Serves `router` on `listener` until `shutdown` completes. It then stops accepting connections,
+/// finishes the requests in flight and returns, after `bounds.grace` at the latest. Stalled
+/// connections are closed after a few seconds.
 ///
 /// # Errors
 /// When the listener is broken.
@@ -190,8 +190,8 @@ fn sending_on(router: Router, proxies: &Networks) -> Router {
     router.layer(middleware::from_fn_with_state(plain, send_on))
 }
 
-/// Tells [`serve`] which connections `router` is answering on: those are closed last when new ones need a
-/// place. [`crate::router`] does this by itself.
+/// Marks the connections on which `router` is handling a request, so that [`serve`] evicts them
+/// last. [`crate::router`] already does this.
 pub fn track_requests(router: Router) -> Router {
     router.layer(middleware::from_fn(track_request))
 }

@@ -1,4 +1,5 @@
-//! Counts a streamed response when it ends, because only then is it known whether it succeeded.
+//! Records the metrics of a streamed response when it ends, because its outcome is unknown until
+//! then.
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;

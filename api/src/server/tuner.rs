@@ -22,9 +22,9 @@ impl Options {
 pub struct Tuner(pub(crate) App);
 
 impl Tuner {
-    /// Lets all further requests use `options`. What the API made of its first options when it started stays:
-    /// `request_timeout_ms`, `idle_timeout_ms`, `trusted_proxies`, `time_zone`, `public_url`, `password`, the
-    /// readiness checks, and the numbers of parallel uploads and covers.
+    /// Applies `options` to all later requests. These keep their startup values:
+    /// `request_timeout_ms`, `idle_timeout_ms`, `trusted_proxies`, `time_zone`, `public_url`,
+    /// `password`, the readiness checks, and the concurrency limits for uploads and covers.
     ///
     /// A new list of sensitive words blocks the thread until it is read.
     ///
@@ -52,14 +52,14 @@ impl Tuner {
         self.0.recent_requests.clone()
     }
 
-    /// Returns what takes over the data of another system.
+    /// Returns the importer for data from another system.
     #[must_use]
     pub fn importer(&self) -> Importer {
         Importer::new(self.0.clone())
     }
 
-    /// Measures how long requests wait for a thread, until the API is dropped. Without it, no request is rejected
-    /// for that.
+    /// Measures how long requests wait for a thread, until the API is dropped. Load shedding works
+    /// only while this runs.
     pub fn measure_waits(&self) -> impl Future<Output = ()> + Send + use<> {
         self.0.waits.measure()
     }

@@ -56,33 +56,33 @@ pub struct NodeParts {
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
     pub blocking: Arc<dyn BlockingExecutor>,
-    /// Runs what takes long and can wait: password hashes, and pages of long lists. Few run at once.
+    /// Runs low-priority, CPU-intensive work with limited concurrency: password hashes, and pages
+    /// of long lists.
     pub hashing: Arc<dyn BlockingExecutor>,
-    /// Is asked before a password is checked.
+    /// Throttles login attempts. It is consulted before each password check.
     pub logins: Arc<dyn Logins>,
     /// Inspects uploaded videos.
     pub cover_worker: CoverWorker,
     /// `None` if no SMTP server is configured.
     pub mailer: Option<Mailer>,
-    /// A directory for unfinished uploads only. The start deletes what a crash left there.
+    /// A directory only for uploads in progress. Its contents are deleted at startup.
     pub spool: PathBuf,
-    /// Whether the spool's disk has room for uploads.
+    /// Whether the spool's disk has enough free space for uploads.
     pub room: Arc<dyn Fn() -> bool + Send + Sync>,
     /// False while the bucket is known to be unusable. [`Health`] reports this, but the node stays
     /// ready.
     pub is_bucket_usable: Arc<dyn Fn() -> bool + Send + Sync>,
-    /// The other nodes and the ways to them, for clients that look for a nearer one, or for another one when
-    /// this one fails.
+    /// The nodes and their latencies, for clients that look for a closer node or fail over.
     pub edge: Edge,
-    /// Gets the client's address for each feed that was answered.
+    /// Called with the client's address for each feed response.
     pub on_feed: Arc<dyn Fn(IpAddr) + Send + Sync>,
-    /// Whether this node came in the place of another one, which is dead, and has its name.
+    /// Whether this node replaces a dead node that had the same host name.
     pub follows: Arc<dyn Fn(NodeId) -> bool + Send + Sync>,
-    /// True once this node drains: `/readyz` then answers no.
+    /// True while this node is draining; `/readyz` then fails.
     pub draining: watch::Receiver<bool>,
     /// Counts the requests in flight.
     pub load: Load,
-    /// Takes the requests that leave a trace.
+    /// Receives the requests that are traced.
     pub traces: Traces,
 }
 

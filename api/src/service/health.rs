@@ -13,7 +13,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::options::Options;
 use crate::service::app::NodeParts;
 
-/// The query of `/readyz`. Balancers ask `/readyz?for=reads` where only reads go.
+/// The query parameters of `/readyz`. A load balancer that sends only reads uses
+/// `/readyz?for=reads`.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 pub struct ReadyFor {
     #[serde(default, rename = "for")]
@@ -49,7 +50,7 @@ pub struct Health {
 /// A node's state for its operators, as JSON.
 #[derive(Debug, Serialize)]
 pub struct Readiness {
-    /// May clients be sent here?
+    /// Whether this node can serve clients.
     pub ready: bool,
     /// Why not; empty when ready.
     reasons: Vec<String>,
@@ -82,8 +83,8 @@ impl Health {
         }
     }
 
-    /// Notes which revision of the cluster's settings this node uses. `None`: it has not read them since it
-    /// started, so it is not ready.
+    /// Records the revision of the cluster settings that this node uses. `None`: it has not read
+    /// them since it started, so it is not ready.
     pub fn set_settings_revision(&self, revision: Option<u64>) {
         self.settings.send_replace(revision);
     }
@@ -99,8 +100,8 @@ impl Health {
         self.check_for(ReadyFor::default()).await
     }
 
-    /// Does the same for some requests only. A node that is asked for reads needs no quorum: when most nodes
-    /// are gone, the last ones still show what they have.
+    /// Checks readiness for one class of requests. Reads need no quorum, so the remaining nodes
+    /// keep serving their local data after a majority is lost.
     pub async fn check_for(&self, ReadyFor { requests }: ReadyFor) -> Readiness {
         let is_for_all = requests == Requests::All;
         let deadline = Instant::now() + Duration::from_millis(self.timeout_ms);

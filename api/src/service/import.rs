@@ -16,17 +16,17 @@ use crate::upload::video::Tee;
 /// Hashes are scheduled by client address. All imports count as one client.
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// Does for imports what the API does for its clients, with the same limits.
+/// Hashes passwords and stores videos for imports, with the same limits as for clients.
 #[derive(Clone)]
 pub struct Importer(App);
 
-/// Why something was not taken over.
+/// Why a password or video was not imported.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImportError {
     /// The data is invalid, so a retry would fail too.
     #[error("{0}")]
     Refused(String),
-    /// This node cannot do it now.
+    /// A temporary failure on this node.
     #[error("{0}")]
     Unavailable(String),
 }
@@ -66,7 +66,7 @@ impl Importer {
     /// Stores a video and a new cover for it in the bucket, as an upload of a user. Returns both.
     ///
     /// # Errors
-    /// [`ImportError`] when this is no video that players can play, it is too large, or the bucket fails.
+    /// [`ImportError`] when the file is not a playable video, it is too large, or the bucket fails.
     pub async fn store_video<E: Display>(
         &self,
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,

@@ -30,10 +30,10 @@ const WAITING_MAX: u64 = 512;
 /// `Retry-After` for a try that waited too long for others.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// A try to log in. Nodes send it to each other.
+/// A login attempt, as sent between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoginAttempt {
-    /// Stands for the name: the first half of the SHA-256 of its folded form.
+    /// Identifies the name: the first half of the SHA-256 of its folded form.
     pub name: [u8; 16],
     /// Where the client is: an IPv4 address or an IPv6 /64.
     pub address: IpAddr,
@@ -44,32 +44,32 @@ pub struct LoginAttempt {
 /// Whether a password may be tried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
-    /// Yes. If the password is wrong, the next try has to wait for `pause`.
+    /// The attempt may proceed. If the password is wrong, the next one must wait for `pause`.
     Pass { pause: Duration },
-    /// That depends on tries that are still running: ask again.
+    /// The decision depends on attempts that are still in progress: retry.
     Later,
-    /// No, and no new try passes before `after` is over.
+    /// The attempt is rejected, as are all others until `after` has elapsed.
     Refused { after: Duration },
 }
 
-/// The outcome of a try.
+/// The outcome of a login attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LoginOutcome {
     Right,
     Wrong,
     /// The password was not checked, or the client is gone. It does not count.
     GivenUp,
-    /// No login: the name was registered from this address.
+    /// Not a login: the name was registered from this address.
     Registered,
 }
 
-/// Counts tries to log in.
+/// Counts login attempts.
 pub trait Logins: Send + Sync + 'static {
-    /// Returns whether this try may begin. Answers within seconds; [`Verdict::Later`] only after a short
-    /// wait.
+    /// Returns whether this attempt may proceed. Completes within seconds, and returns
+    /// [`Verdict::Later`] only after a short wait.
     fn begin(&self, attempt: LoginAttempt) -> BoxFuture<'_, Verdict>;
 
-    /// Records the outcome of a try that passed, without waiting.
+    /// Records the outcome of an admitted attempt, without waiting.
     fn end(&self, attempt: LoginAttempt, outcome: LoginOutcome);
 }
 

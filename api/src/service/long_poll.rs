@@ -1,7 +1,7 @@
 //! Wakes the chat polls that wait for a message when this node applies one.
 //!
-//! Every node applies every message, so polls ask no other node. One task listens for all polls, and only
-//! while one waits.
+//! Every node applies every message, so polls need no requests to other nodes. One task listens for
+//! all polls, and only while one waits.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

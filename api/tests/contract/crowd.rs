@@ -1,4 +1,4 @@
-//! One client with many or slow connections does not keep other clients from being served.
+//! Tests that a client with many or slow connections cannot starve other clients.
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! What the official demo's own tests assert, with their habits: parameters as floats, everything
-//! sent twice, the same two users on every run.
+//! The assertions of the official demo's tests, with their quirks: parameters as floats, every
+//! request sent twice, and the same two users on every run.
 use reqwest::Method;
 use serde_json::Value;
 

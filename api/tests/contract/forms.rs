@@ -1,4 +1,4 @@
-//! Forms as the HTTP libraries of several languages write them: all mean the same.
+//! Tests that the form encodings of common HTTP libraries are parsed identically.
 use reqwest::Method;
 use serde_json::Value;
 

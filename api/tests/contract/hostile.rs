@@ -1,4 +1,4 @@
-//! Hostile and broken requests get clear answers, and break nothing.
+//! Tests that malicious and malformed requests get clear errors and have no side effects.
 use std::time::Duration;
 
 use reqwest::Method;

@@ -1,4 +1,4 @@
-//! HTTPS at the port for clients. The limits of plain connections hold there, too.
+//! HTTPS on the client port. The connection limits also apply to it.
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Writes with an `Idempotency-Key` happen once, at whatever node the repeat arrives.
+//! A write with an `Idempotency-Key` is applied once, whichever node receives the retry.
 use model::cluster::Configure;
 use model::command::Operation;
 use model::level;

@@ -1,4 +1,4 @@
-//! Rate limits, and limits of parallel work.
+//! Rate limits and concurrency limits.
 use api::{Rate, RateLimits};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};

@@ -1,4 +1,4 @@
-//! Long lists, whole and in pages.
+//! Long lists, streamed and paginated.
 use model::level;
 
 use crate::support::client::{Client, User};

@@ -1,4 +1,4 @@
-//! Guessing a password takes long, but does not lock out the owner of the name.
+//! Login throttling slows down password guessing without locking out the account's owner.
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 

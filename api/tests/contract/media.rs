@@ -1,4 +1,4 @@
-//! Videos, covers and pictures: ranges, validators, and no way out of the path.
+//! Videos, covers and images: range requests, cache validators and path traversal.
 use reqwest::{Method, Response};
 
 use crate::support::clip::H264;

@@ -1,4 +1,4 @@
-//! What the API must do, by noun.
+//! Tests of the Douyin API, with one module per resource.
 mod comment;
 mod crowd;
 mod demo;

@@ -1,4 +1,4 @@
-//! Uploads: any order of fields, real covers, and nothing left behind.
+//! Uploads: field order, cover extraction, and cleanup after failures.
 use std::time::{Duration, Instant};
 
 use raft::interface::Role;

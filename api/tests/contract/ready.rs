@@ -1,4 +1,4 @@
-//! Readiness: clients learn only yes or no, operators also the reasons.
+//! Readiness checks. Clients see only the result; operators also see the reasons.
 use std::sync::atomic::Ordering;
 
 use model::command::Operation;

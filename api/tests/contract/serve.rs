@@ -1,4 +1,4 @@
-//! Connections: a stop that breaks nothing, and a limit that idle clients cannot use up.
+//! Graceful shutdown, and a connection limit that idle clients cannot exhaust.
 use std::time::{Duration, Instant};
 
 use reqwest::multipart::{Form, Part};

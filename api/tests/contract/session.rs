@@ -1,4 +1,4 @@
-//! Tokens, positions, consistency, and outcomes.
+//! Session tokens, session positions, consistency levels and write outcomes.
 use std::time::Instant;
 
 use reqwest::Method;

@@ -1,4 +1,4 @@
-//! Sensitive words: each kind of text is masked or refused, as its option says.
+//! Sensitive words: each kind of text is masked or rejected, as configured.
 use api::{WordAction, WordOptions};
 
 use crate::support::node::{Cluster, options};

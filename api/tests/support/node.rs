@@ -1,4 +1,5 @@
-//! Nodes on a network in memory, each with its HTTP server on loopback; one bucket for all.
+//! Test nodes on an in-memory network. Each has an HTTP server on loopback, and all share one
+//! bucket.
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

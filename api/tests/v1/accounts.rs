@@ -1,4 +1,5 @@
-//! Accounts, sessions and the own profile. Mail is tested in `tests/tests/blackbox/accounts.rs`.
+//! Accounts, sessions and the caller's profile. Mail is tested in
+//! `tests/tests/blackbox/accounts.rs`.
 use model::level;
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! What holds for every operation. The OpenAPI document supplies the operations and their inputs.
+//! Tests the conventions that every operation must follow. The OpenAPI document supplies the
+//! operations and their inputs.
 use serde_json::{Value, json};
 
 use super::{Api, id, start};

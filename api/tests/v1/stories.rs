@@ -1,4 +1,4 @@
-//! One story per resource.
+//! One end-to-end scenario per resource.
 use reqwest::multipart::{Form, Part};
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! A network that uses another node id than its certificate.
+//! A network whose claimed node id differs from the one in its certificate.
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Decides at random what a link does to a packet. The result depends only on the seed, the link
-//! and the number of the packet. So the same seed loses the same packets again, in whatever order
-//! the threads run.
+//! and the number of the packet. So the same seed drops the same packets, regardless of thread
+//! scheduling.
 use std::time::Duration;
 
 use crate::link::Link;

@@ -83,7 +83,9 @@ impl Forwarder {
     pub(crate) fn run(mut self) {
         let this_thread = Some(rustix::thread::gettid());
         if let Err(error) = rustix::process::setpriority_process(this_thread, NICENESS) {
-            eprintln!("router: delays come out longer on a busy machine, no priority: {error}");
+            eprintln!(
+                "router: cannot raise the thread priority, so delays will be longer on a busy machine: {error}"
+            );
         }
         while self.take_new_ports() {
             self.deliver_arrivals();
@@ -157,7 +159,7 @@ impl Forwarder {
             match rustix::io::read(from.device.as_fd(), &mut buffer) {
                 Ok(bytes) => self.forward(from.member, &buffer[..bytes]),
                 Err(Errno::BADFD) => {
-                    eprintln!("router: the device of {} is gone", from.member);
+                    eprintln!("router: the device of {} no longer exists", from.member);
                     gone = Some(from.member);
                     break;
                 }

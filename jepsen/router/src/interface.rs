@@ -65,7 +65,7 @@ pub(crate) fn dropped_by_kernel() -> io::Result<u64> {
 }
 
 fn unreadable(file: &str) -> io::Error {
-    io::Error::other(format!("/proc/net/{file} does not say what was dropped"))
+    io::Error::other(format!("/proc/net/{file} has no drop counter"))
 }
 
 /// Returns the column `drop` under `Transmit` of the TUN device.

@@ -21,20 +21,20 @@ use crate::switch::Switch;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
-        "no network namespace could be made ({0}): run as root, in a container with CAP_SYS_ADMIN"
+        "cannot create a network namespace ({0}): run as root, in a container with CAP_SYS_ADMIN"
     )]
     Namespace(#[source] io::Error),
     #[error(
-        "no TUN device could be made ({0}): {device} must exist (`modprobe tun`; in a container \
+        "cannot create a TUN device ({0}): {device} must exist (`modprobe tun`; in a container \
          `--device {device} --cap-add NET_ADMIN`)",
         device = interface::DEVICE
     )]
     Device(#[source] io::Error),
     #[error("the interfaces of {member} could not be set up: {source}")]
     Configure { member: Member, source: io::Error },
-    #[error("{0} nodes are too many: there are addresses for {NODES_MAX}")]
+    #[error("cannot create {0} nodes: the maximum is {NODES_MAX}")]
     TooManyNodes(usize),
-    #[error("the system gives us no thread or descriptor ({0}): raise `ulimit -n` and `ulimit -u`")]
+    #[error("cannot create a thread or file descriptor ({0}): raise `ulimit -n` and `ulimit -u`")]
     Thread(#[source] io::Error),
 }
 
@@ -166,7 +166,7 @@ impl Network {
         };
         // Runs in a thread of its own, because the caller must stay in its namespace.
         std::thread::scope(|scope| scope.spawn(look).join())
-            .unwrap_or_else(|_| Err(io::Error::other("the thread that looked has panicked")))
+            .unwrap_or_else(|_| Err(io::Error::other("the inspecting thread panicked")))
     }
 
     fn add(&self, member: Member, namespaces: &mut Namespaces) -> Result<(), Error> {

@@ -50,7 +50,7 @@ pub(crate) fn die_with_this_thread(command: &mut Command) {
         if getppid() == Some(parent) {
             Ok(())
         } else {
-            Err(io::Error::other("the parent is gone"))
+            Err(io::Error::other("the parent process has exited"))
         }
     };
     // SAFETY: after the fork, the closure makes only two system calls. It does not allocate or

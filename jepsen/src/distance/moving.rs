@@ -86,7 +86,7 @@ async fn likes(region: &Region, zone: usize, user: usize, count: usize) -> Resul
         let mut times = Vec::new();
         let until = Instant::now() + harness::wait::PATIENCE;
         while times.len() < count {
-            ensure!(Instant::now() < until, "likes take too long at {url}");
+            ensure!(Instant::now() < until, "likes timed out at {url}");
             // During a hand-over, a like may fail.
             if let Ok(reply) = phone.post(&url, &requests[times.len() % 2]).await
                 && reply.is_done()

@@ -77,7 +77,7 @@ pub(crate) async fn check(region: &Region, pairs: u64, seed: u64) -> Result<Vec<
     let begun = Instant::now();
     tokio::select! {
         () = disturb(region) => unreachable!("it never ends"),
-        walked = timeout(within, join_all(walks)) => drop(walked.context("the pairs take too long")?),
+        walked = timeout(within, join_all(walks)) => drop(walked.context("the write-then-read pairs timed out")?),
     }
     region.connect(0.0, None);
     let [stale, failed] = [&tally.stale, &tally.failed].map(|count| count.load(Ordering::Relaxed));

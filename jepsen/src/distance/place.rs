@@ -1,4 +1,4 @@
-//! Clients in one zone: their requests come from a network namespace there.
+//! Runs the clients of one zone, in that zone's network namespace.
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -36,7 +36,9 @@ impl Place {
         // These threads must not keep the world, whose end cleans up.
         let there = Arc::downgrade(world);
         let enter = move || {
-            let world = there.upgrade().expect("the world outlives its places");
+            let world = there
+                .upgrade()
+                .expect("the world outlives the clients of its zones");
             let network = world.net.router().expect("it was there before");
             network.enter(member).expect("the place is in the network");
         };

@@ -149,8 +149,8 @@ async fn first_read(region: &Region, leader: &Seen, all: &[Seen]) -> Result<Find
         firsts.push(times[0]);
         excess.push(times[0].saturating_sub(allowed));
     }
-    let promise = "the first read after switching nodes takes a round trip to the leader, and one from there \
-                   to the old node or a majority";
+    let promise = "the first read after switching nodes costs at most a round trip to the leader, \
+        plus one from the leader to the old node or a majority";
     let [usual, late] = [50, 95].map(|percent| millis(quantile(&firsts, percent)));
     let [more, much_more] = [50, 95].map(|percent| millis(quantile(&excess, percent)));
     let measured = format!("p50 {usual}, p95 {late}; above the bound by {more} and {much_more}");

@@ -161,7 +161,7 @@ mod tests {
         let exit = |node: &str| Trouble {
             check: "exits",
             node: Some(node.to_owned()),
-            why: format!("{node} ended by itself"),
+            why: format!("{node} exited unexpectedly"),
             from_ns: 0,
             until_ns: 0,
         };
@@ -174,6 +174,9 @@ mod tests {
         let nodes: Vec<_> = troubles.iter().map(|one| one.node.as_deref()).collect();
         assert_eq!(nodes, [Some("n2"), Some("n3")]);
         let failures = journal.failures();
-        assert!(failures[0].contains("n2 ended by itself"), "{failures:?}");
+        assert!(
+            failures[0].contains("n2 exited unexpectedly"),
+            "{failures:?}"
+        );
     }
 }

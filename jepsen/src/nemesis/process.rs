@@ -114,7 +114,7 @@ impl Fault for Killed {
                 return None;
             }
         }
-        Some("killed by signal 9".into())
+        Some("killed by SIGKILL".into())
     }
 
     async fn heal(&mut self, scene: &Scene) -> Result<String> {
@@ -191,7 +191,7 @@ impl Fault for Paused {
                 return None;
             }
         }
-        Some("stopped, and does not respond".into())
+        Some("stopped with SIGSTOP; it does not respond".into())
     }
 
     async fn heal(&mut self, _: &Scene) -> Result<String> {

@@ -1,4 +1,4 @@
-//! The page: the verdict first, then the faults and their effects, then the rest.
+//! The HTML report: the verdict, then the faults and their effects, then the details.
 use serde_json::{Value, json};
 
 use super::operations::Operation;

@@ -1,4 +1,4 @@
-//! All facts that the page and the summary draw, computed once.
+//! The derived data that the HTML report and the summary display, computed once.
 use super::faults::{self, Fault};
 use super::operations::{self, Operation, Tally};
 use super::outages::{self, Gap, Reign, Writes};

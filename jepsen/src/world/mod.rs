@@ -248,7 +248,7 @@ impl World {
             (status.voters.len() == count).then_some(())
         });
         if voters.await.is_none() {
-            bail!("there are not {count} voters after {PATIENCE:?}");
+            bail!("the cluster does not have {count} voters after {PATIENCE:?}");
         }
         Ok(())
     }

@@ -122,7 +122,7 @@ impl Spawner {
 
     fn spawn(&self, command: Command) -> io::Result<Child> {
         let (sender, answer) = mpsc::sync_channel(1);
-        let gone = || io::Error::other("the thread that starts processes is gone");
+        let gone = || io::Error::other("the thread that starts processes has exited");
         self.0.send((command, sender)).map_err(|_| gone())?;
         answer.recv().map_err(|_| gone())?
     }

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-/// Syncs files. The server waits for this before it answers.
+/// Syncs files. The server waits for this before it responds.
 pub trait Disk: Send + Sync + 'static {
     /// Returns when the bytes of a file, or the names in a directory, survive a power cut. This call
     /// blocks.

@@ -14,26 +14,26 @@ use tokio::sync::Notify;
 /// What goes wrong with a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InjectedFault {
-    /// The server refuses with 503 SlowDown.
+    /// The server responds with 503 SlowDown.
     Busy,
     /// The server fails with 500 InternalError.
     Broken,
-    /// The answer waits until [`FaultInjector::clear`].
+    /// The response waits until [`FaultInjector::clear`].
     Hang,
-    /// The connection closes without an answer, and the request is not run.
+    /// The connection closes without a response, and the request is not run.
     Reset,
-    /// The request is run, but the connection closes without an answer.
+    /// The request is run, but the connection closes without a response.
     LoseAnswer,
-    /// The answer's body and the connection end after this many bytes.
+    /// The response body and the connection end after this many bytes.
     Truncate(usize),
-    /// The answer's body stops after this many bytes. The connection stays open until
+    /// The response body stops after this many bytes. The connection stays open until
     /// [`FaultInjector::clear`].
     Stall(usize),
     /// The request waits this long, then runs normally.
     Delay(Duration),
-    /// The answer to a range has status 200 instead of 206.
+    /// The response to a range request has status 200 instead of 206.
     CallWhole,
-    /// The answer comes without its headers, so that no client understands it.
+    /// The response has no headers, so no client can parse it.
     Bare,
 }
 

@@ -41,7 +41,7 @@ pub struct Options {
     pub secret_key: String,
     /// Created if missing.
     pub buckets: Vec<String>,
-    /// Further clients wait in the system's queue.
+    /// Further clients wait in the listen backlog.
     pub connections_max: usize,
     pub disk: Arc<dyn Disk>,
     /// Simulated faults, for tests.
@@ -164,8 +164,8 @@ impl Server {
         })
     }
 
-    /// Accepts no more requests. Gives running ones up to 10 s to end, then files that are being
-    /// written as long.
+    /// Stops accepting requests. Waits up to 10 s for requests in flight, and then up to 10 s for
+    /// files that are being written.
     pub async fn shutdown(self) {
         drop(self.stop);
         if let Err(error) = self.accepting.await {

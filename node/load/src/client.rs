@@ -68,16 +68,16 @@ impl Node {
     }
 }
 
-/// How fresh the answer to a read must be.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fresh {
     /// The server's default for this kind of request.
     Default,
-    /// At least as new as the last answer that this client got.
+    /// At least as recent as this client's previous response.
     Position,
-    /// What the asked node has applied.
+    /// The local state of the node that receives the request.
     Local,
-    /// What is committed now.
+    /// Linearizable: everything that is committed.
     Linearizable,
 }
 
@@ -89,9 +89,9 @@ pub struct Ask {
     pub fresh: Fresh,
     pub content_type: Option<HeaderValue>,
     pub body: Bytes,
-    /// Whether the answer follows the contract, so that its `status_code` must be 0.
+    /// Whether the response follows the Douyin contract, so that its `status_code` must be 0.
     pub is_contract: bool,
-    /// Whether the caller needs the body of the answer.
+    /// Whether the caller needs the response body.
     pub is_kept: bool,
 }
 
@@ -184,7 +184,7 @@ impl Client {
         Ok(())
     }
 
-    /// Sends one request and reads the whole answer. Returns its body if `is_kept` is set.
+    /// Sends one request and reads the whole response. Returns its body if `is_kept` is set.
     ///
     /// # Errors
     /// Every outcome other than a full success; see [`Trouble`].

@@ -22,7 +22,7 @@ pub struct Figures {
     pub latency: Latency,
     /// Number of failed operations by error message.
     pub errors: BTreeMap<String, u64>,
-    /// Processor time of the clients per operation, in microseconds.
+    /// The clients' CPU time per operation, in microseconds.
     pub client_cpu_us: f64,
     pub slots: Vec<Slot>,
 }
@@ -38,7 +38,7 @@ pub struct Latency {
     pub max_us: f64,
 }
 
-/// Figures of a twentieth of the window.
+/// The results for one twentieth of the window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Slot {
     /// Start of the slot, in seconds after the start of the window.

@@ -7,8 +7,8 @@ pub struct Liked {
     /// By user: the index of the first liked video.
     pub from: Vec<usize>,
     pub each: usize,
-    /// After this number of new likes the same number is taken back. So the data keeps its size,
-    /// and a small world does not run out of pairs.
+    /// After this many new likes, as many are undone. The data set therefore keeps its size, and a
+    /// small one does not run out of pairs.
     pub turn: u64,
 }
 

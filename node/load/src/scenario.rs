@@ -27,7 +27,7 @@ pub enum Scenario {
     Feed,
     /// The same page for a user; the client sends its position back.
     FeedViewer,
-    /// The same page for a user without a position, as existing apps ask.
+    /// The same page for a user without a session position, as existing apps request it.
     FeedRoaming,
     /// A user's own profile; the client sends its position.
     Read,
@@ -35,14 +35,14 @@ pub enum Scenario {
     ReadRoaming,
     /// The same, but each token stays with one connection, as that of an existing app does.
     ReadStaying,
-    /// The same, answered from what the node has applied.
+    /// The same, with local consistency.
     ReadLocal,
-    /// The same, answered from what is committed now.
+    /// The same, with linearizable consistency.
     ReadLinearizable,
     Publish,
     /// Downloads a whole video.
     Media,
-    /// A request to any other server, as a yardstick; any HTTP 2xx is a success.
+    /// A request to any other server, as a baseline; any HTTP 2xx is a success.
     Plain {
         name: &'static str,
         path: &'static str,

@@ -1,4 +1,4 @@
-//! One client thread and its share of a run.
+//! One load-generating thread and its share of a run.
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;

@@ -31,8 +31,8 @@ pub trait Work: Clone + Send + 'static {
     /// Every outcome other than a full success.
     fn perform(&self, client: &mut Self::Client) -> impl Future<Output = Result<(), Trouble>>;
 
-    /// Called after each operation, for callers that need more than the figures. Latency counts
-    /// from `due`.
+    /// Called after each operation, for callers that need more than the aggregated results. Latency
+    /// counts from `due`.
     fn note(&self, _due: Instant, _end: Instant, _became: &Result<(), Trouble>) {}
 
     /// Returns `true` to end an open loop early, when its length is not known beforehand. Checked

@@ -120,7 +120,7 @@ impl World {
     /// publishes `clip` once for each video and lets the users like and follow. Blocks until done.
     ///
     /// # Errors
-    /// The first request that failed for good.
+    /// The first request that failed permanently.
     pub fn load(
         nodes: &[Node],
         connections: usize,
@@ -166,7 +166,7 @@ impl World {
     /// Their passwords are hashed with the servers' current settings.
     ///
     /// # Errors
-    /// The first request that failed for good.
+    /// The first request that failed permanently.
     pub fn enrol(&mut self, nodes: &[Node], count: usize) -> Result<(), Trouble> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()

@@ -1,4 +1,5 @@
-//! Shows on stalling and on quick servers what the closed and the open loop count.
+//! Tests the latencies that closed-loop and open-loop runs record, against stalling and fast
+//! servers.
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -52,7 +52,7 @@ pub(crate) struct StatusResponse {
     /// The latest moment that can be restored from `backup.to`.
     #[serde(default)]
     pub(crate) restorable: Option<Restorable>,
-    /// The address of the operators' page. `None` if the admin port is disabled.
+    /// The address of the operator page. `None` if the admin port is disabled.
     #[serde(default)]
     pub(crate) page: Option<PageInfo>,
 }

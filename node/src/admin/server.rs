@@ -237,7 +237,7 @@ impl AdminState {
         let _ = self.port.set((address, token_file));
     }
 
-    /// Returns the address of the operators' page; `None` if the admin port is disabled. A wildcard is replaced by
+    /// Returns the address of the operator page; `None` if the admin port is disabled. A wildcard is replaced by
     /// the IP address in `cluster`.
     pub(crate) fn page_address(&self, cluster: &str) -> Option<PageInfo> {
         let (mut address, token_file) = self.port.get().cloned()?;

@@ -386,7 +386,7 @@ pub(crate) async fn history(
     let view = newest_view(&admin).await?;
     let latest = setting::revision(&view).map_err(unavailable)?;
     let newer = usize::try_from(latest.saturating_sub(request.after)).unwrap_or(usize::MAX);
-    // The full history may be long, and the operators' page polls it.
+    // The full history may be long, and the operator page polls it.
     let newer = if request.name.is_none() {
         newer.min(request.limit)
     } else {

@@ -153,7 +153,7 @@ fn pod_of(name: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// Returns the warnings about this node. The operators' page shows those of all nodes.
+/// Returns the warnings about this node. The operator page shows those of all nodes.
 pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     let status = admin.replica.status();
     let data = admin.directory.path().display();

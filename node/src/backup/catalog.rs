@@ -1,4 +1,4 @@
-//! The layout of a backup location, and what the names of its files tell.
+//! The layout of a backup location, and the meaning of its file names.
 //!
 //! ```text
 //! CLUSTER/timelines/2.9f3c01ab     the origin of a timeline; writing it takes the location over

@@ -84,7 +84,7 @@ impl OwnedLocation {
                     .report(vec![BackupEvent::Started { id: name.id }])
                     .await
                 {
-                    tracing::debug!(%error, "the backup is compared with the log again next time");
+                    tracing::debug!(%error, "the backup will be compared with the log again in the next round");
                 }
             }
             verified = verified.max(name.index);

@@ -78,7 +78,7 @@ fn status(status: &StatusResponse) -> String {
                 .as_ref()
                 .map_or("no log is archived".to_owned(), Restorable::describe),
         ),
-        ("operators' page", page(status)),
+        ("operator page", page(status)),
     ];
     let rows = rows.map(|(name, value)| [name.to_owned(), value]);
     let roles = status.roles.iter();
@@ -118,7 +118,7 @@ fn level(status: &StatusResponse) -> String {
     )
 }
 
-/// Describes how to open or enable the operators' page.
+/// Describes how to open or enable the operator page.
 fn page(status: &StatusResponse) -> String {
     match &status.page {
         Some(page) => format!(

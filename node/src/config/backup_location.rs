@@ -1,4 +1,4 @@
-//! Names a backup location, and rejects those that a node clears.
+//! Parses a backup location, and rejects directories in which a node deletes files.
 use std::fmt;
 use std::path::{Component, Path, PathBuf};
 

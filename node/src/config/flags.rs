@@ -72,7 +72,7 @@ pub(crate) struct ServeArgs {
     /// Path of the admin socket, if the data directory's file system does not support sockets.
     #[arg(long, env = "YIN_ADMIN_SOCKET")]
     pub(crate) admin_socket: Option<PathBuf>,
-    /// Listen address of the admin port, which serves metrics and the operators' page. Requests need the admin
+    /// Listen address of the admin port, which serves metrics and the operator page. Requests need the admin
     /// token.
     #[arg(long, env = "YIN_ADMIN_LISTEN")]
     pub(crate) admin_listen: Option<HostPort>,

@@ -39,8 +39,8 @@ pub(crate) async fn open(
         }
         Err(error) => tracing::warn!(
             error = format!("{error:#}"),
-            "this node runs without an admin socket: `yin status` and other commands cannot ask it; \
-             name a place that can have one in `admin.socket`"
+            "the admin socket is disabled, so `yin status` and other commands cannot reach this node: \
+             set `admin.socket` to a path that supports Unix sockets"
         ),
     }
     let admin = config
@@ -70,8 +70,7 @@ pub(crate) async fn open(
             // The start continues: a missing voter would be worse than a missing port for operators.
             Err(error) => tracing::error!(
                 error = format!("{error:#}"),
-                "this node runs without its {table} port: put `{table}` right in the configuration, then start \
-                 it again"
+                "the {table} port is disabled: correct the section `{table}` of the configuration, and restart this node"
             ),
         }
     }

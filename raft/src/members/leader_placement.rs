@@ -43,17 +43,17 @@ const DOUBLINGS_MAX: usize = 6;
 /// Changes within this time count as one, for example an attempt to move and its success.
 const SAME_CHANGE_S: u64 = 5;
 
-/// A move of leadership that makes writes faster.
+/// A leadership transfer that reduces write latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderMove {
     pub to: NodeId,
-    /// The mean time of a write with the present leader, from round trips only.
+    /// The mean write latency with the current leader, estimated from round-trip times.
     pub now: Duration,
-    /// The same after the move.
+    /// The estimated latency after the transfer.
     pub then: Duration,
 }
 
-/// What a node remembers about writes and leaders.
+/// The recent history of writes and leaders.
 #[derive(Debug, Default)]
 pub struct LeaderPlacement {
     /// Seconds since the start.
@@ -70,7 +70,8 @@ pub struct LeaderPlacement {
 }
 
 impl LeaderPlacement {
-    /// Notes the present leader. Every node calls this once a second, because any voter may lead next.
+    /// Records the current leader. Every node calls this once a second, because any voter may lead
+    /// next.
     pub fn tick(&mut self, leader: Option<NodeId>) {
         self.now_s += 1;
         let is_old = |changed: &u64| self.now_s - changed > CHANGES_FOR_S;

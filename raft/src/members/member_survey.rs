@@ -19,27 +19,27 @@ use crate::time::stamp::{ClockReading, MajorityClocks};
 /// get more time, as much as for a vote.
 const WITHIN: Duration = Duration::from_millis(600);
 
-/// The members' latest answers.
+/// The members' latest status reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
     /// The cluster's feature level.
     pub level: u32,
     /// The highest level that this node's build knows.
     pub known_level: u32,
-    /// The members that answered, this node included.
+    /// The members that responded, including this node.
     pub members: BTreeMap<NodeId, MemberReport>,
-    /// Members that did not answer.
+    /// Members that did not respond.
     pub silent: BTreeSet<NodeId>,
-    /// How far the clocks of a majority of voters are ahead of log time, in milliseconds (below zero:
-    /// behind it); `None` when too few answered, or when the log has no command yet.
+    /// How far the clocks of a majority of voters are ahead of log time, in milliseconds (below
+    /// zero: behind it); `None` when too few responded, or when the log has no command yet.
     pub ahead_of_log_ms: Option<i64>,
 }
 
-/// One member as it answered.
+/// One member's status report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberReport {
-    /// Its clock minus the asking node's, in milliseconds. The answer is assumed to come from the middle of
-    /// the round trip, so the error is at most half a round trip.
+    /// Its clock offset from the requesting node, in milliseconds. The response is assumed to date
+    /// from the middle of the round trip, so the error is at most half a round trip.
     pub ahead_ms: i64,
     /// How far its clock is ahead of the majority's.
     pub off_ms: i64,
@@ -49,8 +49,8 @@ pub struct MemberReport {
 }
 
 impl Survey {
-    /// Returns the members that keep the cluster from a level which some build knows: they run an older
-    /// build, or are silent.
+    /// Returns the members that prevent a higher feature level, because they run an older build or
+    /// do not respond.
     #[must_use]
     pub fn waits_for(&self) -> BTreeSet<NodeId> {
         let levels = self.members.values().map(|member| member.level);

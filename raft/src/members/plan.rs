@@ -13,20 +13,20 @@ use model::view::View;
 use crate::interface::{Role, Status};
 use crate::members::round_trips::RoundTrips;
 
-/// Which members are alive and where they are, as one node hears it.
+/// The liveness and location of the members, as reported by gossip.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberLiveness {
     /// Nodes that are certainly alive.
     pub alive: BTreeSet<NodeId>,
-    /// Members that were not heard of lately.
+    /// Members that are currently unreachable.
     pub silent: BTreeSet<NodeId>,
-    /// Members that were silent for so long that other nodes may take their place.
+    /// Members that have been unreachable for long enough to be replaced.
     pub lost: BTreeSet<NodeId>,
-    /// Nodes that are set never to vote.
+    /// Nodes that are configured never to vote.
     pub voteless: BTreeSet<NodeId>,
-    /// Nodes that were alive for some minutes without a break. Only these take a vote from another zone.
+    /// Nodes that have been up for several minutes. Only these may replace a voter in another zone.
     pub steady: BTreeSet<NodeId>,
-    /// Nodes that get no vote now, and why, e.g. "it is draining".
+    /// Nodes that cannot be promoted now, with the reason, e.g. "it is draining".
     pub unfit: BTreeMap<NodeId, &'static str>,
     /// The zone of each node that names one.
     pub zones: BTreeMap<NodeId, String>,
@@ -42,7 +42,7 @@ pub struct MemberLiveness {
 pub struct Standing {
     pub leader: Option<NodeId>,
     pub voters: BTreeSet<NodeId>,
-    /// A change of the voters is half way: `voters` has the old and the new ones.
+    /// Whether joint consensus is in progress: `voters` then has both the old and the new voters.
     pub is_changing: bool,
     /// Members that replicate and do not vote.
     pub learners: BTreeSet<NodeId>,
@@ -56,15 +56,15 @@ pub struct Standing {
     pub retired: BTreeSet<NodeId>,
     /// Nodes that are certainly alive. The plan counts on no other node.
     pub alive: BTreeSet<NodeId>,
-    /// Nodes that were not heard of lately.
+    /// Nodes that are currently unreachable.
     pub silent: BTreeSet<NodeId>,
-    /// Nodes that were silent for so long that other nodes may take their place.
+    /// Nodes that have been unreachable for long enough to be replaced.
     pub lost: BTreeSet<NodeId>,
-    /// Nodes that are set never to vote.
+    /// Nodes that are configured never to vote.
     pub voteless: BTreeSet<NodeId>,
-    /// Nodes that were alive for some minutes without a break. Only these take a vote from another zone.
+    /// Nodes that have been up for several minutes. Only these may replace a voter in another zone.
     pub steady: BTreeSet<NodeId>,
-    /// Nodes that get no vote now, and why, e.g. "it is draining".
+    /// Nodes that cannot be promoted now, with the reason, e.g. "it is draining".
     pub unfit: BTreeMap<NodeId, &'static str>,
     /// The zone of each node. Nodes that name none count as one zone.
     pub zones: BTreeMap<NodeId, String>,
@@ -82,7 +82,7 @@ pub enum Step {
         voters: BTreeSet<NodeId>,
         promoted: BTreeSet<NodeId>,
     },
-    /// Removes a node that is gone and has no vote.
+    /// Removes a node that is lost and is not a voter.
     Remove(NodeId),
 }
 
@@ -102,10 +102,11 @@ pub fn next(standing: &Standing) -> Option<Step> {
         .or_else(|| standing.improve())
 }
 
-/// Returns the only `alive` node with the name of `node`, which is gone. It is newer.
+/// Returns the successor of the lost `node`: the only `alive` node with the same host name,
+/// provided that it is newer.
 ///
-/// A machine that lost its disk often comes back at another address, but under its name. For example, a pod of
-/// Kubernetes does. A name that several living nodes share proves nothing.
+/// A machine that lost its disk often comes back at another address, but under its name. For
+/// example, a pod of Kubernetes does. A name that several live nodes share proves nothing.
 #[must_use]
 pub fn namesake(
     names: &BTreeMap<NodeId, String>,
@@ -157,7 +158,7 @@ impl Standing {
         })
     }
 
-    /// Is a majority of `voters` alive?
+    /// Returns whether a majority of `voters` is alive.
     #[must_use]
     pub fn can_decide(&self, voters: &BTreeSet<NodeId>) -> bool {
         2 * voters.intersection(&self.alive).count() > voters.len()

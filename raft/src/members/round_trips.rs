@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use model::id::NodeId;
 
-/// The shortest known time for each pair of nodes. Load makes round trips longer, so the shortest one says
-/// most about the distance.
+/// The minimum round-trip time for each pair of nodes. Load only adds latency, so the minimum is
+/// the best estimate of the link's own latency.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoundTrips(BTreeMap<(NodeId, NodeId), Duration>);
 
 impl RoundTrips {
-    /// Notes a `time` that one of the two nodes measured.
+    /// Records a `time` that one of the two nodes measured.
     pub fn note(&mut self, one: NodeId, other: NodeId, time: Duration) {
         let known = self.0.entry(pair(one, other)).or_insert(time);
         *known = time.min(*known);

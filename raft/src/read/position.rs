@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
 use ring::hmac;
 
-/// How far a client has seen: everything up to `index` of the log of `epoch`.
+/// A session position: the client has seen the log of `epoch` up to `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     pub epoch: u32,

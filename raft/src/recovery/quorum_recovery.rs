@@ -28,13 +28,13 @@ const READ_BYTES: usize = 1 << 20;
 /// The result of [`become_only_voter`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumRecovery {
-    /// The nodes that have lost their vote.
+    /// The nodes that are no longer voters.
     pub former: BTreeSet<NodeId>,
     /// The last entry that this node has. Later ones, which only the former voters had, are lost.
     pub last_index: u64,
 }
 
-/// How far the data of a node goes.
+/// The extent of a node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogExtent {
     /// The term of the last entry. Of two nodes, the one with the later term has more, even if its log is
@@ -45,7 +45,7 @@ pub struct LogExtent {
     pub committed_index: u64,
 }
 
-/// Returns how far the data of a node goes. It may be running.
+/// Returns the extent of a node's log. The node may be running.
 ///
 /// # Errors
 /// When the disk fails.
@@ -78,7 +78,7 @@ pub struct Members {
     pub addresses: BTreeMap<NodeId, SocketAddr>,
 }
 
-/// Returns the members, as far as this node's log goes.
+/// Returns the latest membership in this node's log.
 ///
 /// # Errors
 /// When the disk fails.
@@ -126,8 +126,8 @@ fn for_each_unapplied(
     Ok(())
 }
 
-/// Brings the log and the state of a stopped node into agreement, as a start would. Call it before [`adopt`]
-/// and [`become_only_voter`].
+/// Reconciles the log and the state of a stopped node, as at startup. Call it before [`adopt`] and
+/// [`become_only_voter`].
 ///
 /// # Errors
 /// When the disk fails.
@@ -196,7 +196,7 @@ pub async fn adopt(
 /// applied before any later write.
 ///
 /// # Errors
-/// When the disk fails, or `node` is no member.
+/// When the disk fails, or `node` is not a member.
 pub async fn become_only_voter(
     node: NodeId,
     log: &dyn LogStore,

@@ -21,7 +21,7 @@ use crate::types::{Entry, LogId, Member, Membership, Payload, StoredMembership, 
 /// The last entry that a [`Replay`] applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayTarget {
-    /// The last one that there is.
+    /// The last available entry.
     End,
     /// The one with this index.
     Index(u64),
@@ -47,7 +47,7 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// Begins behind the last entry that `state` has.
+    /// Starts after the last entry that `state` has applied.
     ///
     /// # Errors
     /// When the state cannot be read.
@@ -84,7 +84,7 @@ impl Replay {
         Ok(last.transpose()?.map(|entry| entry.log_id) == self.last)
     }
 
-    /// Applies the next entries, with their indexes. Entries that the state has are left out.
+    /// Applies the next entries, with their indexes. Entries that are already applied are skipped.
     ///
     /// # Errors
     /// When entries in between are missing or cannot be decoded, or the disk fails.
@@ -140,8 +140,8 @@ pub fn entry_stamp(entry: &Bytes) -> Result<Option<Timestamp>, Fault> {
     latest_stamp(&codec::decode_entry(entry)?)
 }
 
-/// Makes `node` the only member of a new cluster. Its log begins behind the last entry that `state` has.
-/// `changes` are committed with that: the new identity.
+/// Makes `node` the only member of a new cluster. Its log begins after the last entry that `state`
+/// has. `changes` are committed with that: the new identity.
 ///
 /// # Errors
 /// When the state is empty, or the disk fails.

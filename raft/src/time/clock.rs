@@ -7,7 +7,7 @@ use model::time::Timestamp;
 pub trait Clock: Send + Sync + 'static {
     /// Returns the time of day. It may be wrong, and it may jump forward or back.
     fn now(&self) -> Timestamp;
-    /// Returns the time since the machine started, with sleep. It never jumps and never runs back.
+    /// Returns the monotonic time since boot, including suspend.
     fn since_boot(&self) -> Duration;
 }
 

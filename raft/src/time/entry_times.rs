@@ -12,7 +12,7 @@ use tokio::time::Instant;
 /// Entries whose times are kept: some seconds of a busy node, in a quarter of a megabyte.
 const ENTRIES: u64 = 4_096;
 
-/// A part of an entry's way on one node.
+/// One stage in the processing of an entry on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryStep {
     /// Only at the leader: `wait`, until the oldest write of the entry left the queue, and `propose`, until a

@@ -5,8 +5,9 @@ use model::id::NodeId;
 use crate::core::Core;
 use crate::members::member_survey::Survey;
 
-/// Log time is further than this from the clocks only while it waits for an operator, or for them. Less is
-/// harmless: a wrong clock may have moved it by half an hour, and it is as old as the last command.
+/// The offset between log time and the clocks above which a warning is raised. Smaller offsets are
+/// normal: a wrong clock may have moved log time by half an hour, and it advances only with
+/// commands.
 pub const LAG_MS_MAX: u64 = 60 * 60 * 1000;
 
 /// What was reported last.

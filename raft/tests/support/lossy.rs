@@ -1,4 +1,5 @@
-//! A network that loses answers: the request was carried out, but the sender does not learn that.
+//! A network that drops responses: the request is executed, but the sender does not learn the
+//! outcome.
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

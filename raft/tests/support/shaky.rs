@@ -1,5 +1,5 @@
-//! A state that fails to commit a few times, like a disk with a short problem: the last failure is
-//! an error, the one before it a panic. Its snapshots can be as slow as those of much data.
+//! A state store with transient commit failures: the last failure is an error, and the one before
+//! it a panic. Its snapshots can be slowed down to imitate a large state.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Clusters for the membership plan, as one line of text.
+//! Builds inputs for the membership plan from one line of text.
 use model::id::NodeId;
 
 use crate::members::plan::Standing;

@@ -22,9 +22,9 @@ use crate::network::PeerId;
 /// What the log says about the nodes' certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
-    /// Retired nodes that have left the membership. Their requests are refused.
+    /// Retired nodes that have left the membership. Their requests are rejected.
     pub barred: BTreeSet<PeerId>,
-    /// Numbers of the services that still answer retired nodes. One tells a node that it was
+    /// Numbers of the services that still respond to retired nodes. One tells a node that it was
     /// retired.
     pub open: BTreeSet<u8>,
     /// How often each node's certificate was renewed. A missing node counts as 0.

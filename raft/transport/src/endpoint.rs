@@ -53,7 +53,7 @@ pub struct Options {
     /// port. Required when `listen` is an unspecified address such as `0.0.0.0`.
     pub advertise: Option<SocketAddr>,
     pub identity: NodeIdentity,
-    /// Decides on joins. Without it, joining nodes must try again later.
+    /// Decides whether to admit joining nodes. Without it, they must retry later.
     pub admission: Option<Arc<dyn Admission>>,
 }
 
@@ -148,7 +148,7 @@ impl Endpoint {
         self.shared.dialler.endpoint.open_connections()
     }
 
-    /// Returns the node that answers at `address`, by its certificate. It can be this node.
+    /// Returns the node that responds at `address`, by its certificate. It can be this node.
     ///
     /// # Errors
     /// The reason why no node of this cluster was found there.
@@ -185,7 +185,7 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Sets what decides on joins.
+    /// Sets the handler that admits joining nodes.
     pub fn set_admission(&self, admission: Arc<dyn Admission>) {
         *self.shared.admission.write() = Some(admission);
     }

@@ -35,9 +35,9 @@ const READ_BYTES: usize = 256 << 10;
 pub enum StreamKind {
     /// One urgent request.
     Urgent = 1,
-    /// Log requests, started and answered in order.
+    /// Log requests, started and completed in order.
     Log = 2,
-    /// Forwarded requests, handled in parallel, answered in any order.
+    /// Forwarded requests, handled concurrently and completed in any order.
     Forward = 3,
     /// One request of low priority.
     Bulk = 4,
@@ -93,7 +93,7 @@ pub enum FrameError {
     /// The sender sent an invalid frame. The connection must be closed.
     #[error("{0}")]
     Malformed(String),
-    /// The stream or the connection ended, without a broken rule.
+    /// The stream or the connection ended without a protocol violation.
     #[error("{0}")]
     Lost(String),
 }

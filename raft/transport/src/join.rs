@@ -49,7 +49,7 @@ pub struct JoinRequest {
     pub csr: Vec<u8>,
     pub incarnation: [u8; 16],
     pub zone: String,
-    /// A random number per join. With it a node can ask again after a lost answer.
+    /// A random number per join. It makes a retry after a lost response idempotent.
     pub request: [u8; 16],
     /// The highest feature level that the new node's build knows. It must stay the last field:
     /// older builds do not send it and ignore it.
@@ -76,7 +76,7 @@ impl std::fmt::Debug for JoinRequest {
     }
 }
 
-/// The answer to a successful request.
+/// The response to a successful request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinGrant {
     pub cluster_id: String,
@@ -89,7 +89,7 @@ pub struct JoinGrant {
     pub peers: Vec<(PeerId, String)>,
 }
 
-/// Decides on joins, at whichever node of the cluster the request arrived.
+/// Decides whether to admit a joining node, on the node that received the request.
 pub trait Admission: Send + Sync + 'static {
     fn admit(&self, request: JoinRequest) -> HandlerFuture<'_, JoinGrant>;
 }
@@ -115,11 +115,11 @@ pub enum JoinError {
     NoAnswer(String),
 }
 
-/// Asks the nodes at `addresses` (`host:port`) in turn, until one answers or the time `within`
-/// ends.
+/// Tries the nodes at `addresses` (`host:port`) in turn, until one responds or the timeout `within`
+/// expires.
 ///
-/// The returned grant was checked: it comes from the token's CA and is for this node's key. Asking
-/// again with the same `request` gives the same grant.
+/// The returned grant was checked: it comes from the token's CA and is for this node's key. A retry
+/// with the same `request` gives the same grant.
 ///
 /// # Errors
 /// See [`JoinError`]. After [`JoinError::NoAnswer`] the cluster may have admitted the node.

@@ -28,9 +28,9 @@ const CHUNKS_WAITING: usize = 4;
 pub enum LinkFault {
     #[default]
     None,
-    /// Requests fail at once, as after a failed dial.
+    /// Requests fail immediately, as after a failed connection attempt.
     Unreachable,
-    /// Everything gets lost: requests time out, and the sender does not know what became of them.
+    /// All packets are lost: requests time out with an unknown outcome.
     Silent,
 }
 
@@ -39,7 +39,7 @@ pub enum LinkFault {
 pub struct Link {
     pub fault: LinkFault,
     pub delay: Duration,
-    /// `None`: the length of a body costs no time. Urgent requests go before the others.
+    /// `None`: unlimited bandwidth. Urgent requests are sent first.
     pub bytes_per_second: Option<u64>,
 }
 

@@ -26,9 +26,9 @@ impl fmt::Display for PeerId {
 pub enum TrafficClass {
     /// Votes, heartbeats, leader transfer: one stream for each request.
     Urgent,
-    /// Log appends: one long-lived stream per peer. Requests start, and are answered, in order.
+    /// Log appends: one long-lived stream per peer. Requests start, and complete, in order.
     Log,
-    /// Forwarded reads and writes: one long-lived stream per peer, answers in any order.
+    /// Forwarded reads and writes: one long-lived stream per peer, responses in any order.
     Forward,
     /// Snapshots: one stream for each.
     Bulk,
@@ -42,21 +42,21 @@ pub struct Service {
     pub name: &'static str,
 }
 
-/// Why a request has no answer.
+/// Why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Certainly not delivered: there was no connection.
     #[error("node {peer} cannot be reached: {why}")]
     Unreachable { peer: PeerId, why: String },
-    /// Perhaps delivered: the connection broke or the time ended after the request was sent.
+    /// Possibly delivered: the connection failed or the timeout expired after the request was sent.
     #[error("node {peer} did not respond: {why}")]
     NoAnswer { peer: PeerId, why: String },
-    /// The peer's handler refused, for the reason `why`.
+    /// The peer's handler rejected the request, for the reason `why`.
     #[error("node {peer} rejected the request: {why}")]
     Refused { peer: PeerId, why: String },
 }
 
-/// A handler's refusal. The caller gets it as [`Error::Refused`].
+/// A handler's rejection. The caller gets it as [`Error::Refused`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct HandlerError(pub String);
@@ -68,14 +68,14 @@ pub struct HandlerError(pub String);
 /// took two to three seconds of a first build (`-Zself-profile`).
 pub type HandlerFuture<'a, T = Bytes> = BoxFuture<'a, Result<T, HandlerError>>;
 
-/// Answers the requests of one service.
+/// Handles the requests of one service.
 pub trait Handler: Send + Sync + 'static {
-    /// Answers one request. `left` is how long the caller still waits. After that the future is
+    /// Handles one request. `left` is the caller's remaining timeout. After that the future is
     /// dropped; work that must finish anyway needs its own task.
     ///
-    /// In [`TrafficClass::Log`] a peer's requests start in the order in which they were sent. So all
-    /// that handlers do before their first wait happens in order, as do their places in a fair
-    /// queue.
+    /// In [`TrafficClass::Log`] a peer's requests start in the order in which they were sent.
+    /// Everything that handlers do before their first pending await therefore happens in order,
+    /// including joining a fair queue.
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_>;
 }
 
@@ -106,7 +106,7 @@ pub struct PeerMessage {
     pub body: Bytes,
 }
 
-/// How much this node asked of its peers. It can show that a read asked no other node.
+/// Counts this node's requests to its peers, so that tests can show that a read was local.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SentCounts {
     pub requests: u64,
@@ -129,7 +129,7 @@ pub trait Network: Send + Sync + 'static {
     /// Returns the last known address of `peer`.
     fn address(&self, peer: PeerId) -> Option<SocketAddr>;
 
-    /// Asks `peer` and waits at most `within` for its answer.
+    /// Sends a request to `peer`, and waits at most `within` for the response.
     async fn request(
         &self,
         peer: PeerId,
@@ -138,10 +138,10 @@ pub trait Network: Send + Sync + 'static {
         within: Duration,
     ) -> Result<Bytes, Error>;
 
-    /// Sends a long body in chunks on its own stream and waits for the answer.
+    /// Sends a long body in chunks on its own stream and waits for the response.
     ///
-    /// Fails when no chunk could be sent, or no answer came, for `stalled`. Dropping the future
-    /// cancels the transfer at the other end.
+    /// Fails when no chunk could be sent, or no response arrived, for `stalled`. Dropping the
+    /// future cancels the transfer at the other end.
     async fn transfer(
         &self,
         peer: PeerId,
@@ -161,10 +161,11 @@ pub trait Network: Send + Sync + 'static {
     /// Returns the smoothed round-trip time to `peer`, if there is a connection.
     fn round_trip(&self, peer: PeerId) -> Option<Duration>;
 
-    /// Returns what this node sent since its start, apart from the upkeep of connections.
+    /// Returns what this node has sent since it started, excluding connection maintenance.
     fn sent(&self) -> SentCounts;
 
-    /// Starts to answer with `handlers`. Called once; until then the requests of peers wait.
+    /// Starts serving requests with `handlers`. Called once; until then, the requests of peers
+    /// wait.
     fn serve(&self, handlers: Handlers);
 
     /// Closes all connections and stops.

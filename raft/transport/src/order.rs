@@ -8,10 +8,11 @@ use futures_util::future::{Either, Ready, ready};
 /// A started future: it is done, or it has reached its first wait.
 pub type Begun<F> = Either<Ready<<F as Future>::Output>, Pin<Box<F>>>;
 
-/// Runs `future` up to its first wait. So all of that is done before the caller continues.
+/// Polls `future` once, so that everything before its first pending await happens before the caller
+/// continues.
 ///
-/// It runs without tokio's budget. With a spent budget even a queue that has room may say "wait",
-/// and the next future would overtake this one.
+/// It runs without tokio's budget. With an exhausted budget, even a queue with free capacity may
+/// return `Pending`, and the next future would overtake this one.
 pub async fn begin<F: Future>(future: F) -> Begun<F> {
     let mut future = Box::pin(future);
     let first = poll_fn(|context| {

@@ -255,7 +255,7 @@ pub fn valid_from(certificate: &[u8]) -> Result<SystemTime, identity::Error> {
     Ok(date(certificate.validity().not_before.timestamp()))
 }
 
-/// Returns when a certificate (DER) ends.
+/// Returns the expiry time of a certificate (DER).
 ///
 /// # Errors
 /// When it cannot be read.

@@ -24,7 +24,7 @@ pub struct Found {
     pub node: NodeInfo,
 }
 
-/// What distinguishes this cluster from all others.
+/// The identity of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// Lower-case hexadecimal, 32 digits.

@@ -1,4 +1,5 @@
-//! Ids: counted in the state, always below 2^53, with a 10-bit slot in the low bits.
+//! Object ids. They are allocated from counters in the state, stay below 2^53, and have a
+//! [slot](crate::slot) in their low 10 bits.
 use std::fmt;
 
 use serde::{Deserialize, Serialize};

@@ -69,7 +69,7 @@ pub trait Key: Sized {
         };
         parsed.ok_or_else(|| {
             Fault(format!(
-                "these bytes are no {} key: {bytes:02x?}",
+                "these bytes are not a {} key: {bytes:02x?}",
                 Self::NAME
             ))
         })
@@ -115,7 +115,7 @@ impl Row {
     /// decimal numbers, hashes as hexadecimal digits, and names as they are.
     ///
     /// # Errors
-    /// Which parts such a key has, if these are others.
+    /// If `parts` do not fit this kind; the message lists the expected parts.
     pub fn prefix(&self, parts: &[String]) -> Result<Vec<u8>, String> {
         let mut out = vec![self.tag];
         let known = self.parts.iter().map(|(_, kind)| *kind);
@@ -229,7 +229,7 @@ keys! {
     0x11 UserCount { user: UserId } => UserCounts;
     /// Whose name this is, in its folded form.
     0x12 UserByName { folded: String } => UserId;
-    /// What a login needs; apart, so that profiles never touch a password hash.
+    /// Login data, stored separately so that profile reads never load a password hash.
     0x13 AccountOf { user: UserId } => Account;
     /// A session token, by its hash.
     0x14 Session { token: TokenHash } => Token;
@@ -265,7 +265,7 @@ keys! {
     0x30 Favorite { video: VideoId, user: UserId } => u64;
     /// What a user likes, latest first.
     0x31 FavoriteBy { user: UserId, sequence: Newest<u64> } => VideoId;
-    /// Where a like last stood that was taken back, so that pages go on from there.
+    /// The list position of a removed like, so that pagination can continue from it.
     0x32 FavoriteEnded { video: VideoId, user: UserId } => u64;
     /// A comment under a video, newest first.
     0x38 CommentOn { video: VideoId, comment: Newest<CommentId> } => Comment;
@@ -280,10 +280,10 @@ keys! {
     0x42 Follower { user: UserId, sequence: Newest<u64> } => UserId;
     /// A user's friends, latest first; the sequence is that of the later of both edges.
     0x43 Friend { user: UserId, sequence: Newest<u64> } => UserId;
-    /// Where a follow last stood that was taken back, so that pages go on from there.
+    /// The list position of an ended follow, so that pagination can continue from it.
     0x44 FollowEnded { follower: UserId, followee: UserId } => u64;
 
-    /// Where a conversation stands; `low` is the smaller id of the two.
+    /// The summary of a conversation; `low` is the smaller id of the two.
     0x50 ConversationOf { low: UserId, high: UserId } => Conversation;
     /// The messages of a conversation, counted from 1 without gaps.
     0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message;

@@ -1,4 +1,4 @@
-//! What a viewer likes and follows, for pages that show many videos and users.
+//! Batched lookups of what a viewer likes and follows, for pages with many videos and users.
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Key};

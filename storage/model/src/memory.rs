@@ -1,4 +1,4 @@
-//! A view in memory, for tests and simulation.
+//! An in-memory view, for tests and simulation.
 use std::collections::BTreeMap;
 
 use crate::error::Fault;

@@ -1,4 +1,4 @@
-//! Typed reads on any view: key in, record out.
+//! Typed reads on any view: encodes the key and decodes the record.
 use crate::error::Fault;
 use crate::key::{Key, KeyPart};
 use crate::record::Record;

@@ -1,6 +1,6 @@
 //! The values of the key table: one version byte, then postcard.
 //!
-//! A record that changes its form gets the next version and a [`Record::migrate`] that still reads
+//! A record whose format changes gets the next version and a [`Record::migrate`] that still reads
 //! the older ones. So no upgrade has to rewrite the store. `tests/suite/formats.rs` freezes the
 //! bytes.
 use serde::de::DeserializeOwned;
@@ -46,7 +46,7 @@ pub trait Record: Serialize + DeserializeOwned {
     fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         let (version, body) = bytes
             .split_first()
-            .ok_or_else(|| Fault("a record is empty, without even its version".to_owned()))?;
+            .ok_or_else(|| Fault("a record is empty: it has no version byte".to_owned()))?;
         if *version != Self::VERSION {
             return Self::migrate(*version, body);
         }
@@ -64,19 +64,19 @@ fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
 
 fn unknown_version(found: u8, known: u8) -> Fault {
     Fault(format!(
-        "a record has version {found}, but this program knows {known} at most: was it downgraded?"
+        "a record has version {found}, but this build supports at most {known}: was it downgraded?"
     ))
 }
 
 /// Reads a postcard body and checks that no bytes are left.
 ///
 /// # Errors
-/// [`Fault`] when the body is cut off, too long or has another form.
+/// [`Fault`] when the body is truncated, too long or malformed.
 pub fn read_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, Fault> {
     match postcard::take_from_bytes(body) {
         Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(Fault(format!("a record has {} bytes too many", rest.len()))),
-        Err(error) => Err(Fault(format!("a record is damaged: {error}"))),
+        Ok((_, rest)) => Err(Fault(format!("a record has {} trailing bytes", rest.len()))),
+        Err(error) => Err(Fault(format!("a record is corrupt: {error}"))),
     }
 }
 
@@ -131,7 +131,8 @@ extended_record!(Comment: reply_to, reply_count);
 extended_record!(SettingChange: author, reason);
 extended_record!(User: display_name, bio, avatar);
 
-/// What nearly every command changes: one record, so one put.
+/// The counters and times that nearly every command changes. They share one record, so updating
+/// them takes one write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totals {
     /// Log time: the latest stamp of a command that was not rejected.
@@ -154,7 +155,7 @@ pub struct Totals {
     pub expiries_swept: Timestamp,
     /// The feature level; see [`crate::level`]. This field and the next two came with version 2.
     pub level: u32,
-    /// The stamp of the last command that was not rejected. Unlike `clock` it may run back.
+    /// The stamp of the last command that was not rejected. Unlike `clock` it may decrease.
     pub stamped: Timestamp,
     /// The time by which remembered requests expire; see [`crate::time`].
     pub request_time: Timestamp,
@@ -330,7 +331,7 @@ pub struct SettingChange {
     pub name: String,
     /// `None`: the setting had its default.
     pub old: Option<String>,
-    /// Empty: the default holds again.
+    /// Empty: the setting was reset to its default.
     pub new: String,
     pub changed: Timestamp,
     /// The operator. This field and the next one came with version 2.

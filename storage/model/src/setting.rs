@@ -100,8 +100,8 @@ pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
 };
 
 /// The settings that commands or the leader's plan read from the state. They are the same on every
-/// node. What a row allows, and its default, are part of the log's meaning: a new row or another range
-/// begins at a feature level.
+/// node. Their ranges and defaults affect how the log is applied, so a new row or a changed range
+/// needs a feature level.
 pub static APPLIED: [SettingSpec; 3] = [CHAT_FRIENDS_ONLY, VOTERS, TOKEN_LIFETIME_DAYS];
 
 impl SettingKind {

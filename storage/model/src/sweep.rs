@@ -14,7 +14,8 @@ use crate::traffic;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
-/// The most that one sweep removes, whatever the command asks for: a batch must stay small.
+/// The maximum number of records that one sweep removes, regardless of the command's limit. It
+/// keeps batches small.
 pub const SWEEP_MAX: u32 = 10_000;
 
 /// Removes what has expired: remembered requests by request time; session tokens, join tokens and

@@ -47,7 +47,8 @@ pub(crate) fn visible_part(text: &str) -> String {
     shown.trim().to_owned()
 }
 
-/// Returns whether a character shows nothing, although it is neither a space nor a control character.
+/// Returns whether a character is invisible, although it is neither a space nor a control
+/// character.
 #[must_use]
 pub fn is_hidden(letter: char) -> bool {
     let mut ranges = IGNORABLE.iter().chain(&BLANK);

@@ -27,12 +27,12 @@ use crate::view::View;
 /// How many hours are kept, the present one included: 30 days.
 pub const KEPT_HOURS: u64 = 30 * 24;
 
-/// The most places that are stored for one report. Further ones are counted together.
+/// The maximum number of locations in one report. Further ones are counted together.
 pub const PLACES_MAX: usize = 100;
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
 
-/// Stores how many feeds clients got from one node in one hour, as far as the node has counted.
+/// Stores one node's running count of feed requests for one hour.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportTraffic {
     /// Hours since the Unix epoch.
@@ -43,7 +43,7 @@ pub struct ReportTraffic {
     pub traffic: Traffic,
 }
 
-/// How many feeds clients got, by place.
+/// Feed request counts by location.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
     /// The sum of all other fields.
@@ -67,7 +67,7 @@ pub struct Place {
 /// The traffic of several hours and all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrafficSummary {
-    /// How many feeds clients got, by hour since the Unix epoch. Hours without any are left out.
+    /// Feed request counts by hour since the Unix epoch. Hours without requests are omitted.
     pub hours: BTreeMap<u64, u64>,
     pub traffic: Traffic,
 }
@@ -111,7 +111,8 @@ impl Traffic {
         }
     }
 
-    /// Returns the same sums with only the `places_max` places that have most. The rest is counted as other.
+    /// Returns the same totals with only the `places_max` most frequent locations. The rest is
+    /// counted as other.
     #[must_use]
     pub fn at_most(mut self, places_max: usize) -> Self {
         if self.places.len() <= places_max {

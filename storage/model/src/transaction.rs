@@ -1,4 +1,4 @@
-//! One running command: its reads, its changes so far, and the user that sent it.
+//! The context of the command being applied: its reads, its pending changes and its actor.
 use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;

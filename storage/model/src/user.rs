@@ -34,10 +34,10 @@ pub struct Register {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
     pub user: UserId,
-    /// The hash that the password was checked against. The command is refused if it is no longer
+    /// The hash that the password was checked against. The command is rejected if it is no longer
     /// the stored one.
     pub verified_hash: String,
-    /// A hash with today's parameters, which replaces the stored one.
+    /// A hash with the current parameters, which replaces the stored one.
     pub rehashed: Option<String>,
     pub token: TokenHash,
 }
@@ -75,7 +75,8 @@ pub struct Profile {
     pub avatar: Option<u64>,
     pub follow_count: u64,
     pub follower_count: u64,
-    /// Whether the viewer follows this user. False for the own profile and for anonymous viewers.
+    /// Whether the viewer follows this user. False for the viewer's own profile and for anonymous
+    /// viewers.
     pub is_follow: bool,
     pub total_favorited: u64,
     pub work_count: u64,
@@ -175,7 +176,7 @@ pub(crate) fn named_profiles(
 ) -> Result<Vec<Profile>, Fault> {
     let profiles = profiles(view, viewer, users)?;
     let named = users.iter().zip(profiles).map(|(user, profile)| {
-        profile.ok_or_else(|| Fault(format!("user {user} is named but not stored")))
+        profile.ok_or_else(|| Fault(format!("user {user} is referenced but not stored")))
     });
     named.collect()
 }
@@ -188,9 +189,11 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
     let Some(id) = user_named(view, name, level::LATEST)? else {
         return Ok(None);
     };
-    let account = view
-        .read(&key::AccountOf { user: id })?
-        .ok_or_else(|| Fault(format!("user {id} has a name but no account")))?;
+    let account = view.read(&key::AccountOf { user: id })?.ok_or_else(|| {
+        Fault(format!(
+            "user {id} is in the name index but has no account record"
+        ))
+    })?;
     Ok(Some(LoginAccount {
         id,
         password_hash: account.password_hash,

@@ -75,8 +75,8 @@ impl S3Bucket {
         })
     }
 
-    /// Waits until a request has failed or was refused since the last call. Checks do not count. Only
-    /// one task may wait.
+    /// Waits until a request has failed or was rejected since the last call. Checks do not count.
+    /// Only one task may wait.
     pub async fn failed(&self) {
         self.inner.failed.notified().await;
     }

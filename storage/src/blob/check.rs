@@ -36,14 +36,14 @@ const LEFT_BEHIND: Duration = Duration::from_secs(3600);
 const LEFT_BEHIND_MAX: usize = 100;
 
 impl S3Bucket {
-    /// Uses each right that a node needs. `name` names this check's blob. No other check may use the
-    /// same name at the same time.
+    /// Tests each permission that a node needs. `name` is the name of the test blob, and must not
+    /// be used by a concurrent check.
     ///
-    /// If the store answers, the breaker also learns that the store is back.
+    /// A response from the store also lets the circuit breaker try it again.
     ///
     /// # Errors
-    /// Returns a [`Problem`]. All missing rights together are one problem. The check takes at most the
-    /// configured answer timeout for each of its requests.
+    /// Returns a [`Problem`]. All missing permissions are reported as one problem. The check takes
+    /// at most the configured response timeout for each of its requests.
     pub async fn check(&self, name: &str) -> Result<(), Problem> {
         let mut check = Check {
             bucket: self,

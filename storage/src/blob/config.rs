@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::credentials::KeySource;
 use crate::breaker::BreakerRules;
 
-/// When requests to the bucket fail at once, unless the operator says otherwise.
+/// The default thresholds of the bucket's circuit breaker.
 pub const BREAKER_RULES: BreakerRules = BreakerRules::new(3_000, 5);
 /// [`BucketConfig::attempt_timeout`], unless the operator says otherwise.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -27,16 +27,16 @@ pub struct BucketConfig {
     pub bucket: String,
     pub access_key: String,
     pub secret_key: String,
-    /// Where newer keys come from. With `Aws`, the two keys above are not used.
+    /// The source of refreshed credentials. With `Aws`, the two keys above are not used.
     pub key_source: KeySource,
     /// Use `endpoint/bucket/key` instead of `bucket.endpoint/key`. Most stores other than AWS need
     /// this.
     pub is_path_style: bool,
     /// Allow an `http:` endpoint. The secret key is never sent, but the network can read all contents.
     pub allow_http: bool,
-    /// Time limit for a request with all its attempts.
+    /// The timeout of a request, including all its attempts.
     pub answer_timeout: Duration,
-    /// Time limit until the answer to one attempt begins.
+    /// The timeout for the start of the response to one attempt.
     pub attempt_timeout: Duration,
     pub connect_timeout: Duration,
     /// The two limits above grow with the size of the sent data, at this rate.
@@ -45,13 +45,13 @@ pub struct BucketConfig {
     pub part_bytes: usize,
     /// How many parts of one upload are sent at the same time, 1 to 16.
     pub parts_in_flight: usize,
-    /// When requests fail at once. The time to send data is added to that of a slow one, and so is what
-    /// `attempt_timeout` has above its default.
+    /// The thresholds of the circuit breaker. Its latency threshold is extended by the time needed
+    /// to send the data, and by the amount by which `attempt_timeout` exceeds its default.
     pub breaker: BreakerRules,
 }
 
 impl BucketConfig {
-    /// Sets defaults for everything except the bucket: path style, HTTPS only, 10 s for an answer.
+    /// Sets defaults for everything except the bucket: path style, HTTPS only, 10 s for a response.
     pub fn new(
         endpoint: impl Into<String>,
         region: impl Into<String>,
@@ -271,7 +271,7 @@ pub enum BucketConfigError {
          as us-east-1"
     )]
     Region { region: String },
-    /// A bucket name cannot stand in front of an IP address.
+    /// An IP address cannot have the bucket name as a subdomain.
     #[error(
         "the host of {endpoint:?} is an IP address, so the bucket name must be in the path: set \
          path_style"

@@ -36,7 +36,7 @@ pub type ReadKeys = Arc<dyn Fn() -> Result<Keys, String> + Send + Sync>;
 /// Where keys come from.
 #[derive(Clone)]
 pub enum KeySource {
-    /// The keys in the configuration, for ever.
+    /// Static keys from the configuration.
     Config,
     /// Read again every 10 s.
     Read(ReadKeys),

@@ -44,7 +44,7 @@ struct Blob {
 }
 
 impl MemoryBlobs {
-    /// Holds at most `bytes_max` bytes, then answers like a full store.
+    /// Holds at most `bytes_max` bytes, then responds like a full store.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
         let inner = MemoryBlobsInner {
@@ -68,7 +68,7 @@ impl MemoryBlobs {
         self.lock().is_down = is_down;
     }
 
-    /// Makes the store refuse all requests, as with wrong keys.
+    /// Makes the store reject all requests, as with wrong keys.
     pub fn set_refusing(&self, is_refusing: bool) {
         self.lock().is_refusing = is_refusing;
     }

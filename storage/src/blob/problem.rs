@@ -10,7 +10,7 @@ use super::credentials::NoKeys;
 use super::failure::{cause, deepest};
 use super::transport::StoreRefusal;
 
-/// A right that the access key needs in the bucket.
+/// A permission that the access key needs on the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Right {
     ListBucket,
@@ -24,7 +24,7 @@ pub enum Right {
 /// Why a node cannot use its bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// No answer came.
+    /// The store did not respond.
     NoAnswer {
         why: String,
     },
@@ -44,10 +44,10 @@ pub enum Problem {
     NotS3 {
         why: String,
     },
-    /// The bucket's name belongs in the path, not in front of the host.
+    /// The store needs path-style URLs.
     PathStyle,
     NoBucket,
-    /// The source of temporary keys gives none, so no request was sent.
+    /// The source of temporary credentials returned none, so no request was sent.
     NoKeys {
         why: String,
     },
@@ -55,15 +55,15 @@ pub enum Problem {
     AccessKey,
     /// The secret key does not belong to the access key.
     SecretKey,
-    /// The bucket is in another region. `expected` is its name, if the store says it.
+    /// The bucket is in another region. `expected` is its name, if the store reports it.
     Region {
         expected: Option<String>,
     },
-    /// The keys are right, but some rights are missing.
+    /// The keys are valid, but lack some permissions.
     Rights {
         missing: BTreeSet<Right>,
     },
-    /// The store refuses a request that needs this right, for another reason.
+    /// The store rejects a request that needs this permission, for another reason.
     Refused {
         right: Right,
         why: String,
@@ -101,7 +101,7 @@ impl Right {
         Self::AbortMultipartUpload,
     ];
 
-    /// Returns the name of the right in a policy.
+    /// Returns the name of the permission in an IAM policy.
     #[must_use]
     pub fn action(self) -> &'static str {
         match self {
@@ -115,7 +115,7 @@ impl Right {
 }
 
 impl Problem {
-    /// Returns whether the problem may end without a change of the settings.
+    /// Returns whether the problem may be transient.
     #[must_use]
     pub fn is_passing(&self) -> bool {
         matches!(

@@ -7,10 +7,10 @@ tokio::task_local! {
     static PARENT: HeaderValue;
 }
 
-/// Does `work`. Its requests to the bucket carry `parent`, a value of the header `traceparent`.
+/// Runs `work`, and sends `parent` as the `traceparent` header of its bucket requests.
 ///
 /// # Panics
-/// When `parent` has characters that no header may have.
+/// When `parent` is not a valid header value.
 pub async fn within<F: Future>(parent: String, work: F) -> F::Output {
     let parent = HeaderValue::try_from(parent).expect("digits and dashes can stand in a header");
     PARENT.scope(parent, work).await

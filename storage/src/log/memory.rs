@@ -18,7 +18,7 @@ use super::{LogStatus, LogStore, SyncCallback};
 /// When written data counts as synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Syncing {
-    /// At once: callbacks are called before the call returns.
+    /// Immediately: callbacks run before the call returns.
     AtOnce,
     /// When the test calls [`MemoryLog::sync`].
     ByHand,
@@ -77,7 +77,7 @@ impl MemoryLog {
         }
     }
 
-    /// Makes the disk stand still: nothing is synced from now on, until this is called with `false`.
+    /// Stalls the disk: nothing is synced until this is called with `false`.
     pub fn stall(&self, is_stalled: bool) {
         self.inner.lock().is_stalled = is_stalled;
         if !is_stalled {

@@ -70,8 +70,8 @@ impl SegmentLog {
     /// Creates an empty log. It replaces the remains of an earlier call that was interrupted.
     ///
     /// # Errors
-    /// `AlreadyExists` when `dir` contains a log; damage when it once contained one; otherwise when the
-    /// disk fails.
+    /// `AlreadyExists` when `dir` contains a log; a corruption error when it contains the remains
+    /// of one; otherwise when the disk fails.
     pub fn create(
         dir: &Path,
         owner: &DirectoryOwner,
@@ -111,8 +111,8 @@ impl SegmentLog {
     /// Opens a log and checks that it is complete.
     ///
     /// # Errors
-    /// [`LogOpenError`] says what the operator has to do. A torn last write that was never acknowledged is
-    /// no error.
+    /// [`LogOpenError`] says what the operator has to do. A torn last write that was never
+    /// acknowledged is not an error.
     pub fn open(
         dir: &Path,
         owner: &DirectoryOwner,

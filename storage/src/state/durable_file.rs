@@ -40,7 +40,7 @@ impl CommitRecord {
     pub(super) fn decode(bytes: &[u8]) -> Result<CommitRecord, Fault> {
         let (fixed, marker) = bytes
             .split_first_chunk::<FIXED_BYTES>()
-            .ok_or_else(|| Fault("the record of the last commit is too short".to_owned()))?;
+            .ok_or_else(|| Fault("the stored record of the last commit is truncated".to_owned()))?;
         let (lineage, commits) = fixed.split_at(16);
         Ok(CommitRecord {
             lineage: lineage.try_into().expect("sixteen bytes were cut"),

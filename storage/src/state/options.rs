@@ -12,7 +12,7 @@ pub(super) const PREFIX_BYTES: usize = 9;
 pub struct Options {
     /// Size of RocksDB's cache for blocks, indexes and filters.
     pub block_cache_bytes: usize,
-    /// Size of the cache for single values, which is asked first. Zero switches it off.
+    /// The size of the value cache, which is consulted before RocksDB. Zero disables it.
     pub value_cache_bytes: usize,
     /// Approximate size of each of the two memtables, which RocksDB calls write buffers.
     pub write_buffer_bytes: usize,

@@ -144,7 +144,7 @@ impl RocksState {
         })
     }
 
-    /// Hands the copy of a state in `dir` over to another node. Nothing may have it open.
+    /// Changes the owner of the copy of a state in `dir`. The copy must not be open.
     ///
     /// # Errors
     /// As [`RocksState::open`] for the owner `from`.

@@ -15,7 +15,7 @@ use crate::yardstick::ourselves;
 
 /// The settings that differ from the defaults, as printed in the output.
 pub(crate) const RAISED: &str =
-    "limits per address and user (all clients here share one address), and of one upload";
+    "the rate limits per address and user (all clients share one address), and the upload limits";
 
 /// Tokio's own variable for the number of worker threads; the default is one per processor.
 pub(crate) const THREADS: &str = "TOKIO_WORKER_THREADS";
@@ -191,7 +191,9 @@ impl Cluster {
             ]);
         }
         if let Some(data) = city_data {
-            let data = data.canonicalize().context("looking for city data")?;
+            let data = data
+                .canonicalize()
+                .context("looking for the GeoIP database")?;
             self.more_settings = format!("[admin]\ncity_data = {data:?}\n");
         }
         Ok(())
@@ -264,7 +266,7 @@ impl Cluster {
         let status = status.map_err(Error::msg).context("asking the leader")?;
         let index = |name| {
             let index = status[name].as_u64();
-            index.with_context(|| format!("a status without its {name}"))
+            index.with_context(|| format!("the status has no field {name}"))
         };
         Ok(index("purged_index")? > 0 || index("applied_index")? > KEPT_ENTRIES)
     }

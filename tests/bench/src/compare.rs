@@ -28,10 +28,10 @@ pub(crate) struct Compare {
     /// The built `yin` binary; use a release build.
     #[arg(long)]
     yin: PathBuf,
-    /// An older build that was made in the same way.
+    /// An older binary, built with the same profile.
     #[arg(long)]
     before: PathBuf,
-    /// City data for the new build: see `admin.city_data`.
+    /// GeoIP database for the new build: see `admin.city_data`.
     #[arg(long)]
     city_data: Option<PathBuf>,
     /// Directory for data; the contents of its `compare` folder are deleted.
@@ -43,10 +43,10 @@ pub(crate) struct Compare {
     /// Number of measurements of each build for each scenario.
     #[arg(long, default_value_t = 10)]
     pairs: usize,
-    /// Seconds of one measurement, after a warm-up of a fifth of that.
+    /// Duration of one measurement in seconds. The warm-up takes another fifth of that.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Fails if the median of the new build is more than this part of the older one's.
+    /// Fails if the ratio of the new build's median to the older one's exceeds this.
     #[arg(long, default_value_t = 1.05)]
     at_most: f64,
 }
@@ -69,7 +69,7 @@ impl Compare {
     pub(crate) fn run(&self) -> Result<()> {
         ensure!(
             self.pairs > 0 && self.seconds > 0.0,
-            "nothing to measure in no time"
+            "the duration of a measurement must be greater than 0"
         );
         let dir = self.dir.join("compare");
         forget(&dir)?;
@@ -84,7 +84,7 @@ impl Compare {
         forget(&logs)?;
         ensure!(
             is_fast,
-            "the new build takes more than {} of the older one's time",
+            "the new build uses more than {} times the CPU time of the older one",
             self.at_most
         );
         Ok(())
@@ -95,7 +95,7 @@ impl Compare {
         let watchers = Watchers::start()?;
         let start = |yin: &Path, name: &str, watch: bool| {
             let yin = yin.canonicalize();
-            let yin = yin.with_context(|| format!("looking for the yin of `{name}`"))?;
+            let yin = yin.with_context(|| format!("locating the yin binary of `{name}`"))?;
             let (dir, logs) = (dir.join(name), logs.join(name));
             Small::start_with(&yin, &dir, &logs, NODES, Scenario::Like, |cluster| {
                 if watch {
@@ -132,7 +132,7 @@ impl Compare {
             let (before, now) = (spread(times_before)?, spread(times_now)?);
             let ratio = now.median / before.median;
             println!(
-                "{}: {} µs before, {} µs now, which is {ratio:.3} of it",
+                "{}: {} µs before, {} µs now, ratio {ratio:.3}",
                 scenario.name(),
                 before.text(1),
                 now.text(1)

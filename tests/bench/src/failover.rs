@@ -66,7 +66,10 @@ fn first_write(others: &[SocketAddr], world: &Arc<World>, killed: Instant) -> Re
         }
     }
     for thread in threads {
-        ensure!(thread.join().is_ok(), "a client of the failover broke down");
+        ensure!(
+            thread.join().is_ok(),
+            "a failover client exited unexpectedly"
+        );
     }
     let first = first.get();
     first

@@ -154,7 +154,7 @@ fn once(
 fn fill_log(run: &Run, stage: &mut Stage, rates: &Rates) -> Result<()> {
     let deadline = Instant::now() + FILL_MAX;
     if !stage.cluster.has_snapshot_for_new()? {
-        eprintln!("liking until a new node gets a snapshot");
+        eprintln!("writing likes until a new node needs a snapshot");
     }
     while !stage.cluster.has_snapshot_for_new()? {
         ensure!(
@@ -220,7 +220,7 @@ fn join(
 
 /// Returns the size of the snapshot and the seconds until it was installed.
 fn arrival(guest: &Guest) -> Result<(u64, f64)> {
-    read_arrival(&guest.log()?).context("the new node got no snapshot")
+    read_arrival(&guest.log()?).context("the new node received no snapshot")
 }
 
 /// Reads both from the node's log. With several attempts the time counts from the first.
@@ -230,19 +230,19 @@ fn read_arrival(log: &str) -> Result<(u64, f64)> {
             .lines()
             .filter_map(|line| serde_json::from_str::<Value>(line).ok());
         let line = lines.find(|line| line["message"] == message);
-        line.with_context(|| format!("its log does not say \"{message}\""))
+        line.with_context(|| format!("its log does not contain \"{message}\""))
     };
     let at = |line: &Value| -> Result<Timestamp> {
         let at = line["timestamp"].as_str();
-        Ok(at.context("a line without its time")?.parse()?)
+        Ok(at.context("a log line has no timestamp")?.parse()?)
     };
     let (came, installed) = (line("receiving a snapshot")?, line("snapshot installed")?);
     let took = at(&installed)?.duration_since(at(&came)?);
     let bytes = came["bytes"].as_u64();
-    let bytes = bytes.context("a snapshot without its bytes")?;
+    let bytes = bytes.context("the log does not report the snapshot's size")?;
     ensure!(
         bytes > 0 && took.is_positive(),
-        "{bytes} bytes in {took:?} are no snapshot"
+        "{bytes} bytes in {took:?} is not a plausible snapshot transfer"
     );
     Ok((bytes, took.as_secs_f64()))
 }
@@ -331,7 +331,11 @@ impl Watch {
 
     fn end(self) -> Result<Sight> {
         self.watched.is_enough.store(true, Ordering::Relaxed);
-        let ended = self.thread.join().ok().context("the load broke down")?;
+        let ended = self
+            .thread
+            .join()
+            .ok()
+            .context("the load generator failed")?;
         ended.context("the load")?;
         let seen = std::mem::take(&mut *self.watched.seen.lock());
         Ok(Sight {
@@ -381,7 +385,10 @@ impl Sight {
 /// With fewer than [`COUNT_MIN`] operations.
 fn p99(mut latencies: Vec<Duration>) -> Result<f64> {
     let count = latencies.len();
-    ensure!(count >= COUNT_MIN, "{count} operations have no p99");
+    ensure!(
+        count >= COUNT_MIN,
+        "{count} operations are too few for a p99"
+    );
     latencies.sort_unstable();
     Ok(latencies[(count * 99).div_ceil(100) - 1].as_secs_f64() * 1e6)
 }

@@ -37,7 +37,7 @@ use clap::{Args, Parser, Subcommand};
 #[derive(Parser)]
 #[command(
     name = "bench",
-    about = "Measures a yin cluster and what the machine allows"
+    about = "Benchmarks a yin cluster and baseline systems on this machine"
 )]
 struct Cli {
     #[command(subcommand)]
@@ -46,9 +46,9 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Starts an S3 and three nodes, loads data, measures, and prints tables.
+    /// Starts an S3 server and three nodes, loads data, measures, and prints tables.
     Run(Box<Run>),
-    /// Compares the processor time of requests with that of an older build.
+    /// Compares the CPU time of requests with that of an older build.
     Compare(compare::Compare),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]
@@ -57,7 +57,7 @@ enum Command {
 
 #[derive(Args)]
 struct Run {
-    /// The built `yin` binary; use a release build, since figures of a debug build mean little.
+    /// The built `yin` binary. Use a release build: results of a debug build are not meaningful.
     #[arg(long)]
     yin: PathBuf,
     /// Directory for data and results; the contents of its `run` folder are deleted.
@@ -68,22 +68,22 @@ struct Run {
     /// Number of measurements of each case; medians are shown.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Seconds of one measurement, after a warm-up of a fifth of that.
+    /// Duration of one measurement in seconds. The warm-up takes another fifth of that.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Seconds of likes for counting bytes on the disk, once; flushes and compactions come late.
+    /// Duration in seconds of the run that measures disk writes. A short run misses compactions.
     #[arg(long, default_value_t = 600.0)]
     lasting: f64,
     /// Amount of data: 1 is 10,000 users, 50,000 videos, 1,000,000 likes and 500,000 follows.
     #[arg(long, default_value_t = 1.0)]
     scale: f64,
-    /// Measures only these scenarios and yardsticks, by name.
+    /// Measures only these scenarios and baselines, by name.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     #[arg(long, value_delimiter = ',', default_value = "1,64,256")]
     connections: Vec<usize>,
     /// Two numbers of objects, to compare the cost of a request. Restarts are timed with the larger
-    /// one. The goals name the default, which takes ten minutes to fill.
+    /// one. The goals require the default, which takes ten minutes to fill.
     #[arg(long, value_delimiter = ',', default_value = "10000,10000000")]
     depth: Vec<usize>,
     /// The built `fill` (package micro); the default is the one beside this program.
@@ -96,7 +96,7 @@ struct Run {
 
 #[derive(Subcommand)]
 enum Serve {
-    /// Bare axum: a small JSON answer, and a feed page that is serialised without storage.
+    /// Bare axum: a small JSON response, and a feed page that is serialised without storage.
     Web {
         #[arg(long)]
         listen: SocketAddr,

@@ -82,7 +82,8 @@ pub(crate) fn peak_bytes(pid: u32) -> Option<u64> {
 }
 
 pub(crate) fn forget_peak(pid: u32) -> Result<()> {
-    std::fs::write(format!("/proc/{pid}/clear_refs"), "5").context("resetting a peak of memory")
+    std::fs::write(format!("/proc/{pid}/clear_refs"), "5")
+        .context("resetting the peak memory counter")
 }
 
 fn number_behind(text: &str, name: &str) -> Option<u64> {

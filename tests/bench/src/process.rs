@@ -47,7 +47,7 @@ pub(crate) fn stop(mut process: Process) -> Result<()> {
     let begun = Instant::now();
     while process.exit_status()?.is_none() {
         if begun.elapsed() >= STOP_MAX {
-            bail!("a server does not stop. {}", process.last_lines());
+            bail!("a server did not stop. {}", process.last_lines());
         }
         std::thread::sleep(PAUSE);
     }

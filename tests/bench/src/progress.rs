@@ -56,7 +56,7 @@ impl Bars {
         if let Some(painter) = stage.painter {
             painter.thread().unpark();
             if painter.join().is_err() {
-                eprintln!("bench: the progress bar broke");
+                eprintln!("bench: the progress bar failed");
             }
         }
         let seconds = stage.began.elapsed().as_secs_f64();

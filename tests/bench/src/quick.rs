@@ -80,7 +80,7 @@ pub(crate) fn decode_once(yin: &Path, name: &Path) -> Result<()> {
 fn answer(report: &str, picture: &[u8]) -> Result<String> {
     ensure!(
         !report.contains('\'') && !picture.is_empty(),
-        "not what a decoder says of a clip: {report}"
+        "unexpected decoder output: {report}"
     );
     let mut octal = String::with_capacity(4 * picture.len());
     for byte in picture {

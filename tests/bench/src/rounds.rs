@@ -24,12 +24,12 @@ pub(crate) fn run(run: &Run) -> Result<()> {
     let unknown = case::unknown(&run.only);
     ensure!(
         unknown.is_empty(),
-        "nothing is called {}",
+        "unknown scenario or baseline {}",
         unknown.join(", ")
     );
     ensure!(
         run.rounds > 0 && run.seconds > 0.0,
-        "nothing to measure in no time"
+        "the duration of a measurement must be greater than 0"
     );
     depth::sizes(&run.depth)?;
     let dir = run.dir.join("run");
@@ -134,7 +134,7 @@ fn measure_others(run: &Run, results: &mut Results, dir: &Path, logs: &Path) -> 
 
 fn say(run: &Run, round: usize, case: &Case, sample: &Sample) {
     eprintln!(
-        "round {round} of {}: {} at {} connections: {:.0}/s, {:.0} µs of the servers, {} errors",
+        "round {round} of {}: {} at {} connections: {:.0}/s, {:.0} µs of server CPU time, {} errors",
         run.rounds,
         case.name,
         case.connections,

@@ -17,7 +17,7 @@ use crate::yardstick::stack::client::Asking;
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Sample {
     pub(crate) figures: Figures,
-    /// Processor time of all servers together, per operation.
+    /// CPU time of all servers together, per operation.
     pub(crate) server_cpu_us: f64,
     /// Bytes written by the whole disk, per operation.
     pub(crate) written_bytes: f64,
@@ -103,7 +103,7 @@ pub(crate) fn take(
         }
     };
     if let Some(others) = others {
-        let ended = others.join().ok().context("those beside broke down")?;
+        let ended = others.join().ok().context("the background load failed")?;
         ended.context("measuring beside others")?;
     }
     let mut sample = sample.with_context(|| format!("measuring {}", case.name))?;

@@ -1,4 +1,4 @@
-//! A separate cluster with little data, for measurements that the large one cannot give.
+//! A separate cluster with little data, for measurements that need an almost empty state.
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -88,7 +88,7 @@ impl Small {
         let sample = measure(&self.cluster.pids(), self.disk, &plan, &self.api)?;
         let figures = &sample.figures;
         eprintln!(
-            "{name}, round {round}: {:.0}/s, {:.0} µs of the servers, {} errors",
+            "{name}, round {round}: {:.0}/s, {:.0} µs of server CPU time, {} errors",
             figures.per_second,
             sample.server_cpu_us,
             figures.error_count()

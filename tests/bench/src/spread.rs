@@ -1,4 +1,4 @@
-//! Median, smallest and largest value of a few measurements.
+//! The median, minimum and maximum of a set of measurements.
 use serde::Serialize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]

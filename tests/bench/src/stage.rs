@@ -56,7 +56,11 @@ impl Stage {
             "data: {} users, {} videos, {} likes, {} follows (SCALE={})",
             sizes.users, sizes.videos, sizes.likes, sizes.follows, run.scale
         );
-        eprintln!("{} nodes of {}; raised: {RAISED}", run.nodes, yin.display());
+        eprintln!(
+            "{} nodes of {}; raised limits: {RAISED}",
+            run.nodes,
+            yin.display()
+        );
         let mut cluster = Cluster::found(&yin, dir, logs, run.nodes)?;
         let (nodes, bars) = (cluster.nodes(), Bars::default());
         let world = World::load(
@@ -70,7 +74,7 @@ impl Stage {
         bars.end();
         let mut world = world.context("loading data")?;
         eprintln!(
-            "all nodes have it after {:.1} s",
+            "all nodes have applied the data after {:.1} s",
             cluster.complete()?.as_secs_f64()
         );
         let full = cluster.go_into_production()?;

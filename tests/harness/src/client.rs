@@ -169,7 +169,7 @@ impl Client {
                 Outcome::NotApplied(why) | Outcome::Unknown(why)
                     if why.starts_with("503") && begun.elapsed() < PATIENCE =>
                 {
-                    eprintln!("{path} is asked for again: {why}");
+                    eprintln!("retrying {path}: {why}");
                     tokio::time::sleep(PAUSE).await;
                 }
                 outcome => return answered(path, outcome),

@@ -54,7 +54,7 @@ impl Clock {
     pub fn set(&self, offset_ns: i64, rate_ppm: i64) -> Result<()> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.context("this machine's clock is before 1970")?;
-        let since = i64::try_from(now.as_nanos()).context("this machine's clock is off")?;
+        let since = i64::try_from(now.as_nanos()).context("this machine's clock is wrong")?;
         let numbers = [offset_ns, rate_ppm, since].map(i64::to_ne_bytes);
         // In place, because the node has the file mapped. For a moment it may read a half-written
         // value: one more wrong time.

@@ -72,7 +72,7 @@ impl Process {
     /// When the kernel refuses.
     pub fn exit_status(&mut self) -> Result<Option<ExitStatus>> {
         let status = self.child.try_wait();
-        status.with_context(|| format!("asking for the end of {}", self.name()))
+        status.with_context(|| format!("checking whether {} has exited", self.name()))
     }
 
     /// Sends a signal.
@@ -129,7 +129,7 @@ impl Process {
             }
             if begun.elapsed() >= limit {
                 bail!(
-                    "{} still runs after {limit:?}. {}",
+                    "{} is still running after {limit:?}. {}",
                     self.name(),
                     self.last_lines()
                 );

@@ -16,7 +16,7 @@ where
 {
     match within(limit, condition).await {
         Some(value) => value,
-        None => panic!("waited {} s in vain for: {what}", limit.as_secs()),
+        None => panic!("timed out after {} s waiting for: {what}", limit.as_secs()),
     }
 }
 

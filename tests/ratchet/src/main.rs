@@ -54,7 +54,7 @@ fn main() {
     }
 }
 
-/// Processor time of this thread in nanoseconds.
+/// CPU time of this thread in nanoseconds.
 fn thread_nanos() -> f64 {
     let figures = std::fs::read_to_string("/proc/thread-self/schedstat");
     let figures = figures.expect("Linux counts the time of threads");

@@ -71,7 +71,7 @@ impl Platter {
             inner.is_blown |= inner.fuse.is_none();
         }
         if inner.is_blown {
-            return Err("the power is gone".to_owned());
+            return Err("simulated power failure".to_owned());
         }
         Ok(())
     }

@@ -145,7 +145,7 @@ pub fn run(options: Options) -> Result<Outcome, String> {
         (Some(violation), _) => Verdict::Violated(violation),
         (None, Ok(())) => world.enough(),
         (None, Err(Stop::Broken(why))) => return Err(why),
-        (None, Err(Stop::Violated)) => return Err("a violation that nobody knows".to_owned()),
+        (None, Err(Stop::Violated)) => return Err("an unidentified violation".to_owned()),
     };
     Ok(Outcome {
         verdict,
@@ -265,7 +265,7 @@ impl World {
         let setting = self
             .outside
             .spawn(async move { lobby.set_stage(rng).await });
-        self.wait_for(setting, STAGE_WITHIN_MS, "setting the stage")?
+        self.wait_for(setting, STAGE_WITHIN_MS, "preparing test data")?
             .map_err(Stop::Broken)
     }
 
@@ -396,7 +396,7 @@ impl World {
             if !self.may_stop(&why) {
                 let judged = Err(format!("node {id}: {why}"));
                 self.watch
-                    .judge("a replica stops only for its disk", judged);
+                    .judge("a replica stops only after a disk failure", judged);
             }
             // The process ends with its replica, and unsynced writes are lost.
             self.kill(id, true)?;
@@ -406,7 +406,7 @@ impl World {
 
     /// May a replica stop for this reason? Only for its disk.
     fn may_stop(&self, why: &str) -> bool {
-        ["EIO", "the power is gone"]
+        ["EIO", "simulated power failure"]
             .iter()
             .any(|disk| why.contains(disk))
     }
@@ -420,8 +420,10 @@ impl World {
             self.watch.recount(id, &reading.view);
             let level = model::level::of(&reading.view).unwrap_or(u32::MAX);
             let judged = levels::check(id, host.level(), level);
-            self.watch
-                .judge("a level begins when all members know it", judged);
+            self.watch.judge(
+                "a feature level is activated only when all members support it",
+                judged,
+            );
         }
     }
 

@@ -1,4 +1,5 @@
-//! Runs the simulator in CI: fixed seeds, new seeds, and the same seed twice. `make sim` runs more.
+//! Runs the simulator in CI: fixed seeds, seeds derived from the commit, and one seed twice to
+//! check determinism. `make sim` runs more.
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -112,5 +113,5 @@ fn the_canary_sings() {
     let output = sim(&["--seed", "7", "--seconds", "5", "--canary"]);
     let told = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("again: sim --seed 7"), "{told}");
+    assert!(told.contains("reproduce: sim --seed 7"), "{told}");
 }

@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     let begun = Instant::now();
     println!("disk: {} seeds from {}", flags.seeds, flags.from);
     let Ok(me) = std::env::current_exe() else {
-        println!("the harness failed: it does not know where it lies");
+        println!("the harness failed: it cannot find its own executable");
         return ExitCode::from(3);
     };
     let mut figures = Figures::default();
@@ -44,7 +44,7 @@ fn main() -> ExitCode {
             Ok(more) => figures += more,
             Err(trouble) => {
                 println!("seed {seed}: {trouble}");
-                println!("again: disk --from {seed} --seeds 1");
+                println!("reproduce: disk --from {seed} --seeds 1");
                 let is_violation = matches!(trouble, Trouble::Violation(..));
                 return ExitCode::from(if is_violation { 1 } else { 3 });
             }

@@ -38,6 +38,6 @@ fn main() -> ExitCode {
     if gaps.is_empty() {
         return ExitCode::SUCCESS;
     }
-    println!("unknown: it never came to {}", gaps.join(", "));
+    println!("unknown: the run did not cover {}", gaps.join(", "));
     ExitCode::from(2)
 }

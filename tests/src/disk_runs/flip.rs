@@ -44,7 +44,7 @@ pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Figures, Trouble> {
         Err(Trouble::Violation("met-damage-is-told", what))
     };
     if state.damage().is_none() {
-        return silent("the state calls itself whole");
+        return silent("the state reports no corruption");
     }
     drop(state);
     match RocksState::open(dir, &owner(1), options()) {

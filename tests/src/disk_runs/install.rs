@@ -41,7 +41,7 @@ pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Figures, Trou
         child.kill().map_err(own_failure)?;
         child.wait().map_err(own_failure)?;
         if begun.map_err(own_failure)? == 0 {
-            return Err(own_failure("the child ended by itself"));
+            return Err(own_failure("the child process exited unexpectedly"));
         }
         let state = RocksState::open(&target, &owner(1), options()).map_err(|error| {
             Trouble::Violation("a-killed-installation-opens", error.to_string())
@@ -51,7 +51,7 @@ pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Figures, Trou
             pairs.len() == PAIRS && pairs.values().all(|it| usize::from(it[0]) == marker);
         if !is_whole {
             let what = format!(
-                "it says that it is snapshot {marker} and has {} pairs",
+                "it reports snapshot {marker}, and has {} pairs",
                 pairs.len()
             );
             return Err(Trouble::Violation("installing-is-atomic", what));

@@ -47,7 +47,7 @@ pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Figures, Trouble> {
     match SegmentLog::open(&killed, &owner(1), options) {
         Ok(log) => {
             compare(&log, &known).map_err(|what| {
-                let what = format!("{damage}, and it opened all the same; {what}");
+                let what = format!("{damage}, but it still opened; {what}");
                 Trouble::Violation("damage-is-never-silence", what)
             })?;
             Ok(Figures {

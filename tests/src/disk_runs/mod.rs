@@ -74,7 +74,7 @@ impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "logs damaged: {} refused, {} untouched; bits flipped in open states: {} met, {} not; {} \
+            "corrupted logs: {} rejected, {} unaffected; bits flipped in open states: {} detected, {} never read; {} \
              kills while committing with {} commits lost; {} snapshots, {} kills while installing",
             self.refused,
             self.untouched,

@@ -99,7 +99,7 @@ fn commit_until_killed(me: &Path, dir: &Path, seed: u64, wait: Duration) -> Resu
     child.kill().map_err(own_failure)?;
     child.wait().map_err(own_failure)?;
     if begun.map_err(own_failure)? == 0 {
-        return Err(own_failure("the child ended by itself"));
+        return Err(own_failure("the child process exited unexpectedly"));
     }
     std::io::Read::read_to_string(&mut out, &mut words).map_err(own_failure)?;
     // A kill may cut the last line, so only whole lines count.
@@ -124,7 +124,7 @@ fn judge(dir: &Path, seed: u64, said: &Said) -> Result<usize, Trouble> {
         return Err(Trouble::Violation("durable-is-kept", what));
     }
     if state_after(seed, marker) != found {
-        let what = format!("it says that it stands at commit {marker}, and holds something else");
+        let what = format!("it reports commit {marker}, but has different contents");
         return Err(Trouble::Violation("marker-and-changes-together", what));
     }
     Ok(marker)

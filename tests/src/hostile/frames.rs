@@ -207,9 +207,7 @@ fn judge(record: &Record, answer: &[u8], may_be_done: bool) {
     record.answered(FRAMES);
     if *code == DONE && !may_be_done {
         let told = answer.escape_ascii();
-        record.fault(format!(
-            "a member's request was done that must be refused: {told}"
-        ));
+        record.fault(format!("a member's invalid request was executed: {told}"));
     }
 }
 

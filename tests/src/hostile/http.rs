@@ -45,7 +45,9 @@ pub fn judge(record: &Record, kind: &'static str, answer: &[u8]) {
     let text = String::from_utf8_lossy(answer);
     if let Some(at) = text.find("HTTP/1.1 500") {
         let told: String = text[at..].chars().take(600).collect();
-        record.fault(format!("an input of {kind} was answered: {told}"));
+        record.fault(format!(
+            "an input of {kind} got an unexpected response: {told}"
+        ));
     }
 }
 

@@ -89,7 +89,7 @@ impl Stranger {
         let answer = exchange(&connection, &message).await.unwrap_or_default();
         connection.close(0_u32.into(), b"");
         if answer.starts_with(&[VERSION, GRANTED]) {
-            record.fault("a node without a token was let into the cluster".to_owned());
+            record.fault("a node without a token was admitted to the cluster".to_owned());
         } else if !answer.is_empty() {
             record.answered(JOINS);
         }
@@ -107,7 +107,7 @@ async fn intrude(ports: &Ports, record: &Record, rng: &mut Rng) {
     if !answer.is_empty() {
         let told = answer.escape_ascii();
         record.fault(format!(
-            "a stranger without a certificate was answered: {told}"
+            "a peer without a certificate got a response: {told}"
         ));
     } else if connection.close_reason().is_some() {
         record.answered(INTRUSIONS);

@@ -67,7 +67,7 @@ impl Watched {
         match resident_kib(self.pid) {
             None => wrong.push(format!("the process of {name} has ended")),
             Some(_) if life(self.pid) != self.life => {
-                wrong.push(format!("the node {name} has started anew"));
+                wrong.push(format!("the node {name} has restarted"));
             }
             Some(resident) => self.resident.push(resident),
         }

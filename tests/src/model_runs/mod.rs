@@ -52,7 +52,10 @@ impl fmt::Display for Violation {
             what,
         } = self;
         writeln!(f, "violation of {law} at step {at} of seed {seed}: {what}")?;
-        write!(f, "again: model --from {seed} --seeds 1 --steps {steps}")
+        write!(
+            f,
+            "reproduce: model --from {seed} --seeds 1 --steps {steps}"
+        )
     }
 }
 

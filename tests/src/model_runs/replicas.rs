@@ -1,4 +1,4 @@
-//! Replicas that get the same log in different ways.
+//! Replicas that apply the same log in different ways.
 //!
 //! The first applies one command after another to a plain map. The second works like a node:
 //! batches with a marker, kills, power cuts and replays. Now and then a new node with its snapshot
@@ -112,7 +112,7 @@ impl Replicas {
             Err(_) => 0,
         };
         if self.applied > self.ever {
-            return Err(("markers", format!("it stands at {}", self.applied)));
+            return Err(("markers", format!("it has applied {}", self.applied)));
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What a node shows to any client at the HTTP port, and to operators at the admin port.
+//! What the HTTP port exposes to clients, and the admin port to operators.
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 

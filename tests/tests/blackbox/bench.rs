@@ -31,7 +31,7 @@ async fn a_build_that_takes_too_long_is_noticed() {
             "{printed}{errors}"
         );
         assert!(
-            is_fast || errors.contains("0.01 of the older one's time"),
+            is_fast || errors.contains("0.01 times the CPU time of the older one"),
             "{errors}"
         );
     }

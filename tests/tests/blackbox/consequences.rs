@@ -1,4 +1,4 @@
-//! Commands that act on nodes first check that they will be effective and safe.
+//! Tests that commands which act on nodes check their preconditions, such as keeping a quorum.
 use harness::cluster::Node;
 use harness::process::{path, words};
 use harness::wait::PATIENCE;

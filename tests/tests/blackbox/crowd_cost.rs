@@ -1,4 +1,5 @@
-//! Measures how many hostile or slow clients affect other clients, compared with an undisturbed node.
+//! Measures the effect of many hostile or slow clients on other clients, compared with an
+//! undisturbed node.
 //!
 //! Only with `YIN_RELEASE`, on two idle CPUs: one for the node and one for the clients.
 use std::net::Ipv4Addr;

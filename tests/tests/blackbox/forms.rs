@@ -1,4 +1,4 @@
-//! Forms as common HTTP libraries write them, and what a client is told if its request is wrong.
+//! Form encodings of common HTTP libraries, and the error messages for malformed requests.
 //!
 //! `tests/clients` uploads with the libraries themselves.
 use harness::client::{Client, answered, clip};

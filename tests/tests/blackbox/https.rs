@@ -1,4 +1,4 @@
-//! HTTPS at a node's port for clients, and certificates that are replaced while the node runs.
+//! HTTPS on the client port, and certificate replacement while the node runs.
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 

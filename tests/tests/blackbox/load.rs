@@ -1,4 +1,4 @@
-//! Writers that remember what was acknowledged. Tests compare that with the nodes' data.
+//! Writers that record acknowledged writes, which tests then compare with the nodes' data.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -109,7 +109,7 @@ async fn a_node_founds_its_cluster_and_serves_without_an_admin_socket() {
     node.ready().await;
     node.client().register("served").await;
     assert!(node.ask("status").is_err());
-    node.says("without an admin socket").await;
+    node.says("the admin socket is disabled").await;
 }
 
 /// The usual path is too long for a socket, so another one is configured.

@@ -1,4 +1,4 @@
-//! Tests what a check of the bucket finds, and that it leaves no blobs.
+//! Tests that the bucket check diagnoses each problem, and leaves no blobs behind.
 
 use std::time::{Duration, Instant, SystemTime};
 

@@ -1,4 +1,4 @@
-//! Tests that the server answers only after the bytes are on the disk.
+//! Tests that the server responds only after the data is synced to disk.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,4 +1,4 @@
-//! The operators' page: a dashboard of the whole cluster at `/` on the admin port. Its files are in `web`, and it
+//! The operator page: a dashboard of the whole cluster at `/` on the admin port. Its files are in `web`, and it
 //! loads nothing from other hosts.
 //!
 //! The page polls one JSON document ([`overview`]), which its node assembles from the reports of all nodes

@@ -1,4 +1,4 @@
-//! The JSON document behind the operators' page. It combines the data of `yin status`, `members`, `traffic`,
+//! The JSON document behind the operator page. It combines the data of `yin status`, `members`, `traffic`,
 //! `trace`, `config` and `backup` with the nodes' reports.
 //!
 //! Open pages poll every 5 s. They share one cached response, and get 304 if it is unchanged, so the cost does not
@@ -197,7 +197,7 @@ fn if_available<T>(answer: Result<Json<T>, Response>) -> Option<T> {
         Ok(Json(answer)) => Some(answer),
         Err(refusal) => {
             let status = refusal.status().as_u16();
-            tracing::debug!(status, "a section of the operators' page is unavailable");
+            tracing::debug!(status, "a section of the operator page is unavailable");
             None
         }
     }

@@ -1,4 +1,4 @@
-//! Each node's report for the operators' page: its request counts, the problems in its log, and its warnings.
+//! Each node's report for the operator page: its request counts, the problems in its log, and its warnings.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageRepo
     let asked = others.into_iter().map(|peer| async move {
         let part = ask(admin, peer).await;
         if let Err(error) = &part {
-            tracing::debug!(%error, "requesting a node's report for the operators' page");
+            tracing::debug!(%error, "requesting a node's report for the operator page");
         }
         (peer.0, part.ok())
     });

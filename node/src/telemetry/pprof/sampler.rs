@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::{Duration, Instant};
 
-/// Processor time between two samples.
+/// CPU time between two samples.
 pub(crate) const PERIOD: Duration = Duration::from_millis(10);
 /// `setitimer` counts the processor time of the whole process with this timer. The crate `libc` lacks it.
 const ITIMER_PROF: c_int = 2;

@@ -71,7 +71,7 @@ impl StepInfo {
 }
 
 impl Trace {
-    /// Returns whether the request failed, and not by the client's fault.
+    /// Returns whether the request failed with a server error.
     pub(crate) fn is_failed(&self) -> bool {
         self.root.is_failed
     }

@@ -1,4 +1,4 @@
-//! Joining a cluster: which nodes get in, and which do not.
+//! Tests which nodes are admitted to a cluster, and which are rejected.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;

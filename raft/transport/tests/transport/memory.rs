@@ -1,4 +1,4 @@
-//! The network in memory behaves like the real one.
+//! Tests that the in-memory network behaves like the real one.
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Requests and answers of every traffic class.
+//! Requests and responses of every traffic class.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

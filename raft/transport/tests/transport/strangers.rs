@@ -1,4 +1,4 @@
-//! Peers that must not get in, and peers that got in and break the rules.
+//! Unauthenticated peers, and authenticated peers that violate the protocol.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,4 +1,4 @@
-//! Long bodies: whole, cancelled, stalled, refused.
+//! Large transfers that complete, or are cancelled, stalled or rejected.
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Walks through the keys of one kind, in step with the walk through their owners.
+//! A cursor over the keys of one kind, for a merge join with the keys of their owners.
 use std::iter::Peekable;
 
 use super::{Audit, NOTHING};

@@ -1,4 +1,4 @@
-//! Checks that imported users and videos are there under their new ids.
+//! Checks that imported users and videos exist under their new ids.
 use super::Audit;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};

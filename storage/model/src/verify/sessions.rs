@@ -1,4 +1,4 @@
-//! Checks tokens against their expiry entries, and back.
+//! Checks that tokens and their expiry index entries match, in both directions.
 use super::Audit;
 use crate::error::Fault;
 use crate::key;

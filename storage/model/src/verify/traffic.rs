@@ -1,4 +1,4 @@
-//! Checks the sums of feeds by hour and place.
+//! Checks the totals of feed requests by hour and location.
 use super::Audit;
 use crate::error::Fault;
 use crate::key;

@@ -1,5 +1,4 @@
-//! The recount finds damage: every missing key, every changed record, and every key that should not
-//! exist.
+//! Tests that the recount detects corruption: every missing key, changed record and extra key.
 use std::collections::BTreeSet;
 
 use expect_test::expect;

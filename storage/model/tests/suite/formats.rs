@@ -360,7 +360,7 @@ fn an_older_record_migrates_when_it_is_read() {
 #[test]
 fn a_newer_record_says_so() {
     let newer = record::VideoCounts::decode(&[9, 1, 1]).unwrap_err();
-    expect!["this replica cannot read its state: a record has version 9, but this program knows 1 at most: was it downgraded?"]
+    expect!["this replica cannot read its state: a record has version 9, but this build supports at most 1: was it downgraded?"]
         .assert_eq(&newer.to_string());
 }
 

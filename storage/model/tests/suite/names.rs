@@ -1,4 +1,4 @@
-//! Names with characters that cannot be seen.
+//! Names with invisible characters.
 use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::level;

@@ -1,4 +1,5 @@
-//! Laws of views: an overlay shows the state after its commit, and scans agree with gets.
+//! Properties of views: an overlay equals the state after its commit, and scans agree with point
+//! reads.
 use std::collections::BTreeMap;
 
 use model::error::Fault;

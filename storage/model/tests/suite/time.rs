@@ -1,4 +1,4 @@
-//! Laws of log time and request time from level 1 on, for any behaviour of the clocks.
+//! Properties of log time and request time from level 1 on, for any behaviour of the clocks.
 use model::apply::apply;
 use model::command::{Operation, Reply};
 use model::error::Rejection;

@@ -30,7 +30,7 @@ pub struct Building {
     pub commands: usize,
     /// Until flushes and compactions were done.
     pub seconds: f64,
-    /// Processor time of all threads in µs per command.
+    /// CPU time of all threads in µs per command.
     pub process_us: f64,
 }
 
@@ -41,7 +41,7 @@ pub struct Filler {
     bar: ProgressBar,
     commands: usize,
     began: Instant,
-    /// Processor time of this process at the start.
+    /// CPU time of this process at the start.
     before: Duration,
     told: Told,
 }
@@ -109,7 +109,7 @@ impl Filler {
         let commands = self.commands - self.told.commands;
         if self.bar.is_hidden() {
             eprintln!(
-                "{} commands, {:.0} s, the last {commands} at {:.1} µs of processor each",
+                "{} commands, {:.0} s, the last {commands} at {:.1} µs of CPU time each",
                 self.commands,
                 self.began.elapsed().as_secs_f64(),
                 per_command(used - self.told.used, commands)
@@ -152,7 +152,7 @@ impl Filler {
             process_us: per_command(used, self.commands),
         };
         eprintln!(
-            "built: {} commands in {:.0} s, {:.1} µs of processor each",
+            "built: {} commands in {:.0} s, {:.1} µs of CPU time each",
             building.commands, building.seconds, building.process_us
         );
         Ok(building)

@@ -31,7 +31,9 @@ pub fn settle() {
         quiet = if now - last < QUIET { quiet + 1 } else { 0 };
         last = now;
     }
-    eprintln!("not at rest after ten minutes: what follows holds work of before");
+    eprintln!(
+        "still not idle after ten minutes: the next measurements include earlier background work"
+    );
 }
 
 fn time(clock: ClockId) -> Duration {

@@ -150,7 +150,7 @@ impl Store {
             .replies
             .iter()
             .find(|reply| matches!(reply, Reply::Rejected(_)));
-        ensure!(refused.is_none(), "a command was refused: {refused:?}");
+        ensure!(refused.is_none(), "a command was rejected: {refused:?}");
         Ok(batch.replies)
     }
 

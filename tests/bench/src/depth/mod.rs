@@ -48,7 +48,7 @@ pub(crate) struct Round {
     pub(crate) done: u64,
     pub(crate) errors: u64,
     pub(crate) per_second: f64,
-    /// Processor time of the node per operation.
+    /// CPU time of the node per operation.
     pub(crate) server_cpu_us: f64,
 }
 
@@ -104,7 +104,7 @@ impl Depth {
         for round in 0..run.rounds {
             let seconds = many.restart(round)?;
             eprintln!(
-                "restart {} of {} with {} objects: {seconds:.2} s to the first right answer",
+                "restart {} of {} with {} objects: {seconds:.2} s to the first correct response",
                 round + 1,
                 run.rounds,
                 many.objects
@@ -146,7 +146,9 @@ impl Depth {
         let sum = |of: fn(&Round) -> u64| point.rounds.iter().map(of).sum::<u64>();
         let (done, errors) = (sum(|round| round.done), sum(|round| round.errors));
         if done == 0 || errors as f64 > ERRORS_MAX * done as f64 {
-            return Err(format!("{case}: {errors} errors beside {done} operations"));
+            return Err(format!(
+                "{case}: {errors} errors and {done} successful operations"
+            ));
         }
         Ok(point.rounds.iter().map(|round| round.server_cpu_us))
     }
@@ -166,7 +168,7 @@ impl Depth {
     pub(crate) fn falls_short(&self) -> Option<String> {
         let [few, many] = self.objects;
         let is_goal = self.objects == GOAL;
-        (!is_goal).then(|| format!("DEPTH is {few},{many}: the goal names 10000,10000000"))
+        (!is_goal).then(|| format!("DEPTH is {few},{many}: the goal requires 10000,10000000"))
     }
 
     fn why(&self) -> String {
@@ -206,7 +208,7 @@ impl Round {
 
 fn say(run: &Run, round: usize, case: Scenario, objects: usize, measured: Round) {
     eprintln!(
-        "{} with {objects} objects, round {round} of {}: {:.0}/s, {:.1} µs of the server, {} errors",
+        "{} with {objects} objects, round {round} of {}: {:.0}/s, {:.1} µs of server CPU time, {} errors",
         case.name(),
         run.rounds,
         measured.per_second,

@@ -1,4 +1,4 @@
-//! One node with a filled state.
+//! A single node with a preloaded state.
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -141,7 +141,7 @@ impl Side {
             samples.push(likes);
             let back = self.drive(case, Until::Count(TURN), 0.0, seed)?;
             let errors = &back.figures.errors;
-            ensure!(errors.is_empty(), "likes were not taken back: {errors:?}");
+            ensure!(errors.is_empty(), "could not undo the likes: {errors:?}");
         }
         Ok(samples)
     }
@@ -176,7 +176,7 @@ impl Side {
             }
             last = now;
         }
-        eprintln!("not at rest: what follows holds work of before");
+        eprintln!("the node is not idle: the next measurements include earlier background work");
     }
 
     /// Kills the node and starts it again. Returns the seconds from the start of its process until

@@ -48,13 +48,13 @@ fn write_goals() -> Vec<Goal> {
         ),
         goal(
             "2",
-            "like/s ÷ etcd transaction of the same work",
+            "like/s ÷ equivalent etcd transaction/s",
             AtLeast(4.5),
             Ratio(rate("like"), rate("etcd-like")),
         ),
         goal(
             "3a",
-            "like/s ÷ MariaDB, 5 trips, one node",
+            "like/s ÷ MariaDB, 5 round trips, one node",
             AtLeast(3.6),
             Ratio(rate("like"), rate("mariadb-like")),
         ),
@@ -90,7 +90,7 @@ fn write_goals() -> Vec<Goal> {
         ),
         goal(
             "6",
-            "likes of one hot video ÷ likes spread",
+            "likes on one hot video ÷ likes on many videos",
             AtLeast(0.95),
             Ratio(rate("like-hot"), rate("like")),
         ),
@@ -115,7 +115,7 @@ fn read_goals() -> Vec<Goal> {
     vec![
         goal(
             "8",
-            "read where the client stays ÷ axum hello",
+            "read without switching nodes ÷ axum hello",
             AtLeast(0.75),
             Ratio(rate("read"), rate("axum-hello")),
         ),
@@ -157,13 +157,13 @@ fn read_goals() -> Vec<Goal> {
         ),
         goal(
             "13a",
-            "read p99 at half its maximum ÷ axum at that rate",
+            "read p99 at half of peak throughput ÷ axum at that rate",
             AtMost(1.2),
             Ratio(p99("read-open"), p99("hello-open")),
         ),
         goal(
             "13b",
-            "read p99 with likes at half maximum ÷ without",
+            "read p99 with likes at half of peak throughput ÷ without",
             AtMost(1.5),
             Ratio(p99("read+like"), p99("read-open")),
         ),
@@ -248,7 +248,7 @@ fn life_goals() -> Vec<Goal> {
         ),
         goal(
             "18b",
-            "the same ÷ (election max + mean)",
+            "failover time ÷ (election max + mean)",
             AtMost(1.15),
             FailoverRatio,
         ),
@@ -260,7 +260,7 @@ fn life_goals() -> Vec<Goal> {
         ),
         goal(
             "22b",
-            "delivery to a waiting poll at another node p99, ms",
+            "p99 of delivery to a long poll on another node, ms",
             AtMost(20.0),
             Ms(p99("chat-wait-open")),
         ),
@@ -273,7 +273,7 @@ fn life_goals() -> Vec<Goal> {
         goal("23b", "idle memory of a node, MB", AtMost(300.0), IdleMb),
         goal(
             "23c",
-            "growth for a 2 GB upload, MB",
+            "memory growth during a 2 GB upload, MB",
             AtMost(64.0),
             UploadMb,
         ),

@@ -33,7 +33,7 @@ enum Figure {
     P50,
     P99,
     ServerCpu,
-    /// Processor time of servers and clients.
+    /// CPU time of servers and clients.
     Cpu,
 }
 
@@ -56,11 +56,11 @@ enum Measure {
     IdleMb,
     /// Reads with three nodes, divided by three times the reads with one.
     ReadsScale,
-    /// Processor time per like with five nodes, divided by that with three.
+    /// CPU time per like with five nodes, divided by that with three.
     LikeCost,
     /// Likes/s with three nodes, divided by those with four, of which the fourth is a learner.
     LearnerCost,
-    /// Processor time of this case with many objects, divided by that with few.
+    /// CPU time of this case with many objects, divided by that with few.
     Depth(&'static str),
     /// Restart of a killed node with many objects, until its first right answer.
     RestartSeconds,
@@ -173,7 +173,7 @@ impl Measure {
                     .map(|sample| sample.written_bytes / three);
                 let written = written.collect();
                 if results.settings.lasting < WRITTEN_SECONDS_MIN {
-                    let why = "LASTING is under 600: flush and compaction are not all in it";
+                    let why = "LASTING is below 600, so the measurement omits some flushes and compactions";
                     return Err((why.to_owned(), written));
                 }
                 Ok(written)
@@ -204,7 +204,7 @@ impl Measure {
             Self::InstallLikes => install_tails(results, |one| &one.likes),
             Self::UploadMb => {
                 let grown = results.upload_bytes.ok_or_else(|| {
-                    let why = "upload was not asked for, or failed";
+                    let why = "upload was not selected, or failed";
                     (why.to_owned(), Vec::new())
                 })?;
                 Ok(vec![grown as f64 / 1e6])
@@ -258,14 +258,14 @@ fn line<'a>(
     let line = lines.find(|line| line.name == name && line.connections == connections);
     let line = line.ok_or_else(|| {
         let lacking = lacking(results, name);
-        let not_asked = || format!("{name} at {connections} connections was not asked for");
+        let not_asked = || format!("{name} at {connections} connections was not selected");
         (lacking.unwrap_or_else(not_asked), Vec::new())
     })?;
     let sum = |of: fn(&Sample) -> u64| line.samples.iter().map(of).sum::<u64>();
     let errors = sum(|sample| sample.figures.error_count());
     let done = sum(|sample| sample.figures.done);
     if done == 0 || errors as f64 > ERRORS_MAX * done as f64 {
-        let why = format!("{name}: {errors} errors beside {done} operations");
+        let why = format!("{name}: {errors} errors and {done} successful operations");
         return Err((why, Vec::new()));
     }
     Ok(line)
@@ -301,7 +301,7 @@ enum Sizes {
 fn scaled(results: &Results, sizes: Sizes, nodes: usize, of: fn(&Sample) -> f64) -> Found {
     let no = |why: &str| (why.to_owned(), Vec::new());
     let scaling = results.scaling.as_ref();
-    let scaling = scaling.ok_or_else(|| no("scaling was not asked for"))?;
+    let scaling = scaling.ok_or_else(|| no("scaling was not selected"))?;
     let points = match sizes {
         Sizes::Reads => &scaling.reads,
         Sizes::Likes => &scaling.likes,
@@ -315,7 +315,7 @@ fn scaled(results: &Results, sizes: Sizes, nodes: usize, of: fn(&Sample) -> f64)
 fn at_depth(results: &Results, of: impl FnOnce(&Depth) -> Result<Vec<f64>, String>) -> Found {
     let no = |why: String| (why, Vec::new());
     let depth = results.depth.as_ref();
-    let depth = depth.ok_or_else(|| no("depth was not asked for".to_owned()))?;
+    let depth = depth.ok_or_else(|| no("depth was not selected".to_owned()))?;
     let values = of(depth).map_err(no)?;
     match depth.falls_short() {
         Some(why) => Err((why, values)),
@@ -325,7 +325,7 @@ fn at_depth(results: &Results, of: impl FnOnce(&Depth) -> Result<Vec<f64>, Strin
 
 fn installs(results: &Results, of: impl Fn(&Install) -> f64) -> Found {
     let installs = results.installs.as_ref();
-    let installs = installs.ok_or_else(|| ("install was not asked for".to_owned(), Vec::new()))?;
+    let installs = installs.ok_or_else(|| ("install was not selected".to_owned(), Vec::new()))?;
     let values = installs.times.iter().map(of).collect();
     match &installs.missing {
         None => Ok(values),
@@ -339,7 +339,7 @@ fn install_tails(results: &Results, of: fn(&Install) -> &Tails) -> Found {
         (done + one.done, errors + one.errors)
     });
     if errors as f64 > ERRORS_MAX * done as f64 {
-        let why = format!("{errors} errors beside {done} operations during the joins");
+        let why = format!("{errors} errors and {done} successful operations during the joins");
         return Err((why, Vec::new()));
     }
     installs(results, |one| of(one).during_us / of(one).before_us)

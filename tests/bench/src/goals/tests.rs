@@ -44,19 +44,16 @@ fn what_is_not_measured_says_why() {
         Verdict::NotMeasured(why) => why.clone(),
         Verdict::Met | Verdict::NotMet => panic!("{number} is measured"),
     };
-    assert_eq!(why("6"), "like-hot at 64 connections was not asked for");
+    assert_eq!(why("6"), "like-hot at 64 connections was not selected");
     assert_eq!(why("1"), "etcd is not installed");
     assert_eq!(why("3c"), "HIQLITE=1 builds and measures it");
     assert_eq!(
         why("3b"),
-        "mariadb-like-procedure at 64 connections was not asked for"
+        "mariadb-like-procedure at 64 connections was not selected"
     );
-    assert_eq!(
-        why("15"),
-        "like-lasting at 64 connections was not asked for"
-    );
+    assert_eq!(why("15"), "like-lasting at 64 connections was not selected");
     assert_eq!(why("18a"), "nothing was measured");
-    assert_eq!(why("23c"), "upload was not asked for, or failed");
+    assert_eq!(why("23c"), "upload was not selected, or failed");
 }
 
 #[test]
@@ -103,7 +100,7 @@ fn a_join_is_compared_with_quinn_alone_and_with_the_time_before() {
         ..Tails::default()
     };
     let mut results = sample_results(&[]);
-    let unasked = Verdict::NotMeasured("install was not asked for".to_owned());
+    let unasked = Verdict::NotMeasured("install was not selected".to_owned());
     assert_eq!(found(&judge(&results), "21a").verdict, unasked);
     results.installs = Some(Installs {
         times: vec![Install {
@@ -138,7 +135,7 @@ fn a_join_is_compared_with_quinn_alone_and_with_the_time_before() {
     assert_eq!(why("21a"), "no snapshot");
     assert_eq!(
         why("21b"),
-        "11 errors beside 10000 operations during the joins"
+        "11 errors and 10000 successful operations during the joins"
     );
     assert!(found(&judged, "21a").measured.is_some());
 }
@@ -175,7 +172,7 @@ fn a_case_that_mostly_failed_is_no_figure() {
     errors.insert("HTTP 503".to_owned(), 1);
     let judged = judge(&results);
     assert!(matches!(&found(&judged, "4a").verdict,
-        Verdict::NotMeasured(why) if why.contains("1 errors beside 27")));
+        Verdict::NotMeasured(why) if why.contains("1 errors and 27")));
 }
 
 #[test]
@@ -266,12 +263,12 @@ fn many_objects_are_compared_with_few() {
     depth.objects[1] = 200_000;
     depth.points[1].objects = 200_000;
     results.depth = Some(depth.clone());
-    let said = "DEPTH is 10000,200000: the goal names 10000,10000000".to_owned();
+    let said = "DEPTH is 10000,200000: the goal requires 10000,10000000".to_owned();
     assert_eq!(why(&results, "19a"), (said.clone(), true));
     assert_eq!(why(&results, "23a"), (said, true));
     depth.points[0].rounds[0].errors = 1;
     results.depth = Some(depth);
-    let said = "like: 1 errors beside 27 operations".to_owned();
+    let said = "like: 1 errors and 27 successful operations".to_owned();
     assert_eq!(why(&results, "19a"), (said, false));
 }
 

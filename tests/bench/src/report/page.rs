@@ -40,21 +40,22 @@ pub(super) fn html(results: &Results, judged: &[Judged]) -> String {
     );
     page.push_str("<h2>Goals</h2>");
     goals(&mut page, judged);
-    page.push_str("<h2>All cases</h2><p>Medians over the rounds, smallest and largest in ");
-    page.push_str("parentheses. Latencies of open loops count from the intended start.</p>");
+    page.push_str("<h2>All cases</h2><p>Medians over the rounds, with minimum and maximum in ");
+    page.push_str("parentheses. Open-loop latency is measured from the scheduled start.</p>");
     cases(&mut page, results);
     if let Some(depth) = &results.depth {
         much_data(&mut page, depth);
     }
     page.push_str("<h2>Throughput by connections</h2><div class='plots'>");
     throughput(&mut page, results);
-    page.push_str("</div><h2>Processor time per operation</h2><div class='plots'>");
+    page.push_str("</div><h2>CPU time per operation</h2><div class='plots'>");
     processor(&mut page, results);
     if let Some(scaling) = &results.scaling {
         page.push_str("</div><h2>More nodes</h2><div class='plots'>");
-        let reads = format!("reads/s, {READ_CORES} core a node");
+        let reads = format!("reads/s, {READ_CORES} CPU per node");
         sizes(&mut page, &reads, &scaling.reads);
-        let likes = format!("likes/s, {LIKE_CORES} core a node, beyond three learners");
+        let likes =
+            format!("likes/s, {LIKE_CORES} CPU per node; nodes after the third are learners");
         sizes(&mut page, &likes, &scaling.likes);
     }
     page.push_str("</div><h2>Latency over time</h2><p>The last round; one point is a twentieth ");
@@ -235,9 +236,9 @@ fn sizes(page: &mut String, title: &str, points: &[Point]) {
 
 fn much_data(page: &mut String, depth: &Depth) {
     page.push_str(
-        "<h2>Much data</h2><p>One node with few objects, one with many, both up at once and ",
+        "<h2>Large data sets</h2><p>One node has few objects and one has many. Both run concurrently and are ",
     );
-    page.push_str("asked in turn.</p><table><tr>");
+    page.push_str("measured alternately.</p><table><tr>");
     for (place, name) in table::DEPTH.iter().enumerate() {
         let class = if place == 0 { "" } else { " class='n'" };
         add(page, &format!("<th{class}>{name}"));

@@ -69,7 +69,7 @@ pub(super) fn cases(results: &Results) -> String {
 
 /// Names of the columns of [`depth_rows`].
 pub(super) const DEPTH: [&str; 5] = [
-    "with much data",
+    "large data sets",
     "objects",
     "op/s (min–max)",
     "server µs/op (min–max)",
@@ -98,7 +98,7 @@ pub(super) fn depth_rows(depth: &Depth) -> Vec<[String; 5]> {
         .collect();
     if let Some(spread) = Spread::of(depth.restarts.iter().copied()) {
         rows.push([
-            "kill -9 to first right answer".to_owned(),
+            "kill -9 to first correct response".to_owned(),
             depth.objects[1].to_string(),
             format!("{} s", spread.text(2)),
             String::new(),
@@ -168,15 +168,14 @@ pub(super) fn notes(results: &Results) -> String {
         spread.map_or_else(String::new, |spread| spread.text(0))
     };
     let shared = if results.machine.is_shared() {
-        "OTHERS WERE BUSY on this machine before the run: rates and latencies say little, by CPU \
-         says more\n"
+        "THIS MACHINE WAS BUSY before the run: throughput and latency are unreliable, so prefer the column by CPU\n"
     } else {
         ""
     };
     format!(
-        "{shared}by CPU: the ratio of processor time per operation, servers' and clients'\n\
-         {} nodes, {} rounds of {} s, SCALE={}; raised: {}\n\
-         {} processors shared by servers and clients; load average before {}, after {}\n\
+        "{shared}by CPU: the ratio of CPU time per operation, of servers and clients together\n\
+         {} nodes, {} rounds of {} s, SCALE={}; raised limits: {}\n\
+         {} CPUs shared by servers and clients; load average before {}, after {}\n\
          one synced append of 4 KiB: {} µs to a growing file, {} µs to a preallocated one\n\
          start on an empty directory {:.0} ms, of all nodes with the data {:.0} ms; \
          largest idle node {:.0} MB{}",

@@ -1,4 +1,4 @@
-//! Measures one sync on the disk that the nodes write to.
+//! Measures the latency of one sync on the nodes' disk.
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;

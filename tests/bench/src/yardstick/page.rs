@@ -1,4 +1,4 @@
-//! A feed page in the format of the contract, with data that makes it as long as a real one.
+//! A feed page in the Douyin API's format, with sample data of realistic size.
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,5 @@
-//! Measures how fast quinn itself moves bytes between two processes: one stream, no disk at either
-//! end, and the library's default settings.
+//! Measures quinn's own throughput between two processes: one stream, no disk at either end, and
+//! the library's default settings.
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -46,7 +46,7 @@ pub(crate) fn measure(bytes: u64, threads: usize, dir: &Path, logs: &Path) -> Re
     let took = run(giver)?;
     std::fs::remove_file(&certificate)
         .with_context(|| format!("removing {}", certificate.display()))?;
-    let seconds = took.trim().parse().context("reading how long it took")?;
+    let seconds = took.trim().parse().context("reading the elapsed time")?;
     Ok(Duration::from_secs_f64(seconds))
 }
 
@@ -67,7 +67,7 @@ pub(crate) fn take(listen: SocketAddr, certificate: &Path) -> Result<()> {
             tokio::spawn(async move {
                 let taken = async { count(incoming.await?).await };
                 if let Err(error) = taken.await {
-                    eprintln!("a stream broke off: {error:#}");
+                    eprintln!("a stream was interrupted: {error:#}");
                 }
             });
         }

@@ -140,11 +140,12 @@ impl Client {
             let missing = said.find(|(text, at)| **at + age < began && !texts.contains(text));
             let judged = match missing {
                 Some((text, at)) => Err(format!(
-                    "node {node} lacks {text} of {at} ms at {began} ms, and says {age} ms"
+                    "node {node} lacks {text} (written at {at} ms) in a read at {began} ms, \
+                     but reports a staleness of {age} ms"
                 )),
                 None => Ok(()),
             };
-            self.judge("no answer is older than it says", judged);
+            self.judge("no response is staler than it reports", judged);
         }
     }
 
@@ -155,7 +156,7 @@ impl Client {
             Ok(())
         } else {
             Err(format!(
-                "with {peer}: read {:?} before and now {:?}",
+                "conversation with {peer}: an earlier read returned {:?}, and this one {:?}",
                 before.last(),
                 texts.last()
             ))
@@ -163,7 +164,7 @@ impl Client {
         self.judge("monotonic reads", judged);
         let mut said = self.said.get(&peer).into_iter().flatten();
         let judged = match said.find(|(text, _)| !texts.contains(text)) {
-            Some((text, _)) => Err(format!("{text} was sent to {peer} and is not there")),
+            Some((text, _)) => Err(format!("{text} was sent to {peer} but is missing")),
             None => Ok(()),
         };
         self.judge("read your writes", judged);

@@ -75,11 +75,11 @@ impl Client {
             }
             Reply::No(code) => {
                 let judged = if code == NOT_FOUND {
-                    Err(format!("comment {text} was acknowledged and is not found"))
+                    Err(format!("comment {text} was acknowledged but is missing"))
                 } else {
                     Ok(())
                 };
-                self.judge("acknowledged is never lost", judged);
+                self.judge("acknowledged writes are never lost", judged);
                 self.lobby.record.fail(begun);
                 self.mine.there.insert(text, (video, id));
             }
@@ -126,8 +126,10 @@ impl Client {
             .find(|(text, _)| !seen.contains(text));
         let back = self.mine.gone.iter().find(|text| seen.contains(text));
         let judged = match (missing, back) {
-            (Some((text, _)), _) => Err(format!("{text} under {video} is not there")),
-            (None, Some(text)) => Err(format!("{text} under {video} is there again")),
+            (Some((text, _)), _) => Err(format!("comment {text} on video {video} is missing")),
+            (None, Some(text)) => Err(format!(
+                "deleted comment {text} on video {video} reappeared"
+            )),
             (None, None) => Ok(()),
         };
         self.judge("read your writes", judged);

@@ -22,7 +22,9 @@ impl Client {
             }
             sleep(Duration::from_millis(500)).await;
         }
-        Err(format!("node {node} takes no writes when all is well"))
+        Err(format!(
+            "node {node} accepts no writes although all faults are healed"
+        ))
     }
 
     /// Reads everything that this client can read at one node.

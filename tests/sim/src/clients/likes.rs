@@ -153,7 +153,7 @@ impl Client {
         };
         let judged = if is_wrong {
             Err(format!(
-                "user {} knows {what} to be {known:?} and reads {seen:?}",
+                "user {} expects {what} to be {known:?}, but read {seen:?}",
                 self.me.id
             ))
         } else {

@@ -1,5 +1,5 @@
-//! Clients that stay with a node after its removal from the membership. Their connections outlive
-//! the removal, but the node gets no new entries.
+//! Clients that keep using a node after its removal from the membership. Their connections stay
+//! open, but the node receives no new entries.
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

@@ -213,7 +213,10 @@ impl Client {
         };
         let reply = understand(heard);
         if let Reply::No(code) = &reply {
-            self.judge("no clock refuses a request", clocks::check(node, *code));
+            self.judge(
+                "clock skew never causes a rejection",
+                clocks::check(node, *code),
+            );
         }
         self.judge_position(node, position.as_deref(), &reply);
         // After a failure without a position, the node returns its own, which may be older.
@@ -250,12 +253,12 @@ impl Client {
     /// No node may reject a position that another one returned.
     fn judge_position(&self, node: u64, position: Option<&str>, reply: &Reply) {
         let judged = match (position, reply) {
-            (Some(position), Reply::No(NO_SUCH_POSITION)) => {
-                Err(format!("node {node} does not know of {position}"))
-            }
+            (Some(position), Reply::No(NO_SUCH_POSITION)) => Err(format!(
+                "node {node} does not recognize the session position {position}"
+            )),
             _ => Ok(()),
         };
-        self.judge("a position that was told is known", judged);
+        self.judge("every issued session position is recognized", judged);
     }
 
     /// Reports a check.

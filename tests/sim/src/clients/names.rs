@@ -1,4 +1,4 @@
-//! User names: claimed by several clients, won by one.
+//! Concurrent registrations of one user name: exactly one client must succeed.
 use checkers::history::{Action, Grant};
 use http::Method;
 

@@ -122,7 +122,7 @@ impl Lobby {
             }
             sleep(Duration::from_millis(500)).await;
         }
-        Err("the feature level does not rise".to_owned())
+        Err("the feature level was not raised".to_owned())
     }
 
     async fn register(&self, name: &str) -> Step<User> {
@@ -195,7 +195,7 @@ impl Lobby {
             }
             sleep(Duration::from_millis(100)).await;
         }
-        Err(format!("setting the stage at node {node}: {why}"))
+        Err(format!("preparing test data on node {node}: {why}"))
     }
 }
 

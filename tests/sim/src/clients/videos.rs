@@ -1,4 +1,4 @@
-//! Videos: first the bytes, then the record in the log.
+//! Publishes videos: uploads the blob, then writes the record to the log.
 use std::time::Duration;
 
 use checkers::history::Action;
@@ -40,7 +40,10 @@ impl Client {
         if let Some(Ok(written)) = &proposed {
             let is_refused = written.reply == Replied::Rejected(Rejection::RequestExpired);
             let code = if is_refused { 3010 } else { 0 };
-            self.judge("no clock refuses a request", clocks::check(node, code));
+            self.judge(
+                "clock skew never causes a rejection",
+                clocks::check(node, code),
+            );
         }
         match proposed {
             Some(Ok(written)) if matches!(written.reply, Replied::Published { .. }) => {

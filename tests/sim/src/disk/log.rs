@@ -67,7 +67,7 @@ impl SimLog {
             return;
         }
         if self.platter.take_failure() {
-            self.memory.fail("the disk answered EIO to a sync");
+            self.memory.fail("simulated EIO during a sync");
             return;
         }
         self.platter.watch.synced(self.platter.node);

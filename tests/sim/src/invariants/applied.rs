@@ -18,11 +18,13 @@ impl Applied {
         let known = self.at.insert(node, to);
         if state_from != known {
             return Err(format!(
-                "node {node} stood at {known:?} and commits on top of {state_from:?}"
+                "node {node} had applied {known:?}, but commits on top of {state_from:?}"
             ));
         }
         if known.is_some_and(|known| known >= to) {
-            return Err(format!("node {node} stood at {known:?} and commits {to}"));
+            return Err(format!(
+                "node {node} had applied {known:?}, but commits {to}"
+            ));
         }
         Ok(())
     }
@@ -31,7 +33,7 @@ impl Applied {
         self.durable.insert(node, to);
         match self.at.insert(node, to) {
             Some(known) if known > to => Err(format!(
-                "node {node} stood at {known} and installs a snapshot of {to}"
+                "node {node} had applied {known}, but installs a snapshot at {to}"
             )),
             _ => Ok(()),
         }
@@ -52,7 +54,7 @@ impl Applied {
         };
         if to < least || to > known {
             return Err(format!(
-                "node {node} stood at {known:?}, durable {least:?}, and comes back at {to:?}"
+                "node {node} had applied {known:?} (durable: {least:?}), but restarted at {to:?}"
             ));
         }
         Ok(())

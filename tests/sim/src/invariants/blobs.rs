@@ -1,4 +1,4 @@
-//! The bucket contains every video that a state refers to.
+//! Invariant: the bucket contains every video that any node's state references.
 use model::key::{self, Key};
 use model::record::Record;
 use model::view::View;
@@ -11,7 +11,7 @@ pub(super) fn check(node: u64, view: &SharedView, stored: &[String]) -> Result<(
         for blob in [&video.video.key, &video.cover.key] {
             if !stored.contains(blob) {
                 return Err(format!(
-                    "on node {node} a video names {blob}, which is not there"
+                    "a video on node {node} references {blob}, which is missing from the bucket"
                 ));
             }
         }

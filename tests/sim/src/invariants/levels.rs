@@ -5,7 +5,7 @@
 pub(crate) fn check(node: u64, known: u32, level: u32) -> Result<(), String> {
     if level > known {
         return Err(format!(
-            "node {node} is at feature level {level} and its build knows {known}"
+            "node {node} is at feature level {level}, but its build supports only {known}"
         ));
     }
     Ok(())

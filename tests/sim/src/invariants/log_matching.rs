@@ -18,9 +18,9 @@ pub(super) struct LogMatching {
 impl LogMatching {
     pub(super) fn on_append(&mut self, node: u64, id: LogId, held: &Held) -> Result<(), String> {
         match self.seen.insert(id, held.stamp) {
-            Some(known) if known != held.stamp => {
-                Err(format!("{id:?} on node {node} is not what it is elsewhere"))
-            }
+            Some(known) if known != held.stamp => Err(format!(
+                "entry {id:?} on node {node} differs from that on other nodes"
+            )),
             _ => Ok(()),
         }
     }
@@ -39,7 +39,7 @@ impl LogMatching {
         let is_applied = |held: &Held| self.applied.get(&from) == Some(&(held.term, held.stamp));
         match self.applied_by.get(&node) {
             Some(applied) if from <= *applied && first.is_none_or(is_applied) => Err(format!(
-                "node {node} applied up to {applied} and cuts its log off at {from}"
+                "node {node} applied up to {applied}, but truncates its log at {from}"
             )),
             _ => Ok(()),
         }

@@ -190,7 +190,7 @@ impl Watch {
         inner.judge("one vote per term", judged);
         let durable = inner.ledger(voter).synced.vote;
         let judged = votes::is_durable(voter, vote, durable);
-        inner.judge("a vote is durable before it is given", judged);
+        inner.judge("a vote is durable before it is granted", judged);
     }
 
     pub(crate) fn applied(&self, round: &Round<'_>, state_from: Option<u64>) {
@@ -200,12 +200,12 @@ impl Watch {
         let inner = &mut *inner;
         inner.coverage.applied += 1;
         let judged = inner.applied.on_commit(node, state_from, to.index);
-        inner.judge("the applied position only rises", judged);
+        inner.judge("the applied index never decreases", judged);
         let from = state_from.map_or(0, |index| index + 1);
         for index in from..=to.index {
             let held = inner.ledgers.entry(node).or_default();
             let Some(held) = held.written.entries.get(&index).cloned() else {
-                let why = format!("node {node} applied {index}, which its log does not hold");
+                let why = format!("node {node} applied entry {index}, which is not in its log");
                 inner.judge("applied entries are in the log", Err(why));
                 continue;
             };
@@ -228,7 +228,7 @@ impl Watch {
         let mut inner = self.lock();
         inner.coverage.snapshots_installed += 1;
         let judged = inner.applied.on_install(node, to.index);
-        inner.judge("the applied position only rises", judged);
+        inner.judge("the applied index never decreases", judged);
         let judged = inner.same_state.at(node, to.index, hash);
         inner.judge("equal index, equal state", judged);
         let ledger = inner.ledger(node);

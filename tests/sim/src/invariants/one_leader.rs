@@ -18,7 +18,7 @@ impl OneLeader {
             None => Ok(true),
             Some(known) if known == vote.node => Ok(false),
             Some(known) => Err(format!(
-                "in term {} both node {known} and node {} lead",
+                "term {} has two leaders: node {known} and node {}",
                 vote.term, vote.node
             )),
         }

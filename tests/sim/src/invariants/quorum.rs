@@ -50,7 +50,7 @@ impl Quorum {
         }
         let holders: Vec<_> = ledgers.keys().filter(|node| has_it(node)).collect();
         Err(format!(
-            "index {index} is applied and durable only on {holders:?}"
+            "entry {index} was applied, but is durable only on {holders:?}"
         ))
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn is_durable(voter: u64, told: Vote, durable: Option<Vote>) -> Resul
         return Ok(());
     }
     Err(format!(
-        "node {voter} told of {told:?} and has {durable:?} on its disk"
+        "node {voter} announced the vote {told:?}, but has {durable:?} on its disk"
     ))
 }
 

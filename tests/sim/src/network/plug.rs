@@ -193,7 +193,7 @@ impl Drop for Forget<'_> {
 async fn waited(peer: PeerId, answer: oneshot::Receiver<Outcome>) -> Result<Bytes, Error> {
     match answer.await {
         Ok(outcome) => conclude(peer, outcome),
-        Err(_) => Err(lost(peer, "this node is gone")),
+        Err(_) => Err(lost(peer, "this node has stopped")),
     }
 }
 

@@ -59,14 +59,14 @@ impl World {
                 self.tick()?;
             }
             if self.is_one() && (!self.shape.is_planned || self.is_as_wanted().is_ok()) {
-                note!(self.trace, "the cluster is one");
+                note!(self.trace, "the cluster converges");
                 return Ok(());
             }
         }
         let stands: Vec<String> = self.hosts.values().map(stand).collect();
         let wanted = self.shape.is_planned.then(|| self.is_as_wanted());
         let why = format!(
-            "not one after {CONVERGE_WITHIN_MS} ms: {}; {wanted:?}",
+            "no convergence after {CONVERGE_WITHIN_MS} ms: {}; {wanted:?}",
             stands.join("; ")
         );
         self.watch.judge("liveness", Err(why));
@@ -170,7 +170,7 @@ impl World {
             }
             if clock::now_ms() > until {
                 let stands: Vec<String> = self.hosts.values().map(stand).collect();
-                let why = format!("members do not level out: {}", stands.join("; "));
+                let why = format!("the members did not converge: {}", stands.join("; "));
                 self.watch.judge("liveness", Err(why));
                 return Err(Stop::Violated);
             }
@@ -185,7 +185,7 @@ impl World {
         };
         let keys = self.blobs.keys();
         let judged = crate::invariants::blobs(id, &reading.view, &keys);
-        self.watch.judge("no video without its bytes", judged);
+        self.watch.judge("every video has its blob", judged);
     }
 
     fn judge_history(&self) {
@@ -198,7 +198,7 @@ impl World {
             Err(why) => {
                 return self
                     .watch
-                    .judge("the harness keeps its own rules", Err(why));
+                    .judge("the harness records a valid history", Err(why));
             }
         };
         let verdicts = [
@@ -238,7 +238,7 @@ impl World {
             return Verdict::Unknown(format!("{faults} faults, {elections} elections"));
         }
         if self.options.profile == Profile::Machines && memberships < MACHINES_MIN {
-            return Verdict::Unknown(format!("only {memberships} machines came, moved or left"));
+            return Verdict::Unknown(format!("only {memberships} machines joined, moved or left"));
         }
         Verdict::Pass
     }

@@ -1,4 +1,4 @@
-//! Machines that come and go while the membership plan chooses the voters.
+//! Adds, moves and removes machines while the membership plan chooses the voters.
 //!
 //! In a real node, background jobs do this. Here the driver exchanges addresses, executes the plan for each
 //! leader, and stops retired nodes.
@@ -115,7 +115,7 @@ impl World {
         self.hosts.remove(&node);
         self.gone.insert(node);
         self.machines.leaving.remove(&node);
-        note!(self.trace, "n{node} is gone for good");
+        note!(self.trace, "n{node} is permanently lost");
         Ok(())
     }
 
@@ -157,8 +157,8 @@ impl World {
             };
             let is_new = !self.hosts.contains_key(&id) && !self.gone.contains(&id);
             let judged = is_new.then_some(()).ok_or(format!("node {id}"));
-            self.watch.judge("a node id is given once", judged);
-            note!(self.trace, "n{id} comes up at {address}");
+            self.watch.judge("a node id is never reused", judged);
+            note!(self.trace, "n{id} starts at {address}");
             self.add_host_at(id, address)?;
         }
         Ok(())
@@ -348,10 +348,10 @@ impl World {
         };
         let nodes = self.hosts.keys().copied().collect();
         if zones_of(&voters) != zones_of(&nodes) {
-            return Err(format!("a zone has no vote: {voters:?} of {nodes:?}"));
+            return Err(format!("a zone has no voter: {voters:?} of {nodes:?}"));
         }
         if self.awake().len() < self.hosts.len() {
-            return Err("not all nodes are awake".to_owned());
+            return Err("not all nodes are running".to_owned());
         }
         let (newcomers, leaving) = (self.machines.newcomers.len(), &self.machines.leaving);
         if newcomers > 0 || !leaving.is_empty() {

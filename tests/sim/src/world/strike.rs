@@ -80,7 +80,7 @@ impl World {
         let Some(node) = self.target(&nodes, leader) else {
             return Ok(());
         };
-        note!(self.trace, "strike {kind:?} at n{node}, leader {leader:?}");
+        note!(self.trace, "inject {kind:?} at n{node}, leader {leader:?}");
         self.watch.count(|it| it.faults += 1);
         match kind {
             Kind::Kill => self.kill(node, false)?,
@@ -319,7 +319,10 @@ impl World {
         }
         self.kill(node, false)?;
         if let Some(host) = self.hosts.get_mut(&node).filter(|host| !host.is_up()) {
-            note!(self.trace, "n{node} gets the disk it had at {copied_ms:?}");
+            note!(
+                self.trace,
+                "n{node} is reset to its disk copy from {copied_ms:?}"
+            );
             host.restore();
             self.watch.count(|it| it.copies += 1);
             self.copy = Some(node);

@@ -62,7 +62,10 @@ impl Finders {
             return Ok(Self { bin });
         }
         let me = std::env::current_exe().map_err(|error| error.to_string())?;
-        let bin = me.parent().ok_or("it lies nowhere")?.to_owned();
+        let bin = me
+            .parent()
+            .ok_or("cannot find the directory of this executable")?
+            .to_owned();
         Ok(Self { bin })
     }
 
@@ -104,7 +107,7 @@ impl Finders {
             return checked(&said).map(|()| None);
         }
         let seed = after(&said.text, "--from ").and_then(|it| it.parse().ok());
-        let seed = seed.ok_or_else(|| format!("which seed? {}", said.text))?;
+        let seed = seed.ok_or_else(|| format!("the output names no seed: {}", said.text))?;
         Ok(Some((seed, law_of(&said.text))))
     }
 

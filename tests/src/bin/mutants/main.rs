@@ -16,16 +16,16 @@ use table::{ASSIGNED, Assigned, Finder};
 /// Looks for mutants.
 #[derive(Parser)]
 struct Flags {
-    /// Look only for this mutant, by name or number.
+    /// Test only this mutant, by name or number.
     #[arg(long)]
     only: Option<String>,
-    /// Look only for the mutants of these finders: model, disk, sim, chaos.
+    /// Test only the mutants of these finders: model, disk, sim, chaos.
     #[arg(long, value_delimiter = ',')]
     finders: Vec<String>,
-    /// How often to look for each mutant.
+    /// Number of attempts per mutant.
     #[arg(long, default_value_t = 10)]
     tries: u64,
-    /// Look only for this many mutants, different ones each day.
+    /// Test only this many mutants, different ones each day.
     #[arg(long)]
     rotate: Option<usize>,
     /// The first seed.
@@ -55,7 +55,7 @@ fn run(flags: &Flags) -> Result<bool, String> {
     let finders = Finders::beside(flags.bin.clone())?;
     let mut chosen: Vec<&Assigned> = ASSIGNED.iter().filter(|it| is_chosen(flags, it)).collect();
     if chosen.is_empty() {
-        return Err("no mutant is called that".to_owned());
+        return Err("unknown mutant".to_owned());
     }
     if let Some(count) = flags.rotate {
         rotate(&mut chosen, count);

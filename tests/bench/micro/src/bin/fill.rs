@@ -26,7 +26,7 @@ use storage::state::rocks::RocksState;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 #[derive(Parser)]
-#[command(name = "fill", about = "Fills the state of a node that stands still")]
+#[command(name = "fill", about = "Fills the state of a stopped node")]
 struct Flags {
     /// The node's data directory. The node was started once, alone, and has no users.
     #[arg(long)]

@@ -83,7 +83,7 @@ impl Work for Asking {
 
     async fn connect(&self, index: usize, seed: u64) -> Result<Client, Trouble> {
         let node = self.nodes.get(index % self.nodes.len().max(1));
-        let node = node.ok_or_else(|| Trouble::Broken("no service to ask".to_owned()))?;
+        let node = node.ok_or_else(|| Trouble::Broken("no service is available".to_owned()))?;
         let mut client = Client::new(index, node.clone(), seed);
         client.connect().await?;
         Ok(client)

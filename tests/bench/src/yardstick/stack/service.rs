@@ -1,4 +1,4 @@
-//! The service: HTTP in front, a connection pool behind.
+//! The HTTP service of the conventional stack, with its connection pool.
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::Path;

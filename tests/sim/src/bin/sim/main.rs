@@ -64,7 +64,7 @@ fn main() -> ExitCode {
         Ok(outcome) => tell(&flags, &outcome),
         Err(why) => {
             eprintln!("seed {}: the simulator failed: {why}", flags.seed);
-            eprintln!("  again: {}", again(&flags));
+            eprintln!("  reproduce: {}", again(&flags));
             ExitCode::from(3)
         }
     }
@@ -152,7 +152,7 @@ fn tell(flags: &Flags, outcome: &Outcome) -> ExitCode {
             for line in &outcome.last {
                 println!("    {line}");
             }
-            println!("  again: {}", again(flags));
+            println!("  reproduce: {}", again(flags));
         }
     }
     ExitCode::from(code)

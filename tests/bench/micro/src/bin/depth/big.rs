@@ -101,8 +101,8 @@ impl Case {
             Self::NewestMost => "newest messages, 1,000 at most",
             Self::Followers => "100 followers",
             Self::Comments => "100 comments",
-            Self::CommentsMiddle => "comments from the middle on",
-            Self::Friends => "friends of who talks",
+            Self::CommentsMiddle => "comments, starting in the middle",
+            Self::Friends => "friends with conversations",
         }
     }
 
@@ -224,11 +224,11 @@ impl Asked {
         let view = store.view()?;
         let world = World::read(&view)?;
         let size = world.users.len().checked_sub(FANS + SPARE);
-        let size = size.context("the state is not one of big objects")?;
+        let size = size.context("the state was not built with large objects")?;
         let middle = |side: Side| -> Result<CommentId> {
             let video = world.videos[side.number()];
             let list = comment::of_video(&view, None, video, None, size)?;
-            let list = list.context("a video is gone")?;
+            let list = list.context("a video is missing")?;
             ensure!(!list.is_empty(), "a video has no comments");
             Ok(list[list.len() / 2].id)
         };
@@ -376,7 +376,7 @@ impl Asked {
             Case::Followers => {
                 let star = self.world.users[side.number()];
                 let list = relation::followers(view, Some(me), star, None, PAGE)?;
-                return Ok(black_box(list.context("the star is gone")?).len());
+                return Ok(black_box(list.context("the most-followed user is missing")?).len());
             }
             Case::Comments => return self.comments(view, me, side, None),
             Case::CommentsMiddle => {
@@ -385,13 +385,15 @@ impl Asked {
             }
             Case::Friends => {
                 let list = relation::friends(view, me, me, FRIENDS)?;
-                return Ok(black_box(list.context("a user is gone")?).len());
+                return Ok(black_box(list.context("a user is missing")?).len());
             }
-            Case::Follow | Case::Like | Case::Comment | Case::Send => bail!("that is no read"),
+            Case::Follow | Case::Like | Case::Comment | Case::Send => {
+                bail!("the case is not a read")
+            }
         };
         let [_, two, _] = side.talkers();
         let list = message::between(view, me, self.world.users[two], part, limit)?;
-        Ok(black_box(list.context("a user is gone")?).len())
+        Ok(black_box(list.context("a user is missing")?).len())
     }
 
     fn comments(
@@ -403,18 +405,19 @@ impl Asked {
     ) -> Result<usize> {
         let video = self.world.videos[side.number()];
         let list = comment::of_video(view, Some(me), video, after, PAGE)?;
-        Ok(black_box(list.context("the video is gone")?).len())
+        Ok(black_box(list.context("the video is missing")?).len())
     }
 }
 
 /// Checks that a state that was just opened gives the right answer.
 pub(crate) fn first_answer(store: &Store, size: usize) -> Result<()> {
     let view = store.view()?;
-    let me = model::token::user(&view, token(0))?.context("the star's token is unknown")?;
-    let star = user::profile(&view, Some(me), me)?.context("the star is gone")?;
+    let me = model::token::user(&view, token(0))?
+        .context("the most-followed user's token is unknown")?;
+    let star = user::profile(&view, Some(me), me)?.context("the most-followed user is missing")?;
     ensure!(
         star.follower_count == size as u64,
-        "the star has {} followers",
+        "the most-followed user has {} followers",
         star.follower_count
     );
     Ok(())

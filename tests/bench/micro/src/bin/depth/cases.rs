@@ -108,7 +108,8 @@ impl Asked {
         let view = store.view()?;
         let world = World::read(&view)?;
         let newest = feed::newest(&view)?.context("no video was published")?;
-        let oldest = video::item(&view, None, world.videos[0])?.context("the first is gone")?;
+        let oldest =
+            video::item(&view, None, world.videos[0])?.context("the first video is missing")?;
         Ok(Self {
             plan,
             store,
@@ -144,13 +145,16 @@ impl Asked {
             let view = self.store.view()?;
             let token = self.world.tokens[number];
             let me = model::token::user(&view, token)?.context("a token is unknown")?;
-            ensure!(me == self.world.users[number], "a token is another user's");
+            ensure!(
+                me == self.world.users[number],
+                "a token belongs to another user"
+            );
             match case {
                 // Measured by `likes`.
                 Case::Like | Case::LikeSkewed => {}
                 Case::Profile | Case::ProfileSkewed => {
                     let profile = user::profile(&view, Some(me), me)?;
-                    black_box(profile.context("a user is gone")?);
+                    black_box(profile.context("a user is missing")?);
                 }
                 Case::Feed => self.feed(&view, me, None)?,
                 Case::OlderFeed => {
@@ -163,12 +167,12 @@ impl Asked {
                 Case::Followers => {
                     let whose = self.world.users[self.rng.index(self.plan.users)];
                     let list = relation::followers(&view, Some(me), whose, None, PAGE)?;
-                    black_box(list.context("a user is gone")?);
+                    black_box(list.context("a user is missing")?);
                 }
                 Case::Comments => {
                     let video = self.world.videos[self.rng.index(self.plan.videos)];
                     let list = comment::of_video(&view, Some(me), video, None, PAGE)?;
-                    black_box(list.context("a video is gone")?);
+                    black_box(list.context("a video is missing")?);
                 }
             }
         }
@@ -254,7 +258,7 @@ impl Asked {
 pub(crate) fn first_answer(store: &Store, plan: &Plan) -> Result<()> {
     let view = store.view()?;
     let me = model::token::user(&view, token(0))?.context("the first user's token is unknown")?;
-    let profile = user::profile(&view, Some(me), me)?.context("the first user is gone")?;
+    let profile = user::profile(&view, Some(me), me)?.context("the first user is missing")?;
     ensure!(
         profile.follow_count == plan.follow_count() as u64,
         "the first user follows {}",

@@ -1,4 +1,4 @@
-//! Measures what a request costs in model and state when much data is stored: `make bench-depth`.
+//! Measures what a request costs in model and state with large data sets: `make bench-depth`.
 //!
 //! It builds states of several sizes command by command, without HTTP and Raft, and measures the CPU time
 //! per operation on each. See [`micro::plan`] for the contents of a state, [`cases`] for the requests,
@@ -33,7 +33,10 @@ const OBJECTS_MIN: usize = 10_000;
 const BUILT: &str = "built";
 
 #[derive(Parser)]
-#[command(name = "depth", about = "Measures how cost grows with what is stored")]
+#[command(
+    name = "depth",
+    about = "Measures how the cost of a request grows with the amount of stored data"
+)]
 struct Flags {
     /// Sizes of the states: users, videos, likes, follows, comments, messages together.
     #[arg(long, value_delimiter = ',', default_value = "10000,10000000")]
@@ -98,9 +101,9 @@ fn main() -> Result<()> {
                 .any(|case| case.name() == only.as_str())
     };
     let unknown = flags.only.iter().find(|only| !known(only));
-    ensure!(unknown.is_none(), "there is no case {unknown:?}");
+    ensure!(unknown.is_none(), "unknown case {unknown:?}");
     let is_enough = flags.objects.iter().all(|objects| *objects >= OBJECTS_MIN);
-    ensure!(is_enough, "a state has at least {OBJECTS_MIN} objects");
+    ensure!(is_enough, "a state needs at least {OBJECTS_MIN} objects");
     fs::create_dir_all(&flags.dir)?;
     let mut report = Report {
         command: std::env::args().collect::<Vec<_>>().join(" "),

@@ -11,9 +11,9 @@ use storage::state::rocks::RocksState;
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct Sample {
     pub(crate) operations: u64,
-    /// Processor time of the thread that did the work, in µs.
+    /// CPU time of the thread that did the work, in µs.
     pub(crate) thread_us: f64,
-    /// Processor time of all threads in the same time, in µs.
+    /// CPU time of all threads in the same time, in µs.
     pub(crate) process_us: f64,
     /// For writes: time of all other threads until flushes and compactions are done, in µs per
     /// write.

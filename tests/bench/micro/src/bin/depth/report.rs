@@ -1,4 +1,4 @@
-//! The results of a run: tables to read and a JSON file for programs.
+//! The results of a run, as text tables and as JSON.
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -26,7 +26,7 @@ pub(crate) struct State {
     pub(crate) file_bytes: u64,
     /// Time from opening the state to the first right answer, in ms.
     pub(crate) open_ms: f64,
-    /// Processor time of all threads for that, in ms.
+    /// CPU time of all threads for that, in ms.
     pub(crate) open_process_ms: f64,
 }
 
@@ -146,15 +146,13 @@ impl Report {
             self.compared()
         );
         println!(
-            "\nµs, per operation: median (min–max) of the rounds; thread: the one that asks or applies;"
+            "\nµs, per operation: median (min–max) of the rounds; thread: the one that reads or applies;"
         );
         println!(
-            "others: all other threads until the state is at rest, per write, mean of the rounds;"
+            "others: all other threads until the state is idle, per write, mean of the rounds;"
         );
-        println!(
-            "misses: lookups that the value cache could not answer; file reads: by all threads,"
-        );
-        println!("be it from the page cache.");
+        println!("misses: value cache misses; file reads: by all threads,");
+        println!("including those from the page cache.");
         let text = serde_json::to_string_pretty(self)?;
         std::fs::write(path, text).with_context(|| format!("writing {}", path.display()))
     }
@@ -166,7 +164,7 @@ impl Report {
             "built in s",
             "µs/command, all threads",
             "MB on disk",
-            "open to first answer ms",
+            "open to first response ms",
             "its processor ms",
         ]);
         for state in &self.states {
