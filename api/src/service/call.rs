@@ -165,12 +165,17 @@ impl Call {
     }
 
     /// Returns a newer view for a caller that has read before in this request.
+    ///
+    /// # Errors
+    /// [`Code::TokenInvalid`] if the caller's session has ended since.
     pub(crate) async fn read_again(&self, caller: Caller) -> Result<Reader, ApiError> {
-        match session::consistency(self.level, self.sent, Some(caller.token)) {
+        let reader = match session::consistency(self.level, self.sent, Some(caller.token)) {
             // The session may be elsewhere by now.
-            token @ Consistency::Token(_) => self.reader(token).await,
-            _ => self.read_locally().await,
-        }
+            token @ Consistency::Token(_) => self.reader(token).await?,
+            _ => self.read_locally().await?,
+        };
+        model::token::user(&reader.view, caller.token)?.ok_or(Code::TokenInvalid)?;
+        Ok(reader)
     }
 
     /// As [`Call::read_after`], to show the caller more than it wrote.

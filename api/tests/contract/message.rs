@@ -339,6 +339,27 @@ async fn a_waiting_poll_ends_with_its_time_and_with_its_node() {
 }
 
 #[tokio::test]
+async fn a_waiting_poll_gets_no_message_after_its_session_has_ended() {
+    let cluster = Cluster::one().await;
+    let client = cluster.client();
+    let anna = client.register("anna").await;
+    let berta = client.register("berta").await;
+    let path = format!(
+        "/douyin/message/chat/?token={}&to_user_id={}&pre_msg_time=1&wait_ms={LONG_MS}",
+        anna.token, berta.id
+    );
+    let log_out_and_send = async {
+        until_in_flight(cluster.first(), 1).await;
+        let logout = client.request(reqwest::Method::DELETE, "/v1/me/sessions/current");
+        let logout = client.send(logout.bearer_auth(&anna.token)).await;
+        assert_eq!(logout.status, 204);
+        client.tell(&berta, anna.id, "private").await.ok();
+    };
+    let (poll, ()) = tokio::join!(client.get(&path), log_out_and_send);
+    poll.refused(2002);
+}
+
+#[tokio::test]
 async fn only_so_many_polls_wait_and_who_goes_away_makes_room() {
     let mut options = options();
     options.chat_waiting_max = 1;
