@@ -10,6 +10,7 @@ use crate::cli::output;
 pub(crate) enum UserCommand {
     /// Prints a single-use code with which a user chooses a new password. It is valid for 24 hours, and replaces
     /// earlier reset codes. The old password and all sessions remain valid until the code is used.
+    /// Using it also removes the recovery codes and the email address.
     ResetPassword(ResetPasswordArgs),
 }
 

@@ -40,8 +40,10 @@ pub struct ExpiringCode {
 pub struct Recovery {
     /// Unused recovery codes. They do not expire.
     pub codes: Vec<CodeHash>,
-    /// Password reset codes, from mail or from an operator.
+    /// Mailed password reset codes.
     pub resets: Vec<ExpiringCode>,
+    /// An operator's password reset code.
+    pub operator_reset: Option<ExpiringCode>,
     /// The verified address.
     pub email: Option<String>,
     /// An address that the last of `verifications` was mailed to.
@@ -54,7 +56,8 @@ impl Recovery {
     /// Returns whether `code` can reset the password at log time `now`.
     #[must_use]
     pub fn accepts_reset(&self, code: CodeHash, now: Timestamp) -> bool {
-        self.codes.contains(&code) || self.resets.iter().any(|it| it.matches(code, now))
+        let mut resets = self.resets.iter().chain(&self.operator_reset);
+        self.codes.contains(&code) || resets.any(|it| it.matches(code, now))
     }
 
     /// Returns whether `code` verifies the pending address at log time `now`.
@@ -66,6 +69,11 @@ impl Recovery {
 }
 
 impl ExpiringCode {
+    fn new(hash: CodeHash, now: Timestamp, lifetime_ms: u64) -> Self {
+        let expires = Timestamp(now.0.saturating_add(lifetime_ms));
+        Self { hash, expires }
+    }
+
     fn matches(&self, code: CodeHash, now: Timestamp) -> bool {
         self.hash == code && self.expires > now
     }
@@ -111,6 +119,9 @@ pub struct IssueResetCode {
 }
 
 /// Uses up a recovery or reset code, replaces the password, and ends all sessions. Needs no session.
+///
+/// An operator's code also removes the recovery codes and the address. They were of no use to the
+/// owner, and may belong to somebody who has taken over the account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResetPassword {
     pub user: UserId,
@@ -199,13 +210,12 @@ impl IssueResetCode {
             return Err(Rejection::UserNotFound.into());
         }
 
-        let lifetime_ms = if self.mailed_to.is_some() {
-            MAILED_RESET_MS
+        if self.mailed_to.is_some() {
+            add_code(&mut recovery.resets, self.code, at.now, MAILED_RESET_MS)?;
         } else {
             recovery.resets.clear();
-            CODE_LIFETIME_MS
-        };
-        add_code(&mut recovery.resets, self.code, at.now, lifetime_ms)?;
+            recovery.operator_reset = Some(ExpiringCode::new(self.code, at.now, CODE_LIFETIME_MS));
+        }
         store(at, user, &recovery)?;
         Ok(Reply::Done)
     }
@@ -218,6 +228,12 @@ impl ResetPassword {
             return Err(Rejection::InvalidCode.into());
         }
 
+        if recovery
+            .operator_reset
+            .is_some_and(|it| it.hash == self.code)
+        {
+            recovery = Recovery::default();
+        }
         recovery.codes.retain(|code| *code != self.code);
         set_password(at, self.user, self.password_hash, recovery)?;
         let sessions = token::end_sessions(at, self.user, |_| true)?;
@@ -267,6 +283,7 @@ fn set_password(
     };
     at.db.put(&key::AccountOf { user }, &account);
     recovery.resets.clear();
+    recovery.operator_reset = None;
     recovery.pending_email = None;
     store(at, user, &recovery)
 }
@@ -281,7 +298,6 @@ fn add_code(
     if codes.len() >= OPEN_CODES_MAX {
         return Err(Rejection::TooManyCodes);
     }
-    let expires = Timestamp(now.0.saturating_add(lifetime_ms));
-    codes.push(ExpiringCode { hash, expires });
+    codes.push(ExpiringCode::new(hash, now, lifetime_ms));
     Ok(())
 }

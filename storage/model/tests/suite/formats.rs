@@ -150,6 +150,7 @@ fn level_7(out: &mut String) {
     let recovery = Recovery {
         codes: vec![CodeHash([1; 32])],
         resets: vec![code(2)],
+        operator_reset: Some(code(4)),
         email: Some(text("a@x")),
         pending_email: Some(text("b@x")),
         verifications: vec![code(3)],

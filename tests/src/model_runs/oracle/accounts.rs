@@ -17,6 +17,7 @@ pub(in super::super) struct Account {
     avatars: Vec<u64>,
     pub(in super::super) codes: Vec<CodeHash>,
     resets: Vec<(CodeHash, u64)>,
+    from_operator: Option<(CodeHash, u64)>,
     pub(in super::super) email: Option<String>,
     pub(in super::super) pending: Option<(String, CodeHash, u64)>,
     verification_mails: Vec<u64>,
@@ -101,9 +102,13 @@ impl Oracle {
         let is_issued = own
             .resets
             .iter()
+            .chain(&own.from_operator)
             .any(|&(code, end)| code == it.code && end > now);
         if !is_issued && !own.codes.contains(&it.code) {
             return Err(Rejection::InvalidCode);
+        }
+        if own.from_operator.is_some_and(|(code, _)| code == it.code) {
+            (own.codes, own.email, own.verification_mails) = (Vec::new(), None, Vec::new());
         }
         own.codes.retain(|code| *code != it.code);
         user.set_password(&it.password_hash);
@@ -189,7 +194,7 @@ impl Oracle {
     fn issue_reset(&mut self, it: &IssueResetCode, now: u64) -> Result<(), Rejection> {
         let own = &mut self.user(it.user)?.account;
         if it.mailed_to.is_none() {
-            own.resets = vec![(it.code, now + DAY_MS)];
+            (own.resets, own.from_operator) = (Vec::new(), Some((it.code, now + DAY_MS)));
         } else if it.mailed_to != own.email {
             return Err(Rejection::UserNotFound);
         } else if own.resets.iter().filter(|(_, end)| *end > now).count() == 5 {
@@ -204,6 +209,7 @@ impl Oracle {
 impl User {
     fn set_password(&mut self, hash: &str) {
         hash.clone_into(&mut self.password);
+        self.account.from_operator = None;
         (self.account.pending, self.account.resets) = (None, Vec::new());
     }
 }
