@@ -1,4 +1,5 @@
 //! Output formats and exit codes that the commands share.
+use std::io::{self, ErrorKind, Write};
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -24,11 +25,19 @@ pub(crate) fn print<T: Serialize>(
     value: &T,
     table: impl Fn(&T) -> String,
 ) -> Result<()> {
-    match args.output {
-        Output::Table => println!("{}", table(value)),
-        Output::Json => println!("{}", serde_json::to_string_pretty(value)?),
+    let text = match args.output {
+        Output::Table => table(value),
+        Output::Json => serde_json::to_string_pretty(value)?,
+    };
+    Ok(write_line(io::stdout(), &text)?)
+}
+
+/// Writes a line. It is no error if the reader has closed the pipe, as `head` does.
+fn write_line(mut output: impl Write, text: &str) -> io::Result<()> {
+    match writeln!(output, "{text}") {
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+        result => result,
     }
-    Ok(())
 }
 
 /// Returns exit code 0 if `is_healthy`, and 3 otherwise.
@@ -53,4 +62,17 @@ pub(crate) fn gib(bytes: u64) -> String {
     )]
     let gib = bytes as f64 / (1u64 << 30) as f64;
     format!("{gib:.1} GiB")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_closed_pipe_is_no_error_but_a_full_output_is() {
+        let (reader, writer) = io::pipe().unwrap();
+        drop(reader);
+        write_line(writer, "text").unwrap();
+        write_line(&mut [0; 2][..], "text").unwrap_err();
+    }
 }
