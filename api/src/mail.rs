@@ -2,10 +2,17 @@
 //!
 //! There is no queue: a mail that the server does not accept is logged and lost, and the user requests
 //! another. Links are built from `api.public_url`, never from a request's `Host` header.
+use std::hash::Hash;
+use std::net::IpAddr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use governor::clock::{Clock as _, MonotonicClock};
+use governor::middleware::NoOpMiddleware;
+use governor::state::keyed::DefaultKeyedStateStore;
+use governor::{Quota, RateLimiter};
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
@@ -13,12 +20,19 @@ use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executo
 use serde::Deserialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::http::address::subnet;
+use crate::http::error::{ApiError, Code};
+use crate::limits::refusals::MAILS;
 use crate::options::InvalidSetting;
 
 /// Time limit for sending one mail.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of mails that one node sends concurrently.
 const SENDING_MAX: usize = 64;
+/// Verification mails that one client address may request on one node: the burst, and the interval after it.
+const PER_CLIENT: (u32, Duration) = (30, Duration::from_mins(1));
+/// Verification mails that one node sends to one mailbox, for all accounts together.
+const PER_RECIPIENT: (u32, Duration) = (10, Duration::from_hours(1));
 
 /// The node's `[mail]` settings. Without `host`, mail is disabled.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -54,13 +68,40 @@ pub(crate) enum Letter {
     ResetPassword,
 }
 
-/// An SMTP client. Clones share the concurrency limit.
+/// An SMTP client. Clones share the limits.
 #[derive(Clone)]
 pub struct Mailer {
     transport: AsyncSmtpTransport<Tokio1Executor>,
     from: Mailbox,
     public_url: String,
     slots: Arc<Semaphore>,
+    clients: Arc<MailLimit<IpAddr>>,
+    recipients: Arc<MailLimit<String>>,
+}
+
+/// A rate limit per key. Those in `api.limits` cannot be lower than one request per second.
+struct MailLimit<K: Hash + Eq + Clone>(
+    RateLimiter<K, DefaultKeyedStateStore<K>, MonotonicClock, NoOpMiddleware<Instant>>,
+);
+
+impl<K: Hash + Eq + Clone> MailLimit<K> {
+    fn new((burst, interval): (u32, Duration)) -> Self {
+        let quota = Quota::with_period(interval).expect("the interval is not zero");
+        let quota = quota.allow_burst(NonZeroU32::new(burst).expect("the burst is not zero"));
+        Self(RateLimiter::new(
+            quota,
+            DefaultKeyedStateStore::default(),
+            MonotonicClock,
+        ))
+    }
+
+    fn count(&self, key: &K) -> Result<(), ApiError> {
+        self.0.retain_recent();
+        self.0.check_key(key).map_err(|rejected| {
+            let wait = rejected.wait_time_from(MonotonicClock.now());
+            ApiError::after(Code::TooOften, wait).by(MAILS)
+        })
+    }
 }
 
 impl Mailer {
@@ -83,9 +124,7 @@ impl Mailer {
                 false => Ok(None),
             };
         };
-        if host.is_empty()
-            || (host.contains([':', '/']) && host.parse::<std::net::IpAddr>().is_err())
-        {
+        if host.is_empty() || (host.contains([':', '/']) && host.parse::<IpAddr>().is_err()) {
             return Err(invalid(
                 "host",
                 "give only the host name, and the port in `mail.port`",
@@ -122,12 +161,40 @@ impl Mailer {
             from,
             public_url: public_url.to_owned(),
             slots: Arc::new(Semaphore::new(SENDING_MAX)),
+            clients: Arc::new(MailLimit::new(PER_CLIENT)),
+            recipients: Arc::new(MailLimit::new(PER_RECIPIENT)),
         }))
     }
 
     /// Reserves the right to send one mail; `None` if too many are being sent.
     pub(crate) fn reserve(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.slots).try_acquire_owned().ok()
+    }
+
+    /// Checks that `client` may have a verification mail sent to `to`, and that the server accepts a connection.
+    ///
+    /// Anybody can create accounts and name any address, so the limit per account does not protect others.
+    /// The connection is tested so that an outage or a wrong setting uses up none of an account's codes.
+    ///
+    /// # Errors
+    /// [`Code::TooOften`] or [`Code::MailFailed`].
+    pub(crate) async fn admit_verification(
+        &self,
+        client: IpAddr,
+        to: &Address,
+    ) -> Result<(), ApiError> {
+        self.clients.count(&subnet(client))?;
+        let connecting = async {
+            match self.transport.test_connection().await {
+                Ok(true) => Ok(()),
+                Ok(false) => Err("the server closed the connection".to_owned()),
+                Err(error) => Err(error.to_string()),
+            }
+        };
+        if !attempt(Letter::VerifyEmail, to, connecting).await {
+            return Err(Code::MailFailed.into());
+        }
+        self.recipients.count(&mailbox(to))
     }
 
     /// Mails `code` for the account `name`, and returns whether the server accepted the mail.
@@ -154,7 +221,7 @@ impl Mailer {
                     self.from.email.domain()
                 )))
                 .from(self.from.clone())
-                .to(to.into())
+                .to(to.clone().into())
                 .subject(subject)
                 .header(ContentType::TEXT_PLAIN)
                 .body(text);
@@ -162,19 +229,50 @@ impl Mailer {
             let sent = self.transport.send(message).await;
             sent.map(drop).map_err(|error| error.to_string())
         };
-        let sent = tokio::time::timeout(TIMEOUT, sending).await;
-        let sent = sent.unwrap_or_else(|_| Err("timeout".to_owned()));
-        let result = if sent.is_ok() { "sent" } else { "failed" };
-        metrics::counter!("yin_mails_total", "result" => result).increment(1);
-        if let Err(error) = &sent {
-            tracing::error!(
-                error,
-                ?letter,
-                "a mail could not be sent: check the [mail] settings"
-            );
+        let is_sent = attempt(letter, &to, sending).await;
+        if is_sent {
+            metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
         }
-        sent.is_ok()
+        is_sent
     }
+}
+
+/// Runs an exchange with the server within the time limit, and returns whether it succeeded. Logs and counts a
+/// failure.
+async fn attempt(
+    letter: Letter,
+    to: &Address,
+    exchange: impl Future<Output = Result<(), String>>,
+) -> bool {
+    let result = tokio::time::timeout(TIMEOUT, exchange).await;
+    let Err(error) = result.unwrap_or_else(|_| Err("timeout".to_owned())) else {
+        return true;
+    };
+    metrics::counter!("yin_mails_total", "result" => "failed").increment(1);
+    let error = explain(&error, to);
+    tracing::error!(error, ?letter, "a mail could not be sent");
+    false
+}
+
+/// Returns `error` with advice for the operator, and without the user's address, which servers often quote.
+fn explain(error: &str, to: &Address) -> String {
+    let error = error.replace(&to.to_string(), "RECIPIENT");
+    let advice = if error.contains("(535)") {
+        "check `mail.user` and the password"
+    } else if error.contains("peer certificate") {
+        "`mail.host` must be a name in the server's certificate, and the system must trust its issuer"
+    } else if error.starts_with("permanent error") || error.starts_with("transient error") {
+        "if this happens for every recipient, check the [mail] settings"
+    } else {
+        "check `mail.host`, `mail.port` and `mail.tls`"
+    };
+    format!("{error}: {advice}")
+}
+
+/// Returns the same text for the common spellings of one mailbox: case, dots and a `+tag` are ignored.
+fn mailbox(address: &Address) -> String {
+    let user = address.user().split('+').next().unwrap_or_default();
+    format!("{}@{}", user.replace(['.', '"'], ""), address.domain()).to_lowercase()
 }
 
 /// Returns the web app's URL for entering a code. The code is in the fragment, which browsers send to
@@ -189,4 +287,96 @@ pub(crate) fn link(public_url: &str, letter: Letter, name: &str, code: &str) -> 
         "{}/#/{page}?name={name}&code={code}",
         public_url.trim_end_matches('/')
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Returns a client of a server that drops its first `outages` connections, and then accepts every command.
+    async fn mailer(outages: u32) -> Mailer {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let options = MailOptions {
+            host: Some("127.0.0.1".to_owned()),
+            port: Some(listener.local_addr().unwrap().port()),
+            tls: MailTls::None,
+            from: Some("yin@example.org".to_owned()),
+            ..MailOptions::default()
+        };
+        tokio::spawn(async move {
+            for _ in 0..outages {
+                drop(listener.accept().await);
+            }
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let (input, mut output) = stream.split();
+                output.write_all(b"220 ready\r\n").await.unwrap();
+                let mut lines = BufReader::new(input).lines();
+                while let Ok(Some(_)) = lines.next_line().await {
+                    output.write_all(b"250 ok\r\n").await.unwrap();
+                }
+            }
+        });
+        Mailer::new(&options, None, Some("https://yin.example"))
+            .unwrap()
+            .unwrap()
+    }
+
+    async fn admit(mailer: &Mailer, client: u32, to: &str) -> Result<(), Code> {
+        let (client, to) = (IpAddr::from(client.to_be_bytes()), to.parse().unwrap());
+        mailer
+            .admit_verification(client, &to)
+            .await
+            .map_err(|error| error.code)
+    }
+
+    #[tokio::test]
+    async fn a_mailbox_is_limited_for_all_clients_and_an_outage_does_not_count() {
+        let mailer = mailer(1).await;
+        assert_eq!(admit(&mailer, 0, "anna@x.org").await, Err(Code::MailFailed));
+        for client in 0..PER_RECIPIENT.0 {
+            let to = format!("An.na+{client}@X.org");
+            assert_eq!(admit(&mailer, client, &to).await, Ok(()));
+        }
+        assert_eq!(admit(&mailer, 99, "anna@x.org").await, Err(Code::TooOften));
+        assert_eq!(admit(&mailer, 99, "berta@x.org").await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_client_is_limited_for_all_mailboxes() {
+        let mailer = mailer(0).await;
+        for number in 0..PER_CLIENT.0 {
+            assert_eq!(admit(&mailer, 1, &format!("{number}@x.org")).await, Ok(()));
+        }
+        assert_eq!(admit(&mailer, 1, "anna@x.org").await, Err(Code::TooOften));
+        assert_eq!(admit(&mailer, 2, "anna@x.org").await, Ok(()));
+    }
+
+    #[test]
+    fn an_error_names_the_setting_and_not_the_recipient() {
+        let to = "anna@x.org".parse().unwrap();
+        for (error, expected) in [
+            (
+                "permanent error (550): 5.1.1 <anna@x.org>: User unknown",
+                "<RECIPIENT>",
+            ),
+            (
+                "permanent error (535): 5.7.8 Authentication credentials invalid",
+                "`mail.user`",
+            ),
+            (
+                "Connection error: invalid peer certificate: UnknownIssuer",
+                "its issuer",
+            ),
+            (
+                "Connection error: received corrupt message of type InvalidContentType",
+                "`mail.tls`",
+            ),
+        ] {
+            let text = explain(error, &to);
+            assert!(text.contains(expected) && !text.contains("anna"), "{text}");
+        }
+    }
 }

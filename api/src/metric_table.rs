@@ -6,7 +6,9 @@ use crate::http::error::Code;
 use crate::http::route::{Route, RouteClass, method_label};
 use crate::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
 use crate::limits::rate_limit::LimitScope;
-use crate::limits::refusals::{BODIES, CONNECTIONS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS};
+use crate::limits::refusals::{
+    BODIES, CONNECTIONS, MAILS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS,
+};
 use crate::server::routes;
 use crate::v1;
 
@@ -105,7 +107,14 @@ fn begin() {
     }
     begin_failures("unknown", COMMON_CODES);
     let rates = LimitScope::ALL.map(LimitScope::name);
-    let others = [BODIES, CONNECTIONS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS];
+    let others = [
+        BODIES,
+        CONNECTIONS,
+        MAILS,
+        OVERLOAD,
+        REQUESTS_MAX,
+        WRONG_PASSWORDS,
+    ];
     let queues = [LISTS, PASSWORDS, UPLOADS];
     for scope in rates.into_iter().chain(others).chain(queues) {
         counter!("yin_http_limited_total", "scope" => scope).absolute(0);

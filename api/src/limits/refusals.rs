@@ -18,6 +18,8 @@ pub(crate) const REQUESTS_MAX: &str = "requests_max";
 pub(crate) const CONNECTIONS: &str = "connections";
 /// Too many bytes of bodies in memory.
 pub(crate) const BODIES: &str = "bodies";
+/// Too many verification mails for one client address or one mailbox.
+pub(crate) const MAILS: &str = "mails";
 /// Too many wrong passwords for one name.
 pub(crate) const WRONG_PASSWORDS: &str = "wrong_passwords";
 

@@ -67,8 +67,7 @@ pub(crate) async fn set_email(
     email: Input<'_>,
     password: Input<'_>,
 ) -> Result<Written, ApiError> {
-    let set = async |pending| {
-        let verified_hash = confirm_password(call, caller, password).await?;
+    let set = async |verified_hash, pending| {
         let set = SetEmail {
             verified_hash,
             pending,
@@ -77,7 +76,7 @@ pub(crate) async fn set_email(
     };
     let text = email.value.trim();
     if text.is_empty() {
-        return set(None).await;
+        return set(confirm_password(call, caller, password).await?, None).await;
     }
     let address = text.parse::<Address>().ok();
     let address = address
@@ -87,9 +86,13 @@ pub(crate) async fn set_email(
             ApiError::invalid(Code::TextInvalid, email.field, message)
         })?;
     let mailer = mailer(&call.app)?;
+    let verified_hash = confirm_password(call, caller, password).await?;
     let _slot = mailer.reserve().ok_or(Code::Overloaded)?;
+    mailer
+        .admit_verification(call.origin.address, &address)
+        .await?;
     let code = codes::generate(&*call.app.parts.random);
-    let written = set(Some((text.to_owned(), codes::hash(&code)))).await?;
+    let written = set(verified_hash, Some((text.to_owned(), codes::hash(&code)))).await?;
     let name = name_of(&call.read_locally().await?.view, caller.user)?;
     if !mailer
         .send(Letter::VerifyEmail, address, &name, &code)

@@ -124,6 +124,15 @@ async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     reset_password(one, &code, "password 2").await;
     assert_valid(&cluster, &token, false).await;
 
+    mail_server.kill();
+    let token = log_in(one, "password 2").await;
+    let body = json!({"email": "other@example.org", "password": "password 2"});
+    let problem = call(one, &token, "PUT /me/email", body, 503).await;
+    assert_eq!(problem["name"], "mail_failed");
+    let me = call(one, &token, "GET /me", Value::Null, 200).await;
+    assert_eq!(me["email"], "anna@example.org");
+    assert!(me["pending_email"].is_null());
+
     let command = ["user", "reset-password", "anna", "--data", path(&two.data)];
     let printed = run(&command).await.expect("a code");
     reset_password(three, printed.lines().next().expect("a line"), "password 3").await;
@@ -132,13 +141,7 @@ async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     call(two, &token, "DELETE /me/sessions/current", Value::Null, 204).await;
     assert_valid(&cluster, &token, false).await;
 
-    mail_server.kill();
     let token = log_in(one, "password 3").await;
-    let body = json!({"email": "other@example.org", "password": "password 3"});
-    let problem = call(one, &token, "PUT /me/email", body, 503).await;
-    assert_eq!(problem["name"], "mail_failed");
-    let me = call(one, &token, "GET /me", Value::Null, 200).await;
-    assert_eq!(me["email"], "anna@example.org");
     restores_the_avatar(&cluster, &token).await;
     cluster.verify().await;
 }
