@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 import { readFile } from "node:fs/promises";
 
-import { openMailbox } from "./mailbox.mjs";
+import { nextMail } from "./mailbox.mjs";
 import { PASSWORD, PHONE, Person } from "./people.mjs";
 import { call, logIn } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
@@ -13,7 +13,6 @@ const [SECOND, THIRD, FOURTH] = ["battery staple", "another long one", "the last
 
 /** One node is dead by now. */
 export async function accountStory({ browser, home, third, out, sample, step }) {
-  const nextMail = openMailbox(Number(process.env.YIN_APP_SMTP_PORT));
   const { items: videos } = await sample.lin.call("GET", "feeds/latest");
   const video = videos.at(-1);
   const fay = await Person.arrive(browser, video.share_url, PHONE, asOverPlainHttp);

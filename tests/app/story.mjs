@@ -1,9 +1,9 @@
 // Plays a scenario with several users in Chromium or Firefox against three nodes, and kills one node on the way.
 // Takes screenshots of every screen. Exits with status 1 at the first failure.
 //
-//   YIN_APP_SMTP_PORT=PORT node story.mjs BROWSER OUT URL=PID URL=PID URL=PID
+//   YIN_APP_MAILDIR=DIR node story.mjs BROWSER OUT URL=PID URL=PID URL=PID
 //
-// BROWSER is the path of the program. OUT gets the pictures. The nodes send mail to PORT.
+// BROWSER is the path of the program. OUT gets the pictures. The nodes' mail arrives in DIR.
 // `tests/tests/blackbox/app.rs` starts this.
 import { strict as assert } from "node:assert";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -60,7 +60,8 @@ impl Cluster {
         Self::start_as(count, "", |dir, n| dir.join(format!("n{n}")), equip).await
     }
 
-    pub(crate) async fn start_as(
+    /// Does the same, with all of these options.
+    pub async fn start_as(
         count: usize,
         lines: &str,
         place: impl Fn(&Path, usize) -> PathBuf,

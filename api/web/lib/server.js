@@ -16,6 +16,8 @@ const REPEATS_MAX = 2;
 /** A node says when to ask it again (`Retry-After`). That is respected up to this time. */
 const REST_MAX_MS = 5_000;
 const PATH_UNKNOWN = 4001;
+/** All nodes use the same mail server, and each attempt counts against the account's limit of codes. */
+const MAIL_FAILED = 5009;
 
 /** The URL of this page, with a slash at the end. */
 export const home = new URL("./", document.baseURI).href;
@@ -50,7 +52,8 @@ export class Failure extends Error {
 
   /** Every node would reject the request. An unknown path does not count: a newer node may know it. */
   get isRefusal() {
-    return this.isUpgrading || (this.status >= 400 && this.status < 500 && this.code !== PATH_UNKNOWN);
+    if (this.isUpgrading || this.code === MAIL_FAILED) return true;
+    return this.status >= 400 && this.status < 500 && this.code !== PATH_UNKNOWN;
   }
 }
 

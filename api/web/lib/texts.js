@@ -22,8 +22,6 @@ export function short(count) {
 /** Says why a request failed, and what to do. */
 export function explain(failure) {
   if (failure.isUpgrading) return t("upgrading");
-  if (failure.status === 403 && /password$/.test(failure.field)) return t("wrongPassword");
-  if (failure.field === "code") return t("wrongCode");
   if (failure.field === "email") return t("wrongEmail");
   const name = `error${failure.code}`;
   if (name in TEXTS) return t(name);
@@ -107,7 +105,6 @@ const TEXTS = {
   showPassword: ["Show password", "显示密码"],
   hidePassword: ["Hide password", "隐藏密码"],
   passwordHint: ["At least {count} characters", "至少 {count} 个字符"],
-  wrongPassword: ["This isn’t your current password.", "当前密码不正确。"],
   loggedOut: ["You’re logged out.", "已退出登录。"],
   loggedOutHere: [
     "Logged out here, but the server didn’t confirm it. To be sure, log in and check Settings › Devices.",
@@ -157,10 +154,6 @@ const TEXTS = {
     "请设置新密码。其他设备都将退出登录。",
   ],
   code: ["Code", "验证码或恢复码"],
-  wrongCode: [
-    "This code is wrong, used or expired. Check the user name, too.",
-    "此码有误、已使用或已过期，也请检查用户名。",
-  ],
   mailCode: ["Email me a code", "通过邮件获取验证码"],
   haveCode: ["I have a code", "我已有验证码或恢复码"],
   mailCodeHint: [
@@ -225,10 +218,6 @@ const TEXTS = {
   newPhoto: ["Your new photo", "你的新头像"],
   defaultPhoto: ["Default picture", "默认头像"],
   noPhotoPreview: ["No preview", "无法预览"],
-  notAPhoto: [
-    "This picture can’t be read. Choose a JPEG or PNG.",
-    "无法识别该图片，请选择 JPEG 或 PNG 格式。",
-  ],
 
   follow: ["Follow", "关注"],
   following: ["Following", "已关注"],
@@ -311,21 +300,34 @@ const TEXTS = {
   ],
 
   error0: ["No connection. Check your network and try again.", "网络连接失败，请检查网络后重试。"],
-  error1004: ["This text is too long, or empty.", "内容过长或为空。"],
+  error1004: ["This text is empty, too long, or has a character that isn’t allowed.", "内容为空、过长或含有不允许的字符。"],
   error1010: ["This text contains a word that isn’t allowed here.", "内容含有不允许使用的词语。"],
   error2002: ["Please log in again.", "请重新登录。"],
   error2003: ["Wrong user name or password.", "用户名或密码错误。"],
   error2004: ["This name is taken. Choose another one.", "用户名已被占用，请换一个。"],
+  error2009: [
+    "This code is wrong, used or expired. Check the user name, too.",
+    "此码有误、已使用或已过期，也请检查用户名。",
+  ],
+  error2010: [
+    "Too many codes were requested. Use the latest one, or try again later.",
+    "验证码请求次数过多，请使用最新的验证码或稍后再试。",
+  ],
+  error2012: ["This isn’t your current password.", "当前密码不正确。"],
+  error2013: ["This site doesn’t send email.", "本站未启用邮件功能。"],
   error3001: ["This user doesn’t exist.", "该用户不存在。"],
   error3002: ["This video isn’t available.", "该视频已不存在。"],
   error3003: ["This comment was deleted.", "该评论已不存在。"],
   error3004: ["Only its author can delete this.", "只有作者可以删除。"],
+  error3006: ["You can’t send a message to yourself.", "不能给自己发消息。"],
   error3007: ["You can write to each other once you both follow.", "互相关注后才能发消息。"],
   error3008: [
     "This file isn’t a video that can be played. Use MP4, MOV or WebM.",
     "无法识别该视频，请使用 MP4、MOV 或 WebM 格式。",
   ],
   error3009: ["That took too long. Please post it again.", "上传时间过长，请重新发布。"],
+  error3012: ["This thread is full. Post a new comment instead.", "回复数已达上限，请发表新评论。"],
+  error3013: ["This picture can’t be read. Choose a JPEG or PNG.", "无法识别该图片，请选择 JPEG 或 PNG 格式。"],
   error4003: ["This file is too large for this server.", "文件过大。"],
   error4004: ["That was a bit fast. Wait a moment and try again.", "操作太频繁，请稍后再试。"],
   error4005: ["The connection is too slow for this file.", "网络太慢，上传失败。"],
@@ -334,4 +336,8 @@ const TEXTS = {
   error5005: ["Videos can’t be stored right now. Try again later.", "暂时无法存储视频，请稍后再试。"],
   error5006: ["The server is out of space. Try again later.", "服务器空间不足，请稍后再试。"],
   error5007: ["Something went wrong on the server. Try again.", "服务器出错了，请重试。"],
+  error5009: [
+    "The email couldn’t be sent. Check the address, or try again later.",
+    "邮件发送失败，请检查地址或稍后再试。",
+  ],
 };

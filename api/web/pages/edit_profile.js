@@ -73,7 +73,7 @@ function Avatar({ me, onChange }) {
         </label>
         <button type="button" class="button" disabled=${avatar === REMOVED} onClick=${remove}>${t("remove")}</button>
       </div>
-      ${isRejected && html`<p class="problem" role="alert">${t("notAPhoto")}</p>`}
+      ${isRejected && html`<p class="problem" role="alert">${t("error3013")}</p>`}
     </div>
   `;
 }

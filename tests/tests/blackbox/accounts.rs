@@ -56,6 +56,23 @@ async fn assert_valid(cluster: &Cluster, token: &str, is_valid: bool) {
     }
 }
 
+/// Starts an SMTP server that stores each mail as a file in `maildir/new`. Also returns the nodes' `[mail]` settings.
+pub(crate) async fn mail_server(maildir: &Path) -> (Process, String) {
+    let smtp = free_address().expect("a port");
+    // Debian's interpreter has the package python3-aiosmtpd.
+    let mut server = Command::new("/usr/bin/python3");
+    server.args(["-m", "aiosmtpd", "--nosetuid", "--listen"]);
+    server.arg(smtp.to_string());
+    server.args(["--class", "aiosmtpd.handlers.Mailbox", path(maildir)]);
+    let mut server = Process::start(server, &maildir.with_extension("log")).expect("Python");
+    server.listening(smtp).await.expect("a mail server");
+    let settings = format!(
+        "[mail]\nhost = '127.0.0.1'\nport = {}\ntls = 'none'\nfrom = 'Yin <yin@example.org>'\n",
+        smtp.port()
+    );
+    (server, settings)
+}
+
 /// Waits for a mail to anna with a link to the app's `page`, and returns its code.
 async fn mailed_code(maildir: &Path, page: &str) -> String {
     let link = format!("https://yin.example/#/{page}?name=anna&code=");
@@ -73,28 +90,10 @@ async fn mailed_code(maildir: &Path, page: &str) -> String {
 
 #[tokio::test]
 async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
-    let (dir, smtp) = (
-        tempfile::tempdir().expect("a directory"),
-        free_address().expect("a port"),
-    );
+    let dir = tempfile::tempdir().expect("a directory");
     let maildir = dir.path().join("mail");
-    // Debian's interpreter has the package python3-aiosmtpd.
-    let mut server = Command::new("/usr/bin/python3");
-    server.args([
-        "-m",
-        "aiosmtpd",
-        "--nosetuid",
-        "--listen",
-        &smtp.to_string(),
-    ]);
-    server.args(["--class", "aiosmtpd.handlers.Mailbox", path(&maildir)]);
-    let mut server = Process::start(server, &dir.path().join("smtp.log")).expect("Python");
-    server.listening(smtp).await.expect("a mail server");
-    let config = format!(
-        "[api]\npublic_url = 'https://yin.example'\n\
-         [mail]\nhost = '127.0.0.1'\nport = {}\ntls = 'none'\nfrom = 'Yin <yin@example.org>'\n",
-        smtp.port()
-    );
+    let (server, mail) = mail_server(&maildir).await;
+    let config = format!("[api]\npublic_url = 'https://yin.example'\n{mail}");
     let cluster = Cluster::start_configured(3, &config).await;
     let [one, two, three] = &cluster.nodes[..] else {
         unreachable!()

@@ -3,11 +3,13 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use harness::process::words;
 use harness::tier;
 use tests::cluster::Cluster;
 use tests::concurrency;
 use tokio::process::Command;
 
+use crate::accounts::mail_server;
 use crate::browser;
 
 /// Time limit for the whole story, which takes a minute on an idle machine, and for the npm registry.
@@ -61,7 +63,15 @@ async fn play(script: &str, program: &str, advice: &str) -> PathBuf {
     let out = out.join("app").join(program);
     std::fs::create_dir_all(&out).expect("a folder");
 
-    let cluster = Cluster::start(3).await;
+    let mails = tempfile::tempdir().expect("a directory");
+    let maildir = mails.path().join("mail");
+    let (_server, settings) = mail_server(&maildir).await;
+    let place = |dir: &Path, n| dir.join(format!("n{n}"));
+    // Mail needs a public URL. Each node has its own, so that the browser can fail over.
+    let cluster = Cluster::start_as(3, &settings, place, |_, node| {
+        node.extra = words(&["--public-url", &node.url()]);
+    })
+    .await;
     // No two tests with a browser have a cluster at the same time, so only one fetches the tools.
     let tools = run(&mut Command::new(root().join("tests/scripts/app-tools.sh"))).await;
     let nodes = cluster.nodes.iter().map(|node| {
@@ -74,6 +84,7 @@ async fn play(script: &str, program: &str, advice: &str) -> PathBuf {
         .arg(browser)
         .arg(&out)
         .args(nodes)
+        .env("YIN_APP_MAILDIR", &maildir)
         .env("YIN_APP_TOOLS", tools.trim());
     println!("{}", run(&mut playing).await);
     out
