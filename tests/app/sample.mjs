@@ -1,5 +1,7 @@
 // People and videos that are there before the story begins. They come over the HTTP API.
+import { strict as assert } from "node:assert";
 import { readFile } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { PASSWORD } from "./people.mjs";
 
@@ -16,6 +18,11 @@ const COMMENTS = [
 ];
 
 export async function addSample(node) {
+  // A new cluster raises its feature level shortly after its start.
+  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("accounts"); tries++) {
+    assert.ok(tries < 900, "the feature `accounts` stays unavailable");
+    await sleep(100);
+  }
   const people = {};
   for (const name of ["emil", "maya", "noa", "lin"]) people[name] = await register(node, name);
   const { lin } = people;

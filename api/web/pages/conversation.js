@@ -11,7 +11,7 @@ import { explain, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
-import { Icon } from "../ui/icon.js";
+import { Icon, Spinner } from "../ui/icon.js";
 import { ListEnd, joined } from "../ui/lists.js";
 
 const POLL_MS = 1_000;
@@ -55,6 +55,7 @@ export function Conversation({ peer, own }) {
         `}
       </header>
       <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${log}>
+        ${!loaded && !failure && html`<${Spinner} />`}
         ${loaded && messages.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
         ${!older.isComplete && html`<${ListEnd} ...${older} />`}
         ${messages.map((message, at) => html`

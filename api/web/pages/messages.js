@@ -11,7 +11,7 @@ import { t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { Upgrading } from "../ui/form.js";
 import { html } from "../ui/html.js";
-import { Icon } from "../ui/icon.js";
+import { Icon, Spinner } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd } from "../ui/lists.js";
 
@@ -35,7 +35,7 @@ function Inbox({ current }) {
   const { items, cursor, failure } = useStore(inbox);
   useEffect(() => { refreshInbox(); }, []);
   if (failure?.isUpgrading) return html`<${Upgrading} text=${t("inboxUpgrading")} />`;
-  if (!items && !failure) return html`<div class="spinner" role="status" aria-label=${t("loading")}></div>`;
+  if (!items && !failure) return html`<${Spinner} />`;
   if (!items) return html`<${ListEnd} failure=${failure} more=${refreshInbox} />`;
   if (items.length === 0) return html`<${Empty} title=${t("noConversations")} hint=${t("noConversationsHint")} />`;
   return html`

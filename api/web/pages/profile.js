@@ -12,7 +12,7 @@ import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
-import { Icon } from "../ui/icon.js";
+import { Icon, Spinner } from "../ui/icon.js";
 import { Empty, ListEnd } from "../ui/lists.js";
 import { share } from "../ui/share.js";
 
@@ -20,12 +20,13 @@ export function Profile({ id, tab = "video" }) {
   const own = useStore(account)?.id;
   const [failure, setFailure] = useState(null);
   useRecords();
-  useEffect(() => {
+  const load = () => {
     setFailure(null);
     read(`users/${id}`).then(keepUser, setFailure);
-  }, [id, own]);
+  };
+  useEffect(load, [id, own]);
   const user = knownUser(id);
-  if (!user) return failure && html`<${Missing} failure=${failure} />`;
+  if (!user) return html`<${Placeholder} failure=${failure} onRetry=${load} />`;
   if (tab === "followers" || tab === "following") return html`<${People} user=${user} kind=${tab} key=${tab} />`;
   return html`
     <div class="page profile">
@@ -49,19 +50,21 @@ export function NamedProfile({ id = "" }) {
     if (user) go(`/user/${keepUser(user).id}`, { isReplacing: true });
     else setFailure({ isNotFound: true });
   };
-  useEffect(() => { open().catch(setFailure); }, [id]);
-  return failure && html`<${Missing} failure=${failure} />`;
+  const load = () => {
+    setFailure(null);
+    open().catch(setFailure);
+  };
+  useEffect(load, [id]);
+  return html`<${Placeholder} failure=${failure} onRetry=${load} />`;
 }
 
-function Missing({ failure }) {
-  const [title, hint] = failure.isNotFound
-    ? [t("profileGone"), t("goneHint")]
-    : [t("noConnection"), explain(failure)];
-  return html`
-    <div class="page">
-      <${Empty} title=${title} hint=${hint}><a class="button" href="#/">${t("watchOthers")}</a><//>
-    </div>
-  `;
+/** Stands in for a profile that is loading, or has failed to. */
+function Placeholder({ failure, onRetry }) {
+  if (!failure) return html`<div class="page empty"><${Spinner} /></div>`;
+  const [title, hint, action] = failure.isNotFound
+    ? [t("profileGone"), t("goneHint"), html`<a class="button" href="#/">${t("watchOthers")}</a>`]
+    : [t("noConnection"), explain(failure), html`<button class="button" onClick=${onRetry}>${t("retry")}</button>`];
+  return html`<div class="page"><${Empty} title=${title} hint=${hint}>${action}<//></div>`;
 }
 
 function Head({ user, isOwn }) {

@@ -1,5 +1,6 @@
 // The icons, drawn for this app on a grid of 24 by 24.
 import { html } from "./html.js";
+import { t } from "../lib/texts.js";
 
 const OUTLINES = {
   home: "M4 10.5 12 4l8 6.5V19a1 1 0 0 1-1 1h-4.5v-5.5h-5V20H5a1 1 0 0 1-1-1z",
@@ -48,4 +49,8 @@ export function Icon({ name }) {
       <path d=${SHAPES[name] ?? OUTLINES[name]} />
     </svg>
   `;
+}
+
+export function Spinner() {
+  return html`<div class="spinner" role="status" aria-label=${t("loading")}></div>`;
 }

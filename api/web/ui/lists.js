@@ -2,6 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { html } from "./html.js";
+import { Spinner } from "./icon.js";
 import { readPage } from "../lib/account.js";
 import { explain, t } from "../lib/texts.js";
 
@@ -57,7 +58,7 @@ export function ListEnd({ isComplete, failure, more }) {
   }, [isWaiting]);
   return html`
     <div class="list-end" ref=${place}>
-      ${isWaiting && html`<div class="spinner" role="status" aria-label=${t("loading")}></div>`}
+      ${isWaiting && html`<${Spinner} />`}
       ${failure && html`<p>${explain(failure)}</p><button class="button" onClick=${more}>${t("retry")}</button>`}
     </div>
   `;
