@@ -9,7 +9,7 @@ use tests::cluster::Cluster;
 use tests::concurrency;
 use tokio::process::Command;
 
-use crate::accounts::mail_server;
+use crate::accounts::start_mail_server;
 use crate::browser;
 
 /// Time limit for the whole story, which takes a minute on an idle machine, and for the npm registry.
@@ -65,9 +65,9 @@ async fn play(script: &str, program: &str, advice: &str) -> PathBuf {
 
     let mails = tempfile::tempdir().expect("a directory");
     let maildir = mails.path().join("mail");
-    let (_server, settings) = mail_server(&maildir).await;
+    let (_server, settings) = start_mail_server(&maildir).await;
     let place = |dir: &Path, n| dir.join(format!("n{n}"));
-    // Mail needs a public URL. Each node has its own, so that the browser can fail over.
+    // Each node is its own public URL, so that the browser can fail over.
     let cluster = Cluster::start_as(3, &settings, place, |_, node| {
         node.extra = words(&["--public-url", &node.url()]);
     })
