@@ -87,7 +87,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.link("Devices").click();
     await fay.sees("This device");
     await look("sessions");
-    await fay.page.locator(".sessions li", { hasNotText: "This device" }).getByRole("button").click();
+    await fay.page.getByRole("button", { name: "Log out: node" }).click();
     await fay.sees("The device was logged out.");
     await assert.rejects(other.call("GET", "me"), { status: 401 });
     await fay.button("Back").click();
