@@ -24,8 +24,10 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.video.getByText(video.title).waitFor();
     await fay.watches();
     await fay.button("Share").click();
-    await fay.sees("Link copied");
-    assert.equal(await copied(fay), video.share_url);
+    await fay.isTold("Link copied");
+    // The host is that of the node in use, which changes after a slow response.
+    assert.equal(new URL(await copied(fay)).pathname, `/v/${video.id}`);
+    assert.equal(await fay.page.locator("meta[property='og:title']").getAttribute("content"), video.title);
     await fay.page.goto(`${home.url}/v/999999`);
     await fay.sees("This video isn’t available.");
     await look("missing-video");
@@ -39,10 +41,11 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
   await step("she signs up, and keeps her recovery codes", async () => {
     await fay.button("Follow").click();
     await fay.link("Forgot your password?").waitFor();
+    await fay.submit({ "User name": NAME, Password: PASSWORD });
+    await fay.sees("Wrong user name or password.");
     await look("login");
     await fay.button("Sign up").click();
-    await fay.field("User name").fill(NAME);
-    await fay.field("Password").fill(PASSWORD);
+    await fay.page.getByRole("alert").waitFor({ state: "detached" });
     await fay.button("Show password").click();
     await fay.field("Password").and(fay.page.locator("[type=text]")).waitFor();
     await look("sign-up");
@@ -88,9 +91,9 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.sees("This device");
     await look("sessions");
     await fay.page.getByRole("button", { name: "Log out: node" }).click();
-    await fay.sees("The device was logged out.");
+    await fay.isTold("The device was logged out.");
     await assert.rejects(other.call("GET", "me"), { status: 401 });
-    await fay.button("Back").click();
+    await fay.button("Back").dblclick();
     await fay.link("Change password").click();
     await fay.submit({ "Current password": "not this one", "New password": SECOND });
     await fay.sees("This isn’t your current password.");
@@ -118,7 +121,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.sees("fay@example.org");
     const token = await fay.token();
     await fay.button("Log out").click();
-    await fay.sees("You’re logged out.");
+    await fay.isTold("You’re logged out.");
     await hasEnded(token);
   });
 
@@ -144,14 +147,14 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await away.reads("a code is on its way");
     await away.open(await nextMail());
     await away.reads("Choose a new password");
-    const reset = async () => {
-      await away.submit({ "New password": FOURTH });
-      await away.link("Edit profile").waitFor();
-      await fay.menu("Messages").click();
-    };
-    await Promise.all([fay.reads("Your session has ended"), reset()]);
+    await away.submit({ "New password": FOURTH });
+    await away.link("Edit profile").waitFor();
+    await fay.menu("Messages").click();
+    await fay.isTold("Your session has ended");
     await fay.button("Log in").click();
-    await fay.submit({ "User name": NAME, Password: FOURTH });
+    await fay.page.getByRole("dialog").getByText("Your session has ended").waitFor();
+    // Her name is filled in.
+    await fay.submit({ Password: FOURTH });
     await fay.sees("No conversations yet");
     fay.hasNoFaults(400, 401, 403, 404, 409);
     away.hasNoFaults();

@@ -28,6 +28,15 @@ export function openBrowser(program) {
   return chromium.launch({ executablePath: program, args });
 }
 
+/** Runs in the page. */
+function recordNotices() {
+  globalThis.notices = [];
+  new MutationObserver(() => {
+    const text = document.querySelector(".notice")?.textContent;
+    if (text && text !== notices.at(-1)) notices.push(text);
+  }).observe(document, { subtree: true, childList: true, characterData: true });
+}
+
 export class Person {
   static all = [];
   /** Faults of the page itself, such as errors, violations of its security policy, and requests to /douyin. */
@@ -45,6 +54,7 @@ export class Person {
     person.page.on("request", (request) => { if (request.url().includes("/douyin/")) note(request.url()); });
     person.page.on("pageerror", (error) => note(error.stack));
     person.page.on("console", (message) => { if (message.type() === "error") note(message.text()); });
+    await person.context.addInitScript(recordNotices);
     await prepare?.(person.context);
     await person.page.goto(url);
     return person;
@@ -111,17 +121,23 @@ export class Person {
     return this.page.getByText(part).filter({ visible: true }).first().waitFor();
   }
 
-  /** Waits until a picture moves. No other video plays. */
+  /** Waits for a notice that contains `part`, or that did: on a busy machine, it may be gone by now. */
+  async isTold(part) {
+    await this.page.waitForFunction((part) => globalThis.notices.some((text) => text.includes(part)), part);
+  }
+
+  /** Waits until a picture moves, and no other video plays. Then freezes it, because playback takes much CPU time. */
   async watches() {
     const playing = this.video.locator("video");
     await playing.waitFor();
-    const start = await playing.evaluate((video) => video.currentTime);
+    const start = await playing.evaluate((video) => Object.assign(video, { playbackRate: 1 }).currentTime);
     await this.page.waitForFunction((start) => {
       const video = document.querySelector("article[tabindex='0'] video");
       const playing = [...document.querySelectorAll("video")].filter((one) => !one.paused);
       const isAlone = playing.length === 1 && playing[0] === video;
       return isAlone && video.videoWidth > 0 && Math.abs(video.currentTime - start) > 0.05;
     }, start);
+    await playing.evaluate((video) => { video.playbackRate = 0; });
   }
 
   /** Shows the page in a light or dark system. Firefox can't be told that, so there the theme is a setting. */

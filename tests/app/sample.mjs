@@ -31,6 +31,7 @@ export async function addSample(node) {
   for (const [name, clip, title] of VIDEOS) {
     videos.push(await people[name].publish(title, new URL(`clips/${clip}.mp4`, import.meta.url)));
   }
+  await lin.call("PUT", "me/avatar", await (await fetch(videos[0].cover_url)).blob());
   for (const person of Object.values(people)) {
     if (person !== lin) await person.call("PUT", `users/${lin.id}/follow`);
     await Promise.all(videos.map((video) => person.call("PUT", `videos/${video.id}/like`)));
@@ -52,9 +53,9 @@ export async function logIn(node, name, password = PASSWORD) {
   return clientOf(node, await call(node, undefined, "POST", "sessions", { name, password }));
 }
 
-/** Sends `body` as JSON, unless it is a form. A failure throws an error that has the response's `status`. */
+/** Sends `body` as JSON, unless it is a form or a file. A failure throws an error that has the response's `status`. */
 export async function call(node, token, method, path, body) {
-  const isJson = body && !(body instanceof FormData);
+  const isJson = body && !(body instanceof FormData || body instanceof Blob);
   const headers = {
     ...(token && { Authorization: `Bearer ${token}` }),
     ...(isJson && { "Content-Type": "application/json" }),

@@ -44,6 +44,7 @@ const SCREENS = {
     const clip = new URL("clips/lanterns.mp4", import.meta.url).pathname;
     await person.page.locator("input[type=file]").setInputFiles(clip);
     await person.page.getByLabel("Title").fill("Another wish");
+    await person.page.locator(".preview video").evaluate((video) => { video.playbackRate = 0; });
   },
   settings: async (person) => {
     await person.open("#/settings");

@@ -39,11 +39,12 @@ await checkModules();
 const sample = await addSample(third.url);
 const browser = await openBrowser(program);
 const ada = await Person.arrive(browser, home.url, PHONE);
+await ada.watches();
 const ben = await Person.arrive(browser, second.url, DESKTOP);
+await ben.watches();
 const stage = { browser, home, third, out, sample, step };
 
 await step("ada likes a video and registers without leaving it", async () => {
-  await ada.watches();
   const watched = await ada.video.getAttribute("aria-label");
   await ada.button("Like").click();
   await ada.signUp("ada");
@@ -54,8 +55,8 @@ await step("ada likes a video and registers without leaving it", async () => {
 
 await step("ada uploads a clip, and corrects its title", async () => {
   await ada.menu("Upload").click();
-  await ada.page.locator("input[type=file]").setInputFiles(clip);
   await ada.page.getByLabel("Title").pressSequentially("My frist evening");
+  await ada.page.locator("input[type=file]").setInputFiles(clip);
   await ada.button("Post").click();
   await ada.sees("Your video is published.");
   await ada.page.getByRole("link", { name: "Watch it" }).click();
@@ -87,7 +88,8 @@ await step("ben likes it with a double click, follows ada, and comments", async 
 });
 
 await step("ada replies, and follows him back", async () => {
-  await ada.button("Comments").click();
+  // The second tap lands on the opening panel or on its shade, which would close it.
+  await ada.button("Comments").dblclick({ delay: 100 });
   await ada.sees("What a light!");
   await ada.button("Reply").click();
   await ada.page.getByRole("textbox", { name: "Add a reply…" }).fill("It only lasted a minute.");
@@ -207,6 +209,7 @@ await step("ben's videos play on, too", async () => {
 
 await step("a text that ada had begun is there after a reload", async () => {
   await ada.menu("Home").click();
+  await ada.watches();
   await ada.button("Comments").click();
   await ada.page.getByRole("textbox", { name: "Add a comment…" }).fill("I was about to say");
   await ada.page.reload();

@@ -103,8 +103,10 @@ function Caption({ video }) {
   useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title]);
   return html`
     <div class="caption">
-      <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
-      <time datetime=${video.created_at}>${ago(video.created_at)}</time>
+      <div class="byline">
+        <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
+        <time datetime=${video.created_at}>${ago(video.created_at)}</time>
+      </div>
       <p ref=${text} class=${isOpen ? "" : "is-short"}>${video.title}</p>
       ${isLong && html`
         <button class="more" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>

@@ -16,6 +16,9 @@ if (typeof account.value?.id === "number") account.value = { ...account.value, i
 /** While the login dialog is open: the function that closes it. */
 export const loginRequest = new Store(null);
 
+/** The name of the account whose session has ended without a logout here, until the next login. */
+export const endedName = new Store(undefined);
+
 /** Returns `send(token)`; without a login, the token is undefined. If the session has ended, forgets it and throws. */
 export async function withToken(send) {
   const token = account.value?.token;
@@ -23,6 +26,7 @@ export async function withToken(send) {
     return await send(token);
   } catch (failure) {
     if (failure.status === 401 && token && account.value?.token === token) {
+      endedName.value = account.value.name;
       account.value = null;
       say(t("sessionEnded"));
     }
@@ -135,5 +139,6 @@ function logInAfterLostResponse(name, password, failure) {
 }
 
 function begin({ user, token }) {
+  endedName.value = undefined;
   account.value = { id: user.id, name: user.name, token };
 }

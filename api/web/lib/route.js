@@ -23,6 +23,8 @@ export const panel = new Store(null);
 let depth = 0;
 /** Does the current entry of the history have a panel? */
 let isOnPanel = false;
+/** The browser goes back asynchronously. A second click until then must not go back further. */
+let isGoingBack = false;
 /** What the address bar shows, from the `#` on. */
 let address = location.hash;
 
@@ -40,8 +42,9 @@ export function rename(path) {
 
 /** Goes back within the app, or to `fallback` if this was its first page. */
 export function goBack(fallback) {
-  if (depth > 0) history.back();
-  else go(fallback, { isReplacing: true });
+  if (depth === 0) return go(fallback, { isReplacing: true });
+  if (!isGoingBack) history.back();
+  isGoingBack = true;
 }
 
 export function openPanel(name) {
@@ -66,6 +69,7 @@ function readQuery() {
 }
 
 function update() {
+  isGoingBack = false;
   // Back from a panel, the same page goes on. It may have got another address meanwhile.
   if (isOnPanel && history.state?.depth === depth - 1 && location.hash !== address) {
     history.replaceState(history.state, "", address);

@@ -153,7 +153,8 @@ const TEXTS = {
     "Choose a new password. You’ll be logged out on all other devices.",
     "请设置新密码。其他设备都将退出登录。",
   ],
-  code: ["Code", "验证码或恢复码"],
+  code: ["Code", "验证码"],
+  resetCode: ["Code", "恢复码或验证码"],
   mailCode: ["Email me a code", "通过邮件获取验证码"],
   haveCode: ["I have a code", "我已有验证码或恢复码"],
   mailCodeHint: [
@@ -230,6 +231,7 @@ const TEXTS = {
   videos: ["Videos", "作品"],
   liked: ["Liked", "喜欢"],
   noUploads: ["No videos yet", "还没有作品"],
+  firstUpload: ["Post your first video", "发布第一个作品"],
   noLiked: ["No liked videos yet", "还没有喜欢的视频"],
   noPeople: ["No people yet", "这里还没有人"],
   followsYou: ["Follows you", "关注了你"],

@@ -140,8 +140,10 @@ function Comment({ comment: { author, text, created_at }, video, onReply, onDele
         <img class="avatar" src=${reachable(author.avatar_url)} alt="" />
       </a>
       <div>
-        <a class="author" href="#/user/${author.id}">${nameOf(author)}</a>
-        ${author.id === video.author.id && html`<span class="tag">${t("creator")}</span>`}
+        <div class="byline">
+          <a class="author" href="#/user/${author.id}">${nameOf(author)}</a>
+          ${author.id === video.author.id && html`<span class="tag">${t("creator")}</span>`}
+        </div>
         <p>${text}</p>
         <small>
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>

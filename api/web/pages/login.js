@@ -1,7 +1,7 @@
 // The dialog to log in or sign up.
 import { useState } from "preact/hooks";
 
-import { account, logIn, loginRequest, register } from "../lib/account.js";
+import { account, endedName, logIn, loginRequest, register } from "../lib/account.js";
 import { t } from "../lib/texts.js";
 import { Codes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
@@ -12,6 +12,7 @@ import { say } from "../ui/notice.js";
 export function Login() {
   const [isNew, setNew] = useState(false);
   const [codes, setCodes] = useState(null);
+  const [ended] = useState(endedName.value);
   const close = () => loginRequest.value?.();
   if (codes) {
     return html`
@@ -31,7 +32,8 @@ export function Login() {
   return html`
     <${Dialog} title=${t(isNew ? "createAccount" : "welcomeBack")} icon="logo" onClose=${close}>
       <${Form} action=${t(isNew ? "register" : "logIn")} onSubmit=${submit}>
-        <${NameField} autofocus />
+        ${ended && !isNew && html`<p class="hint">${t("sessionEnded")}</p>`}
+        <${NameField} defaultValue=${ended} autofocus />
         <${PasswordField} isNew=${isNew} />
         ${!isNew && html`<a class="link forgot" href="#/reset-password" onClick=${close}>${t("forgotPassword")}</a>`}
       <//>

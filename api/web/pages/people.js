@@ -11,7 +11,7 @@ import { Subpage } from "../ui/subpage.js";
 /** `kind` is `"following"` or `"followers"`. */
 export function People({ user, kind }) {
   const people = usePages(`users/${user.id}/${kind}`, keepUser);
-  const title = `${nameOf(user)} · ${t(kind === "following" ? "followedTitle" : "followersTitle")}`;
+  const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${nameOf(user)}`;
   return html`
     <${Subpage} title=${title} parent="/user/${user.id}">
       ${people.isComplete && people.items.length === 0 && html`<${Empty} title=${t("noPeople")} />`}

@@ -16,6 +16,8 @@ import { Icon, Spinner } from "../ui/icon.js";
 import { Empty, ListEnd } from "../ui/lists.js";
 import { share } from "../ui/share.js";
 
+const BIO_LINES_MAX = 6;
+
 export function Profile({ id, tab = "video" }) {
   const own = useStore(account)?.id;
   const [failure, setFailure] = useState(null);
@@ -35,7 +37,7 @@ export function Profile({ id, tab = "video" }) {
         <a href="#/user/${id}" aria-current=${tab === "video" ? "page" : undefined}>${t("videos")}</a>
         <a href="#/user/${id}/liked" aria-current=${tab === "liked" ? "page" : undefined}>${t("liked")}</a>
       </div>
-      <${Grid} user=${id} kind=${tab} key=${tab} />
+      <${Grid} user=${id} kind=${tab} isOwn=${own === id} key=${tab} />
     </div>
   `;
 }
@@ -80,7 +82,7 @@ function Head({ user, isOwn }) {
         <li><a href="#/user/${user.id}/followers"><${Figure} name="followers" count=${user.follower_count} /></a></li>
         <li><${Figure} name="likesReceived" count=${user.received_like_count} /></li>
       </ul>
-      ${user.bio && html`<p class="bio">${user.bio}</p>`}
+      ${user.bio && html`<p class="bio">${compact(user.bio)}</p>`}
       <div class="buttons">
         ${isOwn
           ? html`
@@ -96,16 +98,26 @@ function Head({ user, isOwn }) {
   `;
 }
 
+/** Joins the lines beyond the limit, so that a bio cannot push the rest of the profile off the screen. */
+function compact(bio) {
+  return bio.split("\n").reduce((text, line, at) => text + (at < BIO_LINES_MAX ? "\n" : " ") + line);
+}
+
 function Figure({ name, count }) {
   return html`<b>${short(count)}</b> ${t(name, { count })}`;
 }
 
-function Grid({ user, kind }) {
+function Grid({ user, kind, isOwn }) {
   const list = videosOf(user, kind);
   useStore(list.changes);
   useEffect(() => { list.refresh(); }, [list]);
   if (list.isComplete && list.videos.length === 0) {
-    return html`<${Empty} title=${t(kind === "liked" ? "noLiked" : "noUploads")} />`;
+    if (kind === "liked") return html`<${Empty} title=${t("noLiked")} />`;
+    return html`
+      <${Empty} title=${t("noUploads")}>
+        ${isOwn && html`<a class="button main" href="#/upload">${t("firstUpload")}</a>`}
+      <//>
+    `;
   }
   return html`
     <ul class="grid">

@@ -40,7 +40,7 @@ export function ResetPassword() {
         ? html`<p class="note" role="status"><${Icon} name="mail" />${t("codeMailed")}</p>`
         : html`<p class="hint">${t(link.code ? "resetLinkHint" : "resetHint")}</p>`}
       <${NameField} defaultValue=${mailedName ?? link.name} />
-      <${CodeField} defaultValue=${link.code} />
+      <${CodeField} label=${t("resetCode")} defaultValue=${link.code} />
       <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
     <//>
   `;

@@ -1,5 +1,5 @@
 // The settings that require the password: a new password, new recovery codes, and the email address.
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 
 import { verifyEmail } from "./recovery.js";
 import { PATIENT, call, changePassword, newRecoveryCodes } from "../lib/account.js";
@@ -54,12 +54,14 @@ export function Email({ me }) {
     if (!email.trim()) say(t("emailRemoved"));
   };
   const verify = async ({ code }) => {
-    await verifyEmail(me.name, code);
-    await loadMe();
+    // A rejected code may have been used already: by the link in the email, or by an attempt without a response.
+    await verifyEmail(me.name, code).finally(loadMe);
   };
   const hasAddress = Boolean(me.email ?? me.pending_email);
+  const page = useRef();
+  useEffect(() => { page.current.querySelector("[name=code]")?.focus(); }, [me.pending_email]);
   return html`
-    <div class="stack">
+    <div class="stack" ref=${page}>
       <p class="hint">${t("emailPurpose")}</p>
       ${me.email && html`<p class="note"><${Icon} name="check" />${t("emailIs", { email: me.email })}</p>`}
       ${me.pending_email && html`

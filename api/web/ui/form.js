@@ -1,5 +1,5 @@
 // Forms and their fields.
-import { useId, useState } from "preact/hooks";
+import { useEffect, useId, useState } from "preact/hooks";
 
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
@@ -18,6 +18,8 @@ export function Form({ action, feature, onSubmit, isSecondary, children }) {
   const [isWaiting, setWaiting] = useState(false);
   const [failure, setFailure] = useState(null);
   const isMissing = useIsMissing(feature);
+  // The login form turns into the sign-up form, and keeps what was typed.
+  useEffect(() => setFailure(null), [action]);
   const submit = async (event) => {
     event.preventDefault();
     const form = event.currentTarget;
