@@ -130,9 +130,10 @@ export class Person {
   async watches() {
     const playing = this.video.locator("video");
     await playing.waitFor();
-    const start = await playing.evaluate((video) => Object.assign(video, { playbackRate: 1 }).currentTime);
+    const start = await playing.evaluate((video) => video.currentTime);
     await this.page.waitForFunction((start) => {
       const video = document.querySelector("article[tabindex='0'] video");
+      if (video?.playbackRate === 0) video.playbackRate = 1;
       const playing = [...document.querySelectorAll("video")].filter((one) => !one.paused);
       const isAlone = playing.length === 1 && playing[0] === video;
       return isAlone && video.videoWidth > 0 && Math.abs(video.currentTime - start) > 0.05;

@@ -39,12 +39,11 @@ await checkModules();
 const sample = await addSample(third.url);
 const browser = await openBrowser(program);
 const ada = await Person.arrive(browser, home.url, PHONE);
-await ada.watches();
 const ben = await Person.arrive(browser, second.url, DESKTOP);
-await ben.watches();
 const stage = { browser, home, third, out, sample, step };
 
 await step("ada likes a video and registers without leaving it", async () => {
+  await Promise.all([ada.watches(), ben.watches()]);
   const watched = await ada.video.getAttribute("aria-label");
   await ada.button("Like").click();
   await ada.signUp("ada");
