@@ -167,22 +167,23 @@ export function upgradeStory({ browser, home, out, step }) {
   const headers = { "Access-Control-Allow-Origin": "*" };
   const pretend = async (context) => {
     const site = { ...(await call(home.url, undefined, "GET", "site")), features: [] };
-    const problem = { status: 503, name: "upgrade_in_progress", code: 5008, detail: "not yet" };
     await context.route("**/v1/site", (route) => route.fulfill({ headers, json: site }));
-    await context.route("**/v1/conversations?*", (route) => route.fulfill({ headers, status: 503, json: problem }));
     await context.route(`${home.url}/v1/**`, (route) => route.fulfill({ status: 404, json: { status_code: 4001 } }));
   };
   return step("in a rolling upgrade, noa's node has no /v1 yet, and the app says what is missing", async () => {
     const noa = await Person.arrive(browser, home.url, PHONE, pretend);
     await noa.watches();
-    await noa.menu("Messages").click();
+    await noa.open("#/settings/profile");
     await noa.button("Log in").click();
     await noa.submit({ "User name": "noa", Password: PASSWORD });
-    await noa.reads("your inbox will be back");
-    await noa.open("#/settings/profile");
     await noa.reads("This feature will be available");
     assert.ok(await noa.button("Save").isDisabled());
     await lookAt(noa, "upgrade", out);
+    await noa.menu("Home").click();
+    await noa.watches();
+    await noa.button("Comments").click();
+    await noa.button("Reply").click();
+    await noa.isTold("This feature will be available");
     noa.hasNoFaults(404);
     await noa.context.close();
   });

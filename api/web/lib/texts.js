@@ -259,10 +259,6 @@ const TEXTS = {
     "To write to someone, open their profile and choose Message.",
     "打开对方的主页，点“私信”即可开始聊天。",
   ],
-  inboxUpgrading: [
-    "This site is being upgraded, and your inbox will be back afterwards. Until then, open a conversation from the other person’s profile.",
-    "网站正在升级，完成后即可查看消息列表。在此之前，可以从对方的主页打开对话。",
-  ],
   chooseConversation: ["Choose a conversation", "选择一个对话"],
   sayHello: ["Say hello to {name}", "和 {name} 打个招呼吧"],
   you: ["You: {text}", "我：{text}"],

@@ -9,7 +9,6 @@ import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
-import { Upgrading } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -34,7 +33,6 @@ export function Messages({ id }) {
 function Inbox({ current }) {
   const { items, cursor, failure } = useStore(inbox);
   useEffect(() => { refreshInbox(); }, []);
-  if (failure?.isUpgrading) return html`<${Upgrading} text=${t("inboxUpgrading")} />`;
   if (!items && !failure) return html`<${Spinner} />`;
   if (!items) return html`<${ListEnd} failure=${failure} more=${refreshInbox} />`;
   if (items.length === 0) return html`<${Empty} title=${t("noConversations")} hint=${t("noConversationsHint")} />`;

@@ -44,8 +44,8 @@ export function Form({ action, feature, onSubmit, isSecondary, children }) {
 }
 
 /** Says that a feature is unavailable during a rolling upgrade. */
-export function Upgrading({ text = t("upgrading") }) {
-  return html`<p class="note" role="status"><${Icon} name="clock" />${text}</p>`;
+export function Upgrading() {
+  return html`<p class="note" role="status"><${Icon} name="clock" />${t("upgrading")}</p>`;
 }
 
 /** An input with a label. `rows` makes it a text area. `children` are placed inside its right edge. */

@@ -12,7 +12,7 @@ use tokio::process::Command;
 use crate::accounts::start_mail_server;
 use crate::browser;
 
-/// Time limit for the whole story, which takes a minute on an idle machine, and for the npm registry.
+/// Time limit for the whole story, also on an overloaded machine, and for the npm registry.
 const PATIENCE: Duration = Duration::from_secs(600);
 /// The pictures in the README.
 const PICTURES: [&str; 2] = ["app-wide.jpg", "app-phone.jpg"];
