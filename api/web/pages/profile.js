@@ -12,20 +12,23 @@ import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
-import { Icon } from "../ui/icon.js";
+import { Icon, Spinner } from "../ui/icon.js";
 import { Empty, ListEnd } from "../ui/lists.js";
 import { share } from "../ui/share.js";
+
+const BIO_LINES_MAX = 6;
 
 export function Profile({ id, tab = "video" }) {
   const own = useStore(account)?.id;
   const [failure, setFailure] = useState(null);
   useRecords();
-  useEffect(() => {
+  const load = () => {
     setFailure(null);
     read(`users/${id}`).then(keepUser, setFailure);
-  }, [id, own]);
+  };
+  useEffect(load, [id, own]);
   const user = knownUser(id);
-  if (!user) return failure && html`<${Missing} failure=${failure} />`;
+  if (!user) return html`<${Placeholder} failure=${failure} onRetry=${load} />`;
   if (tab === "followers" || tab === "following") return html`<${People} user=${user} kind=${tab} key=${tab} />`;
   return html`
     <div class="page profile">
@@ -34,7 +37,7 @@ export function Profile({ id, tab = "video" }) {
         <a href="#/user/${id}" aria-current=${tab === "video" ? "page" : undefined}>${t("videos")}</a>
         <a href="#/user/${id}/liked" aria-current=${tab === "liked" ? "page" : undefined}>${t("liked")}</a>
       </div>
-      <${Grid} user=${id} kind=${tab} key=${tab} />
+      <${Grid} user=${id} kind=${tab} isOwn=${own === id} key=${tab} />
     </div>
   `;
 }
@@ -49,19 +52,21 @@ export function NamedProfile({ id = "" }) {
     if (user) go(`/user/${keepUser(user).id}`, { isReplacing: true });
     else setFailure({ isNotFound: true });
   };
-  useEffect(() => { open().catch(setFailure); }, [id]);
-  return failure && html`<${Missing} failure=${failure} />`;
+  const load = () => {
+    setFailure(null);
+    open().catch(setFailure);
+  };
+  useEffect(load, [id]);
+  return html`<${Placeholder} failure=${failure} onRetry=${load} />`;
 }
 
-function Missing({ failure }) {
-  const [title, hint] = failure.isNotFound
-    ? [t("profileGone"), t("goneHint")]
-    : [t("noConnection"), explain(failure)];
-  return html`
-    <div class="page">
-      <${Empty} title=${title} hint=${hint}><a class="button" href="#/">${t("watchOthers")}</a><//>
-    </div>
-  `;
+/** Stands in for a profile that is loading, or has failed to. */
+function Placeholder({ failure, onRetry }) {
+  if (!failure) return html`<div class="page empty"><${Spinner} /></div>`;
+  const [title, hint, action] = failure.isNotFound
+    ? [t("profileGone"), t("goneHint"), html`<a class="button" href="#/">${t("watchOthers")}</a>`]
+    : [t("noConnection"), explain(failure), html`<button class="button" onClick=${onRetry}>${t("retry")}</button>`];
+  return html`<div class="page"><${Empty} title=${title} hint=${hint}>${action}<//></div>`;
 }
 
 function Head({ user, isOwn }) {
@@ -77,7 +82,7 @@ function Head({ user, isOwn }) {
         <li><a href="#/user/${user.id}/followers"><${Figure} name="followers" count=${user.follower_count} /></a></li>
         <li><${Figure} name="likesReceived" count=${user.received_like_count} /></li>
       </ul>
-      ${user.bio && html`<p class="bio">${user.bio}</p>`}
+      ${user.bio && html`<p class="bio">${compact(user.bio)}</p>`}
       <div class="buttons">
         ${isOwn
           ? html`
@@ -93,16 +98,26 @@ function Head({ user, isOwn }) {
   `;
 }
 
+/** Joins the lines beyond the limit, so that a bio cannot push the rest of the profile off the screen. */
+function compact(bio) {
+  return bio.split("\n").reduce((text, line, at) => text + (at < BIO_LINES_MAX ? "\n" : " ") + line);
+}
+
 function Figure({ name, count }) {
   return html`<b>${short(count)}</b> ${t(name, { count })}`;
 }
 
-function Grid({ user, kind }) {
+function Grid({ user, kind, isOwn }) {
   const list = videosOf(user, kind);
   useStore(list.changes);
   useEffect(() => { list.refresh(); }, [list]);
   if (list.isComplete && list.videos.length === 0) {
-    return html`<${Empty} title=${t(kind === "liked" ? "noLiked" : "noUploads")} />`;
+    if (kind === "liked") return html`<${Empty} title=${t("noLiked")} />`;
+    return html`
+      <${Empty} title=${t("noUploads")}>
+        ${isOwn && html`<a class="button main" href="#/upload">${t("firstUpload")}</a>`}
+      <//>
+    `;
   }
   return html`
     <ul class="grid">

@@ -72,7 +72,7 @@ async fn mailed_code(maildir: &Path, page: &str) -> String {
 }
 
 /// Starts a mail server that stores mails in `maildir`. Returns it and the nodes' configuration.
-async fn start_mail_server(maildir: &Path) -> (Process, String) {
+pub(crate) async fn start_mail_server(maildir: &Path) -> (Process, String) {
     let address = free_address().expect("a port");
     // Debian's interpreter has the package python3-aiosmtpd.
     let mut server = Command::new("/usr/bin/python3");
