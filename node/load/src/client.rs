@@ -3,7 +3,7 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http::header::{CONTENT_TYPE, HOST};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Method, Request};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -87,6 +87,7 @@ pub struct Ask {
     /// Path and query, percent-encoded.
     pub path: String,
     pub fresh: Fresh,
+    pub authorization: Option<HeaderValue>,
     pub content_type: Option<HeaderValue>,
     pub body: Bytes,
     /// Whether the answer follows the contract, so that its `status_code` must be 0.
@@ -101,6 +102,7 @@ impl Ask {
             method: Method::GET,
             path,
             fresh: Fresh::Default,
+            authorization: None,
             content_type: None,
             body: Bytes::new(),
             is_contract: true,
@@ -127,7 +129,7 @@ impl Ask {
         self
     }
 
-    /// For servers outside the contract: only the HTTP status decides about success.
+    /// For requests outside the Douyin contract: only the HTTP status decides about success.
     #[must_use]
     pub fn plain(mut self) -> Self {
         self.is_contract = false;
@@ -245,6 +247,9 @@ impl Client {
             .method(ask.method)
             .uri(ask.path)
             .header(HOST, self.node.host.clone());
+        if let Some(authorization) = ask.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
         if let Some(content_type) = ask.content_type {
             request = request.header(CONTENT_TYPE, content_type);
         }

@@ -2,6 +2,8 @@
 //!
 //! Every write must change data, because a repeated like would cost the server nothing. Users and videos are therefore
 //! paired in sequence. When all pairs are used, the likes are removed in the same order, and the cycle repeats.
+use http::HeaderValue;
+
 use crate::client::{Ask, Client, Fresh};
 use crate::trouble::Trouble;
 use crate::world::{PASSWORD, User, World};
@@ -29,6 +31,8 @@ pub enum Scenario {
     FeedViewer,
     /// The same page for a user without a position, as existing apps ask.
     FeedRoaming,
+    /// Like [`Self::FeedViewer`], through `/v1`.
+    FeedV1,
     /// A user's own profile; the client sends its position.
     Read,
     /// The same without a position. Each token is used at all nodes.
@@ -51,8 +55,8 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    /// All scenarios of the contract, in the order of the report.
-    pub const ALL: [Self; 18] = [
+    /// All scenarios for a cluster, in the order of the report.
+    pub const ALL: [Self; 19] = [
         Self::Like,
         Self::LikeHot,
         Self::Follow,
@@ -64,6 +68,7 @@ impl Scenario {
         Self::Feed,
         Self::FeedViewer,
         Self::FeedRoaming,
+        Self::FeedV1,
         Self::Read,
         Self::ReadRoaming,
         Self::ReadStaying,
@@ -86,6 +91,7 @@ impl Scenario {
             Self::Feed => "feed",
             Self::FeedViewer => "feed-viewer",
             Self::FeedRoaming => "feed-roaming",
+            Self::FeedV1 => "feed-v1",
             Self::Read => "read",
             Self::ReadRoaming => "read-roaming",
             Self::ReadStaying => "read-staying",
@@ -127,6 +133,7 @@ impl Scenario {
             Self::Feed => feed(client, None, Fresh::Default).await,
             Self::FeedViewer => feed(client, Some(world), Fresh::Position).await,
             Self::FeedRoaming => feed(client, Some(world), Fresh::Default).await,
+            Self::FeedV1 => feed_v1(world, client).await,
             Self::Read => read(world, client, Fresh::Position).await,
             Self::ReadRoaming => read(world, client, Fresh::Default).await,
             Self::ReadStaying => profile(world.user(client.index), client, Fresh::Default).await,
@@ -311,6 +318,21 @@ async fn feed(client: &mut Client, world: Option<&World>, fresh: Fresh) -> Resul
         }
     };
     client.send(Ask::get(path).fresh(fresh)).await.map(drop)
+}
+
+/// Requests 30 videos, as many as a page of the Douyin feed has.
+async fn feed_v1(world: &World, client: &mut Client) -> Result<(), Trouble> {
+    let token = &world.any_user(&mut client.rng).token;
+    let authorization = HeaderValue::try_from(format!("Bearer {token}"))
+        .map_err(|_| Trouble::Wrong("the token is not a valid header value"))?;
+    let ask = Ask {
+        authorization: Some(authorization),
+        ..Ask::get("/v1/feeds/latest?limit=30".to_owned())
+    };
+    client
+        .send(ask.fresh(Fresh::Position).plain())
+        .await
+        .map(drop)
 }
 
 async fn read(world: &World, client: &mut Client, fresh: Fresh) -> Result<(), Trouble> {

@@ -23,7 +23,7 @@ pub(crate) struct BenchArgs {
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) node: Vec<String>,
     /// Scenarios to run: like, like-hot, follow, comment, chat, register, login, feed, feed-viewer, feed-roaming,
-    /// read, read-roaming, read-staying, read-local, read-linearizable, publish, media.
+    /// feed-v1, read, read-roaming, read-staying, read-local, read-linearizable, publish, media.
     #[arg(
         long,
         value_delimiter = ',',

@@ -1,13 +1,13 @@
-//! Packs all likes or all follows of one user into one value, which an engine can cache.
+//! Packs all likes, follows or followers of one user into one value, which an engine can cache.
 //!
-//! A feed page must know which of 30 videos the viewer likes and which of 30 authors they follow.
-//! That takes 60 point reads, mostly of missing keys, or two reads of packed lists.
+//! A feed page must know which of 30 videos the viewer likes, which of 30 authors they follow, and which of
+//! those follow them. That takes 90 point reads, mostly of missing keys, or three reads of packed lists.
 use crate::error::Fault;
-use crate::key::{FavoriteBy, Following, Key as _};
+use crate::key::{FavoriteBy, Follower, Following, Key as _};
 use crate::view::Pair;
 
 /// The tags of the keys that are packed. All these keys begin with the id of one object.
-pub const KINDS: [u8; 2] = [FavoriteBy::TAG, Following::TAG];
+pub const KINDS: [u8; 3] = [FavoriteBy::TAG, Following::TAG, Follower::TAG];
 
 /// The bytes that all keys of one list share: the tag and the object's id.
 pub const PREFIX_BYTES: usize = 9;

@@ -40,11 +40,10 @@ pub fn follows(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec
 /// # Errors
 /// [`Fault`] if the state cannot be read.
 pub fn followed_by(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<bool>, Fault> {
-    let edges = view.read_many(users.iter().map(|&follower| key::Follows {
+    among::<key::Follower, _, _>(view, viewer, users, |follower| key::Follows {
         follower,
         followee: viewer,
-    }))?;
-    Ok(edges.iter().map(Option::is_some).collect())
+    })
 }
 
 /// Reads the viewer's list `L` or single `edge` keys. Both contain the same facts.

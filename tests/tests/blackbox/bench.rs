@@ -56,14 +56,14 @@ fn measure_with_yin_bench(url: &str) {
 /// Returns whether something was done in each scenario.
 fn has_figures(url: &str) -> bool {
     let flags = "--users 4 --videos 2 --seconds 0.5 --connections 2 --output json \
-                 --scenario like,feed,chat,read-linearizable";
+                 --scenario like,feed,feed-v1,chat,read-linearizable";
     let mut arguments = words(&["bench", "--node", url]);
     arguments.extend(flags.split_whitespace().map(str::to_owned));
     let (status, output, errors) = run(&arguments);
     assert!(status.success(), "{errors}");
     assert!(errors.contains("This benchmark creates"), "{errors}");
     let all: Vec<Value> = serde_json::from_str(&output).expect("JSON");
-    assert_eq!(all.len(), 4, "{output}");
+    assert_eq!(all.len(), 5, "{output}");
     for figures in &all {
         assert_eq!(figures["errors"], serde_json::json!({}), "{figures:#}");
     }

@@ -1,4 +1,4 @@
-//! A viewer's likes and follows, read from single keys and from whole lists.
+//! A viewer's likes, follows and followers, read from single keys and from whole lists.
 use std::collections::BTreeMap;
 
 use model::adjacency::{Adjacency, EDGES_MAX, KINDS, list_of};
@@ -77,7 +77,7 @@ fn what_is_too_long_is_not_packed() {
 
 #[test]
 fn only_keys_of_a_list_belong_to_one() {
-    let [kind, _] = KINDS;
+    let [kind, ..] = KINDS;
     let key = [&[kind], [7; 8].as_slice(), b"rest"].concat();
     let (prefix, rest) = list_of(&key).unwrap();
     assert_eq!((prefix.as_slice(), rest), (&key[..9], b"rest".as_slice()));
@@ -102,6 +102,7 @@ fn a_list_and_single_keys_say_the_same() {
     let viewer = world.register("viewer");
     let mut videos: Vec<(VideoId, bool)> = Vec::new();
     let mut users: Vec<(UserId, bool)> = Vec::new();
+    let mut followers: Vec<(UserId, bool)> = Vec::new();
     for number in 0..EDGES_MAX + 200 {
         let name = format!("author{number}");
         let user = world.register(&name);
@@ -112,12 +113,20 @@ fn a_list_and_single_keys_say_the_same() {
             world.run("viewer", Operation::Like(Like { video }));
             world.run("viewer", Operation::Follow(Follow { user }));
         }
+        let is_follower = number % 4 == 1 || number > 100;
+        if is_follower {
+            world.run(&name, Operation::Follow(Follow { user: viewer }));
+        }
         videos.push((video, is_tied));
         users.push((user, is_tied));
+        followers.push((user, is_follower));
         if [100, EDGES_MAX + 199].contains(&number) {
             let view = &world.memory;
             check(&videos, |page| marks::likes(view, viewer, page).unwrap());
             check(&users, |page| marks::follows(view, viewer, page).unwrap());
+            check(&followers, |page| {
+                marks::followed_by(view, viewer, page).unwrap()
+            });
             assert_eq!(marks::follows(view, viewer, &[viewer]).unwrap(), [false]);
             // These likes belong to another user.
             let other = users[0].0;

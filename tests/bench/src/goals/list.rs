@@ -150,6 +150,12 @@ fn read_goals() -> Vec<Goal> {
             Ratio(rate("feed-viewer"), rate("redis-feed")),
         ),
         goal(
+            "11d",
+            "server CPU per /v1 feed page ÷ per Douyin page",
+            AtMost(2.0),
+            Ratio(cpu("feed-v1"), cpu("feed-viewer")),
+        ),
+        goal(
             "12",
             "feed anonymous ÷ axum serialising the page",
             AtLeast(1.5),
