@@ -116,7 +116,8 @@ foreign-s3: build ## tests the error messages for common bucket misconfiguration
 stores: build ## tests five third-party S3 servers; needs Go, Java with Maven, and Node.js (ONLY=)
 	@tests/stores/run.sh $(ONLY)
 
-clients: build ## tests uploads with eleven HTTP libraries, and through nginx, HAProxy and Caddy
+clients: build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, and nginx, HAProxy and Caddy
+	@$(ENV); tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/proxies.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 

@@ -33,11 +33,11 @@ Three nodes and an S3 server are running. {ending}
 Try these commands in another terminal:
 
   # read the feed from the second node
-  curl -s '{second}/douyin/feed/' | head -c 600; echo
+  curl -s '{second}/v1/feeds/latest?limit=1'; echo
 
   # log in on the first node, and use the token immediately on the third
-  token=$(curl -s -X POST '{first}/douyin/user/login/?username={user}&password={PASSWORD}' | sed 's/.*"token":"\([^"]*\)".*/\1/')
-  curl -s "{third}/douyin/user/?token=$token"; echo
+  token=$(curl -s -d '{{"name": "{user}", "password": "{PASSWORD}"}}' {first}/v1/sessions | sed 's/.*"token":"\([^"]*\)".*/\1/')
+  curl -s -H "Authorization: Bearer $token" {third}/v1/me; echo
 
   # show each node's role and replication progress; then verify all counters
   {yin} status --data {node1}
@@ -45,10 +45,11 @@ Try these commands in another terminal:
 
   # kill one node, query another, and restart the first
   make node-kill N=1
-  curl -s "{second}/douyin/user/?token=$token"; echo
+  curl -s -H "Authorization: Bearer $token" {second}/v1/me; echo
   make node-start N=1
 
-Open {first}/ in a browser, and log in as {user}. {second}/ and {third}/ serve the same app."#,
+Open {first}/ in a browser, and log in as {user}. {second}/ and {third}/ serve the same app.
+{first}/v1/docs describes the API."#,
         people = PEOPLE.join(", "),
         page = layout.admin_address(0),
         node1 = node1.display(),

@@ -16,6 +16,8 @@ use serde_json::Value;
 /// Long, because this may be a debug build on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+
 /// A demo with its own folder and ports. Dropping it stops the processes.
 struct Demo {
     folder: tempfile::TempDir,
@@ -53,10 +55,9 @@ impl Demo {
             command.arg("--yin").arg(yin());
         }
         if words[0] == "up" {
-            let root = Path::new(env!("CARGO_MANIFEST_DIR"));
             command
                 .arg("--clips")
-                .arg(root.join("../../tests/fixtures"));
+                .arg(Path::new(ROOT).join("tests/fixtures"));
         }
         command
     }
@@ -109,6 +110,30 @@ impl Demo {
             assert!(Instant::now() < end, "{shown:?}");
             std::thread::sleep(Duration::from_millis(20));
         }
+    }
+
+    /// Runs an example in the repository's root, with this demo's ports. Returns what it prints.
+    #[track_caller]
+    fn example(&self, interpreter: &str, code: &str) -> String {
+        let mut code = code.to_owned();
+        for (usual, port) in (8080..).zip(self.http) {
+            code = code.replace(&format!(":{usual}"), &format!(":{port}"));
+        }
+        let output = Command::new(interpreter)
+            .args(["-c", &code, "tests/fixtures/clip3.mp4"])
+            .current_dir(ROOT)
+            .env("no_proxy", "*")
+            .output()
+            .unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        let errors = String::from_utf8_lossy(&output.stderr);
+        // curl succeeds even if the response is an error.
+        let is_problem = printed.contains("about:blank");
+        assert!(
+            output.status.success() && !is_problem,
+            "{code}\n{printed}\n{errors}"
+        );
+        printed
     }
 
     fn pid_files(&self) -> usize {
@@ -203,6 +228,51 @@ fn a_demo_starts_survives_and_stops() {
     let rest: Vec<String> = lines.map(Result::unwrap).collect();
     assert!(foreground.wait().unwrap().success(), "{rest:?}");
     demo.assert_nothing_runs();
+}
+
+/// Returns the first code block of a Markdown file that contains `needle`, without its language.
+fn code_block(file: &str, needle: &str) -> String {
+    let text = std::fs::read_to_string(Path::new(ROOT).join(file)).unwrap();
+    let mut blocks = text.split("```").skip(1).step_by(2);
+    let block = blocks.find(|block| block.contains(needle)).expect(file);
+    block.split_once('\n').unwrap().1.to_owned()
+}
+
+#[test]
+fn the_documented_examples_work() {
+    let demo = Demo::new();
+    let guide = demo.succeeds(&["up", "--detach"]);
+    for node in 0..3 {
+        demo.shows(node, 8);
+    }
+    let hints: Vec<_> = guide.lines().filter(|it| it.contains("curl")).collect();
+    let printed = demo.example("sh", &hints.join("\n"));
+    assert_eq!(
+        printed.matches("recovery_code_count").count(),
+        2,
+        "{printed}"
+    );
+    for file in [
+        "README.md",
+        "README.zh.md",
+        "docs/tutorials/first-cluster.md",
+    ] {
+        let printed = demo.example("sh", &code_block(file, "/v1/sessions"));
+        assert_eq!(printed.matches(r#""text":"hello""#).count(), 2, "{printed}");
+    }
+
+    let tutorial = "docs/tutorials/first-client.md";
+    let client = code_block(tutorial, "import json");
+    let run_client = |videos: usize| {
+        let printed = demo.example("python3", &client);
+        assert!(printed.contains(&code_block(tutorial, "@mei")), "{printed}");
+        assert!(printed.contains("rejected: [{'field': 'text'"), "{printed}");
+        assert_eq!(printed.matches("\n@").count(), videos, "{printed}");
+    };
+    // The sample data has eight videos, and each tutorial adds one.
+    run_client(10);
+    demo.succeeds(&["kill", "1"]);
+    run_client(11);
 }
 
 #[test]

@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""Tests the OpenAPI document of `/v1` with third-party tools, against a running node.
+
+    tests/clients/v1.py --yin PATH [typescript] [python] [kotlin] [schemathesis]
+
+Each generated client registers, uploads, pages through a list, patches one profile field, sets an avatar and reads an
+error. schemathesis must get no 5xx and no response that the document does not describe; YIN_SEED sets its seed.
+The tools are installed in a temporary directory. Needs Node.js, Maven and a JDK."""
+import argparse
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import urllib.request
+
+from cluster import ROOT, Cluster, free_port
+
+SOURCES = ROOT / "tests/clients/v1"
+CLIP, IMAGE = ROOT / "tests/fixtures/clip1.mp4", ROOT / "docs/images/app-phone.jpg"
+CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
+# Without rate limits, the requests reach their handlers.
+LIMITS = ["register_per_address", "login_per_address", "upload_per_address", "upload_per_user", "write_per_user"]
+CONFIG = """
+api.public_url = "https://yin.example"
+mail = {{ host = "127.0.0.1", port = {smtp}, tls = "none", from = "yin@example.org" }}
+""" + "".join(f"api.limits.{limit} = {{{{ per_second = 0, burst = 0 }}}}\n" for limit in LIMITS)
+
+
+def run(*command):
+    subprocess.run(command, check=True, timeout=3600)
+
+
+def pip(*packages):
+    run(sys.executable, "-m", "venv", "venv")
+    run("venv/bin/pip", "install", "--quiet", "--disable-pip-version-check", *packages)
+
+
+def typescript(url):
+    run("npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", ".",
+        "@hey-api/openapi-ts@0.99.0", "typescript@5.9.3", "@types/node@20.19.0")
+    run("npx", "openapi-ts", "--silent", "--input", "./openapi.json", "--output", "generated")
+    run("npx", "tsc", "--strict", "--target", "es2022", "--module", "node16", "client.ts")
+    run("node", "client.js", url, CLIP, IMAGE)
+
+
+def python(url):
+    pip("openapi-python-client==0.29.1")
+    # It skips, with only a warning, what it does not understand.
+    pathlib.Path("generator.json").write_text('{"post_hooks": []}')
+    run("venv/bin/openapi-python-client", "generate", "--path", "openapi.json", "--config", "generator.json",
+        "--meta", "none", "--output-path", "generated", "--fail-on-warning")
+    run("venv/bin/python", "client.py", url, CLIP, IMAGE)
+
+
+def kotlin(url):
+    run("mvn", "--batch-mode", "--quiet", "compile", "dependency:copy-dependencies")
+    run("java", "-cp", "target/classes:target/dependency/*", "ClientKt", url, CLIP, IMAGE)
+
+
+def schemathesis(url):
+    pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6")
+    seed = os.environ.get("YIN_SEED") or subprocess.check_output([ROOT / "tests/scripts/seed.sh"], text=True).strip()
+    os.environ.update(SCHEMATHESIS_HOOKS="hooks", YIN_SEED=seed, URL=url, CLIP=str(CLIP), IMAGE=str(IMAGE))
+    run("venv/bin/schemathesis", "run", "openapi.json", "--url", url, "--checks", CHECKS, "--seed", seed,
+        "--max-examples", "50", "--no-shrink", "--suppress-health-check", "all", "--warnings", "off")
+    if unreached := pathlib.Path("unreached").read_text():
+        raise SystemExit(f"v1: these operations never succeeded; extend v1/hooks.py: {unreached}")
+
+
+def main():
+    tools = {tool.__name__: tool for tool in [typescript, python, kotlin, schemathesis]}
+    arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    arguments.add_argument("--yin", default="yin", help="the binary")
+    arguments.add_argument("tools", nargs="*", default=list(tools), help="default: all")
+    chosen = arguments.parse_args()
+    os.environ["SMTP_PORT"] = str(free_port())
+    config = CONFIG.format(smtp=os.environ["SMTP_PORT"])
+    with tempfile.TemporaryDirectory() as work, Cluster(chosen.yin, work, 1, config) as cluster:
+        for name in chosen.tools:
+            os.chdir(shutil.copytree(SOURCES, f"{work}/{name}"))
+            urllib.request.urlretrieve(f"{cluster.urls[0]}/v1/openapi.json", "openapi.json")
+            tools[name](cluster.urls[0])
+            print(f"v1: {name}: passed", flush=True)
+
+
+if __name__ == "__main__":
+    main()

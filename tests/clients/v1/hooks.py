@@ -1,0 +1,91 @@
+"""schemathesis hooks. Random ids, passwords and files would all be rejected early, so most are replaced with valid
+ones. The file `unreached` lists the operations that have not succeeded yet."""
+import email.policy
+import json
+import os
+import pathlib
+import random
+import re
+
+import requests
+import schemathesis
+from aiosmtpd.controller import Controller
+
+PASSWORD = "correct horse"
+CLIP, IMAGE = (pathlib.Path(os.environ[name]).read_bytes() for name in ["CLIP", "IMAGE"])
+rng = random.Random(os.environ["YIN_SEED"])
+paths = json.loads(pathlib.Path("openapi.json").read_text())["paths"]
+unreached = {f"{method.upper()} {path}" for path, item in paths.items() for method in item}
+
+
+class Mailbox:
+    """Keeps the code of the latest mail to each address."""
+    codes = {}
+
+    async def handle_DATA(self, _server, _session, envelope):
+        text = email.message_from_bytes(envelope.content, policy=email.policy.default).get_content()
+        self.codes[envelope.rcpt_tos[0]] = re.search(r"code=(\S+)", text)[1]
+        return "250 OK"
+
+
+class Account:
+    def __init__(self):
+        self.name, self.headers = f"user{rng.getrandbits(64)}", {}
+        created = self.call("POST", "/users", json={"name": self.name, "password": PASSWORD})
+        self.id, self.recovery_code = created["user"]["id"], created["recovery_codes"][0]
+        self.headers = {"Authorization": f"Bearer {created['token']}"}
+
+    def call(self, method, path, **body):
+        response = requests.request(method, f"{os.environ['URL']}/v1{path}", headers=self.headers, timeout=60, **body)
+        assert response.ok, response.text
+        return response.json()
+
+    def mailed_code(self):
+        address = f"{self.name}@example.org"
+        self.call("PUT", "/me/email", json={"email": address, "password": PASSWORD})
+        return Mailbox.codes[address]
+
+
+Controller(Mailbox(), hostname="127.0.0.1", port=int(os.environ["SMTP_PORT"])).start()
+owner, peer = Account(), Account()
+video = owner.call("POST", "/videos", data={"title": "a clip"}, files={"file": CLIP})["id"]
+message = peer.call("POST", f"/conversations/{owner.id}/messages", json={"text": "hello"})["id"]
+
+
+def comment():
+    return owner.call("POST", f"/videos/{video}/comments", json={"text": "hello"})["id"]
+
+
+@schemathesis.hook
+def before_call(_context, case, _kwargs):
+    path = case.operation.path
+    # These requests can end a session, change a password or delay later logins, so each gets a new account.
+    account = Account() if re.search("session|password|recovery|email", path) else owner
+    case.headers.update(account.headers)
+    valid = {
+        "id": lambda: {"users": peer.id, "videos": video, "me": "current"}[path.split("/")[2]],
+        "user_id": lambda: peer.id,
+        "comment_id": comment,
+        "reply_to": comment,
+        "message_id": lambda: message,
+        "name": lambda: account.name,
+        "password": lambda: PASSWORD,
+        "old_password": lambda: PASSWORD,
+        "code": lambda: account.mailed_code() if "email" in path else account.recovery_code,
+        "file": lambda: CLIP,
+    }
+    for values in [case.path_parameters, case.query, case.body]:
+        for name in list(values) if isinstance(values, dict) else []:
+            if name in valid and rng.random() < 0.75:
+                values[name] = valid[name]()
+            elif name == "cursor" and rng.random() < 0.75:
+                del values[name]
+    if case.media_type == "application/octet-stream" and rng.random() < 0.25:
+        case.body = IMAGE
+
+
+@schemathesis.hook
+def after_call(_context, case, response):
+    if response.status_code < 300:
+        unreached.discard(f"{case.method.upper()} {case.operation.path}")
+    pathlib.Path("unreached").write_text(", ".join(sorted(unreached)))
