@@ -117,7 +117,7 @@ stores: build ## tests five third-party S3 servers; needs Go, Java with Maven, a
 	@tests/stores/run.sh $(ONLY)
 
 clients: build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, and nginx, HAProxy and Caddy
-	@$(ENV); tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
+	@$(ENV); source tests/scripts/seed.sh; tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/proxies.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 

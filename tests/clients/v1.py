@@ -61,7 +61,7 @@ def kotlin(url):
 
 def schemathesis(url):
     pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6")
-    seed = os.environ.get("YIN_SEED") or subprocess.check_output([ROOT / "tests/scripts/seed.sh"], text=True).strip()
+    seed = os.environ.get("YIN_SEED", "0")
     os.environ.update(SCHEMATHESIS_HOOKS="hooks", YIN_SEED=seed, URL=url, CLIP=str(CLIP), IMAGE=str(IMAGE))
     run("venv/bin/schemathesis", "run", "openapi.json", "--url", url, "--checks", CHECKS, "--seed", seed,
         "--max-examples", "50", "--no-shrink", "--suppress-health-check", "all", "--warnings", "off")
