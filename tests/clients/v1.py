@@ -3,9 +3,9 @@
 
     tests/clients/v1.py --yin PATH [typescript] [python] [kotlin] [schemathesis]
 
-Each generated client registers, uploads, pages through a list, patches one profile field, sets an avatar and reads an
-error. schemathesis must get no 5xx and no response that the document does not describe; YIN_SEED sets its seed.
-The tools are installed in a temporary directory. Needs Node.js, Maven and a JDK."""
+Each generated client registers, uploads, pages through a list, likes a video, patches one profile field, sets an
+avatar and reads an error. schemathesis must get no 5xx and no response that the document does not describe; YIN_SEED
+sets its seed. The tools are installed in a temporary directory. Needs Node.js, Maven and a JDK."""
 import argparse
 import os
 import pathlib

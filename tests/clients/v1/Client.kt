@@ -22,6 +22,9 @@ fun main(arguments: Array<String>) {
     val last = videos.listUserVideos(account.user.id, limit = 2, cursor = first.nextCursor)
     check((first.items + last.items).map { it.title } == titles.reversed() && last.nextCursor == null) { last }
 
+    videos.likeVideo(last.items[0].id)
+    check(videos.getVideo(last.items[0].id).liked == true)
+
     accounts.updateMe(ProfileUpdate(displayName = "Ada"))
     val me = accounts.updateMe(ProfileUpdate(bio = "Hello"))
     check(me.displayName == "Ada" && me.bio == "Hello" && me.recoveryCodeCount.toInt() == account.recoveryCodes.size) { me }

@@ -3,7 +3,7 @@ import sys
 
 from generated import AuthenticatedClient, Client
 from generated.api.accounts import create_user, set_avatar, update_me
-from generated.api.videos import list_user_videos, upload_video
+from generated.api.videos import get_video, like_video, list_user_videos, upload_video
 from generated.models import NewUser, NewVideo, ProfileUpdate
 from generated.types import UNSET, File
 
@@ -21,6 +21,9 @@ for title in titles:
 first = list_user_videos.sync(account.user.id, client=client, limit=2)
 last = list_user_videos.sync(account.user.id, client=client, limit=2, cursor=first.next_cursor)
 assert [video.title for video in first.items + last.items] == titles[::-1] and last.next_cursor is UNSET, last
+
+like_video.sync(video.id, client=client)
+assert get_video.sync(video.id, client=client).liked is True
 
 update_me.sync(client=client, body=ProfileUpdate(display_name="Ada"))
 me = update_me.sync(client=client, body=ProfileUpdate(bio="Hello"))

@@ -1,7 +1,7 @@
 // Uses the client that @hey-api/openapi-ts generates.
 import assert from "node:assert/strict";
 import { openAsBlob } from "node:fs";
-import { createUser, listUserVideos, setAvatar, updateMe, uploadVideo } from "./generated";
+import { createUser, getVideo, likeVideo, listUserVideos, setAvatar, updateMe, uploadVideo } from "./generated";
 import { client } from "./generated/client.gen";
 
 async function main(baseUrl: string, clip: string, image: string) {
@@ -22,6 +22,9 @@ async function main(baseUrl: string, clip: string, image: string) {
   const { data: last } = await listUserVideos({ path, query: { limit: 2, cursor: first.next_cursor }, throwOnError });
   assert.deepEqual([...first.items, ...last.items].map((video) => video.title), titles.reverse());
   assert.equal(last.next_cursor, undefined);
+
+  await likeVideo({ path: { id: last.items[0].id }, throwOnError });
+  assert.equal((await getVideo({ path: { id: last.items[0].id } })).data?.liked, true);
 
   await updateMe({ body: { display_name: "Ada" }, throwOnError });
   const { data: me } = await updateMe({ body: { bio: "Hello" }, throwOnError });
