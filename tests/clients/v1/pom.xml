@@ -4,6 +4,8 @@
   <groupId>yin</groupId>
   <artifactId>client</artifactId>
   <version>1</version>
+  <!-- The daemon would outlive the test. -->
+  <properties><kotlin.compiler.daemon>false</kotlin.compiler.daemon></properties>
   <dependencies>
     <dependency><groupId>org.jetbrains.kotlin</groupId><artifactId>kotlin-reflect</artifactId><version>2.2.20</version></dependency>
     <dependency><groupId>org.jetbrains.kotlin</groupId><artifactId>kotlin-stdlib</artifactId><version>2.2.20</version></dependency>
