@@ -43,7 +43,8 @@ const LISTS: [(&str, Kind); 11] = [
 const WALKS_PER_LIST: usize = 4;
 /// The changes during one walk. With the initial items, all lists fit into one page of 100.
 const CHANGES_MAX: usize = 5;
-/// The delay of the log on its way to the third node.
+/// The delay of the log on its way to the third node. A slow machine hides it, so `conventions.rs` also tests
+/// a cursor on an isolated node.
 const LAG: Duration = Duration::from_millis(40);
 
 struct World {
