@@ -19,6 +19,13 @@ use crate::v1::user::User;
 pub(super) struct Me {
     #[serde(flatten)]
     user: User,
+    #[serde(flatten)]
+    recovery: RecoveryOptions,
+}
+
+/// How you can reset a forgotten password.
+#[derive(Serialize, ToSchema)]
+struct RecoveryOptions {
     /// The verified address.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -52,9 +59,11 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
     let recovery = account::recovery(&reader.view, caller.user)?;
     Ok(ok(&Me {
         user: User::new(call, profile, Some(false)),
-        email: recovery.email,
-        pending_email: recovery.pending_email,
-        recovery_code_count: recovery.codes.len() as u64,
+        recovery: RecoveryOptions {
+            email: recovery.email,
+            pending_email: recovery.pending_email,
+            recovery_code_count: recovery.codes.len() as u64,
+        },
     }))
 }
 

@@ -89,7 +89,8 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 6] = [
+pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 7] = [
+    ("api", &["harness"]),
     // A whole node in one process needs a transport.
     ("api", &["transport"]),
     // Test tiers and skipped tests.

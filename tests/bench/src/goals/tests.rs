@@ -291,8 +291,8 @@ fn every_goal_has_a_number_of_its_own() {
     let numbers: std::collections::BTreeSet<&str> =
         list::goals().iter().map(|goal| goal.number).collect();
     assert_eq!(numbers.len(), list::goals().len());
-    // Goals 1 to 23 must all be there.
-    for number in 1..=23 {
+    // Goal 20 compared QUIC with a TCP transport that no longer exists.
+    for number in (1..=23).filter(|number| *number != 20) {
         let number = number.to_string();
         let is_of = |known: &&str| known.trim_end_matches(char::is_alphabetic) == number;
         assert!(numbers.iter().any(is_of), "{number}");
