@@ -3,7 +3,7 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http::header::{CONTENT_TYPE, HOST};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Method, Request};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -68,16 +68,16 @@ impl Node {
     }
 }
 
-/// How fresh the answer to a read must be.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fresh {
     /// The server's default for this kind of request.
     Default,
-    /// At least as new as the last answer that this client got.
+    /// At least as recent as this client's previous response.
     Position,
-    /// What the asked node has applied.
+    /// The local state of the node that receives the request.
     Local,
-    /// What is committed now.
+    /// Linearizable: everything that is committed.
     Linearizable,
 }
 
@@ -87,11 +87,12 @@ pub struct Ask {
     /// Path and query, percent-encoded.
     pub path: String,
     pub fresh: Fresh,
+    pub authorization: Option<HeaderValue>,
     pub content_type: Option<HeaderValue>,
     pub body: Bytes,
-    /// Whether the answer follows the contract, so that its `status_code` must be 0.
+    /// Whether the response follows the Douyin contract, so that its `status_code` must be 0.
     pub is_contract: bool,
-    /// Whether the caller needs the body of the answer.
+    /// Whether the caller needs the response body.
     pub is_kept: bool,
 }
 
@@ -101,6 +102,7 @@ impl Ask {
             method: Method::GET,
             path,
             fresh: Fresh::Default,
+            authorization: None,
             content_type: None,
             body: Bytes::new(),
             is_contract: true,
@@ -127,7 +129,7 @@ impl Ask {
         self
     }
 
-    /// For servers outside the contract: only the HTTP status decides about success.
+    /// For requests outside the Douyin contract: only the HTTP status decides about success.
     #[must_use]
     pub fn plain(mut self) -> Self {
         self.is_contract = false;
@@ -184,7 +186,7 @@ impl Client {
         Ok(())
     }
 
-    /// Sends one request and reads the whole answer. Returns its body if `is_kept` is set.
+    /// Sends one request and reads the whole response. Returns its body if `is_kept` is set.
     ///
     /// # Errors
     /// Every outcome other than a full success; see [`Trouble`].
@@ -245,6 +247,9 @@ impl Client {
             .method(ask.method)
             .uri(ask.path)
             .header(HOST, self.node.host.clone());
+        if let Some(authorization) = ask.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
         if let Some(content_type) = ask.content_type {
             request = request.header(CONTENT_TYPE, content_type);
         }
