@@ -65,7 +65,8 @@ impl Cluster {
         Self::start_configured(1, "[media]\njobs_max = 0\n").await
     }
 
-    pub(crate) async fn start_as(
+    /// Does the same, with all of these options.
+    pub async fn start_as(
         count: usize,
         lines: &str,
         place: impl Fn(&Path, usize) -> PathBuf,

@@ -33,15 +33,19 @@ const FILES: &[(&str, &[u8])] = web_files![
     "feed/feed.js" "feed/keys.js" "feed/players.js" "feed/slide.js" "feed/timeline.js"
     "feed/sources.js" "feed/videos.js"
     "icons/icon-180.png" "icons/icon-192.png" "icons/icon-512.png" "icons/icon.svg"
-    "lib/account.js" "lib/inbox.js" "lib/keys.js" "lib/nearest.js" "lib/reactions.js"
-    "lib/records.js" "lib/route.js" "lib/server.js" "lib/store.js" "lib/texts.js" "lib/uploads.js"
+    "lib/account.js" "lib/inbox.js" "lib/keys.js" "lib/me.js" "lib/nearest.js" "lib/reactions.js"
+    "lib/records.js" "lib/route.js" "lib/server.js" "lib/site.js" "lib/store.js" "lib/texts.js"
+    "lib/times.js" "lib/uploads.js"
     "main.js" "manifest.webmanifest"
-    "pages/comments.js" "pages/conversation.js" "pages/login.js" "pages/me.js" "pages/messages.js"
-    "pages/pages.js" "pages/people.js" "pages/processing.js"
-    "pages/profile.js" "pages/settings.js" "pages/upload.js"
+    "pages/comments.js" "pages/conversation.js" "pages/edit_profile.js" "pages/edit_title.js"
+    "pages/login.js" "pages/me.js" "pages/messages.js" "pages/pages.js" "pages/people.js"
+    "pages/processing.js" "pages/profile.js"
+    "pages/recovery.js" "pages/security.js" "pages/sessions.js"
+    "pages/settings.js" "pages/upload.js"
     "style/base.css" "style/feed.css" "style/pages.css"
-    "ui/composer.js" "ui/follow_button.js" "ui/html.js" "ui/icon.js" "ui/invitation.js"
-    "ui/later.js" "ui/lists.js" "ui/navigation.js" "ui/notice.js" "ui/share.js" "ui/theme.js"
+    "ui/codes.js" "ui/composer.js" "ui/dialog.js" "ui/follow_button.js" "ui/form.js" "ui/html.js"
+    "ui/icon.js" "ui/invitation.js" "ui/later.js" "ui/lists.js" "ui/navigation.js" "ui/notice.js"
+    "ui/share.js" "ui/subpage.js" "ui/theme.js"
     "vendor/hooks.mjs" "vendor/htm.LICENSE" "vendor/htm.mjs" "vendor/preact.LICENSE"
     "vendor/preact.mjs"
 ];
@@ -127,7 +131,7 @@ pub(crate) async fn file(path: Result<Path<(String, String)>, PathRejection>) ->
     Ok(sent(&name, bytes, keep))
 }
 
-/// Returns a file of the web app by its name in `api/web`, such as `vendor/preact.mjs`. The operators' page uses
+/// Returns a file of the web app by its name in `api/web`, such as `vendor/preact.mjs`. The operator page uses
 /// some, too.
 #[must_use]
 pub fn app_file(name: &str) -> Option<&'static [u8]> {

@@ -1,5 +1,5 @@
 // Forms and their fields.
-import { useId, useState } from "preact/hooks";
+import { useEffect, useId, useState } from "preact/hooks";
 
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
@@ -18,6 +18,8 @@ export function Form({ action, feature, onSubmit, isSecondary, children }) {
   const [isWaiting, setWaiting] = useState(false);
   const [failure, setFailure] = useState(null);
   const isMissing = useIsMissing(feature);
+  // The login form turns into the sign-up form, and keeps what was typed.
+  useEffect(() => setFailure(null), [action]);
   const submit = async (event) => {
     event.preventDefault();
     const form = event.currentTarget;
@@ -42,8 +44,8 @@ export function Form({ action, feature, onSubmit, isSecondary, children }) {
 }
 
 /** Says that a feature is unavailable during a rolling upgrade. */
-export function Upgrading({ text = t("upgrading") }) {
-  return html`<p class="note" role="status"><${Icon} name="clock" />${text}</p>`;
+export function Upgrading() {
+  return html`<p class="note" role="status"><${Icon} name="clock" />${t("upgrading")}</p>`;
 }
 
 /** An input with a label. `rows` makes it a text area. `children` are placed inside its right edge. */
