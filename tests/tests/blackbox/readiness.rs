@@ -35,6 +35,11 @@ async fn the_exit_code_of_status_says_whether_all_is_well() {
     let author = client.register("author").await;
     status_becomes(&cluster.nodes[0], &[], 0, "healthy: no warnings\n").await;
     status_becomes(&cluster.nodes[0], &["--ready"], 0, "ready\n").await;
+    // It shows the path of ffmpeg or why there is none. Neither is a warning.
+    let (_, text) = status(&cluster.nodes[0], &[]);
+    let ffmpeg = text.lines().find(|line| line.starts_with("ffmpeg "));
+    let is_known = |line: &str| line.ends_with("/ffmpeg") || line.ends_with("does not transcode");
+    assert!(ffmpeg.is_some_and(is_known), "{text}");
 
     cluster.s3.kill();
     wait::until("the bucket to be missed", PATIENCE, || async {
