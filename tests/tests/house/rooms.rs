@@ -89,10 +89,9 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 7] = [
-    ("api", &["harness"]),
-    // A whole node in one process needs a transport.
-    ("api", &["transport"]),
+pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 6] = [
+    // Seeds, and a transport for a whole node in one process.
+    ("api", &["harness", "transport"]),
     // Test tiers and skipped tests.
     ("media", &["harness"]),
     ("router", &["harness"]),
