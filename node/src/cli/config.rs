@@ -471,7 +471,7 @@ mod tests {
             .collect();
         let expected = [
             vec!["node", "revision"],
-            vec!["1", "4", "the"],
+            vec!["1", "4", "up"],
             vec!["2", "3", "it"],
             vec!["3", "-", "gone"],
         ];
