@@ -87,8 +87,7 @@ await step("ben likes it with a double click, follows ada, and comments", async 
 });
 
 await step("ada replies, and follows him back", async () => {
-  // The second tap lands on the opening panel or on its shade, which would close it.
-  await ada.button("Comments").dblclick({ delay: 100 });
+  await ada.button("Comments").click();
   await ada.sees("What a light!");
   await ada.button("Reply").click();
   await ada.page.getByRole("textbox", { name: "Add a reply…" }).fill("It only lasted a minute.");
