@@ -71,19 +71,6 @@ function skipToMain(event) {
   document.getElementById("main").focus();
 }
 
-/** The first tap of a double tap may change the screen. The second must not press what has appeared in that place. */
-function ignoreStrayTaps() {
-  let first;
-  addEventListener("click", (event) => {
-    const control = event.target.closest("a, button, label, dialog, .shade");
-    if (event.detail <= 1) first = control;
-    if (control === first) return;
-    event.preventDefault();
-    event.stopPropagation();
-  }, { capture: true });
-}
-
-ignoreStrayTaps();
 render(html`<${App} />`, document.getElementById("app"));
 
 document.addEventListener("playing", loadPages, { capture: true, once: true });

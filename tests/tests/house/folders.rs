@@ -13,9 +13,9 @@ const CRATES: &[(&str, Lines)] = &[
             &["server", "metric_table"],
             &["douyin", "v1"],
             &["service"],
-            &["upload", "delivery", "edge"],
+            &["upload", "delivery", "edge", "mail"],
             &["http", "limits", "traces"],
-            &["options", "seam", "words", "mail"],
+            &["options", "seam", "words"],
         ],
     ),
     (
