@@ -16,6 +16,7 @@ use tests::cluster::Cluster;
 use tests::concurrency;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 
 /// Stands between a node and its S3 server. Answers that begin with `usual` then begin with `odd`, and come
 /// `late`.
