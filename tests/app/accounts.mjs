@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 import { readFile } from "node:fs/promises";
 
-import { openMailbox } from "./mailbox.mjs";
+import { nextMail } from "./mailbox.mjs";
 import { PASSWORD, PHONE, Person } from "./people.mjs";
 import { call, logIn } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
@@ -13,7 +13,6 @@ const [SECOND, THIRD, FOURTH] = ["battery staple", "another long one", "the last
 
 /** One node is dead by now. */
 export async function accountStory({ browser, home, third, out, sample, step }) {
-  const nextMail = openMailbox(Number(process.env.YIN_APP_SMTP_PORT));
   const { items: videos } = await sample.lin.call("GET", "feeds/latest");
   const video = videos.at(-1);
   const fay = await Person.arrive(browser, video.share_url, PHONE, asOverPlainHttp);
@@ -25,8 +24,10 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.video.getByText(video.title).waitFor();
     await fay.watches();
     await fay.button("Share").click();
-    await fay.sees("Link copied");
-    assert.equal(await copied(fay), video.share_url);
+    await fay.isTold("Link copied");
+    // The host is that of the node in use, which changes after a slow response.
+    assert.equal(new URL(await copied(fay)).pathname, `/v/${video.id}`);
+    assert.equal(await fay.page.locator("meta[property='og:title']").getAttribute("content"), video.title);
     await fay.page.goto(`${home.url}/v/999999`);
     await fay.sees("This video isn’t available.");
     await look("missing-video");
@@ -40,10 +41,11 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
   await step("she signs up, and keeps her recovery codes", async () => {
     await fay.button("Follow").click();
     await fay.link("Forgot your password?").waitFor();
+    await fay.submit({ "User name": NAME, Password: PASSWORD });
+    await fay.sees("Wrong user name or password.");
     await look("login");
     await fay.button("Sign up").click();
-    await fay.field("User name").fill(NAME);
-    await fay.field("Password").fill(PASSWORD);
+    await fay.page.getByRole("alert").waitFor({ state: "detached" });
     await fay.button("Show password").click();
     await fay.field("Password").and(fay.page.locator("[type=text]")).waitFor();
     await look("sign-up");
@@ -88,10 +90,10 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.link("Devices").click();
     await fay.sees("This device");
     await look("sessions");
-    await fay.page.locator(".sessions li", { hasNotText: "This device" }).getByRole("button").click();
-    await fay.sees("The device was logged out.");
+    await fay.page.getByRole("button", { name: "Log out: node" }).click();
+    await fay.isTold("The device was logged out.");
     await assert.rejects(other.call("GET", "me"), { status: 401 });
-    await fay.button("Back").click();
+    await fay.button("Back").dblclick();
     await fay.link("Change password").click();
     await fay.submit({ "Current password": "not this one", "New password": SECOND });
     await fay.sees("This isn’t your current password.");
@@ -119,7 +121,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.sees("fay@example.org");
     const token = await fay.token();
     await fay.button("Log out").click();
-    await fay.sees("You’re logged out.");
+    await fay.isTold("You’re logged out.");
     await hasEnded(token);
   });
 
@@ -145,14 +147,14 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await away.reads("a code is on its way");
     await away.open(await nextMail());
     await away.reads("Choose a new password");
-    const reset = async () => {
-      await away.submit({ "New password": FOURTH });
-      await away.link("Edit profile").waitFor();
-      await fay.menu("Messages").click();
-    };
-    await Promise.all([fay.reads("Your session has ended"), reset()]);
+    await away.submit({ "New password": FOURTH });
+    await away.link("Edit profile").waitFor();
+    await fay.menu("Messages").click();
+    await fay.isTold("Your session has ended");
     await fay.button("Log in").click();
-    await fay.submit({ "User name": NAME, Password: FOURTH });
+    await fay.page.getByRole("dialog").getByText("Your session has ended").waitFor();
+    // Her name is filled in.
+    await fay.submit({ Password: FOURTH });
     await fay.sees("No conversations yet");
     fay.hasNoFaults(400, 401, 403, 404, 409);
     away.hasNoFaults();
@@ -165,22 +167,23 @@ export function upgradeStory({ browser, home, out, step }) {
   const headers = { "Access-Control-Allow-Origin": "*" };
   const pretend = async (context) => {
     const site = { ...(await call(home.url, undefined, "GET", "site")), features: [] };
-    const problem = { status: 503, name: "upgrade_in_progress", code: 5008, detail: "not yet" };
     await context.route("**/v1/site", (route) => route.fulfill({ headers, json: site }));
-    await context.route("**/v1/conversations?*", (route) => route.fulfill({ headers, status: 503, json: problem }));
     await context.route(`${home.url}/v1/**`, (route) => route.fulfill({ status: 404, json: { status_code: 4001 } }));
   };
   return step("in a rolling upgrade, noa's node has no /v1 yet, and the app says what is missing", async () => {
     const noa = await Person.arrive(browser, home.url, PHONE, pretend);
     await noa.watches();
-    await noa.menu("Messages").click();
+    await noa.open("#/settings/profile");
     await noa.button("Log in").click();
     await noa.submit({ "User name": "noa", Password: PASSWORD });
-    await noa.reads("your inbox will be back");
-    await noa.open("#/settings/profile");
     await noa.reads("This feature will be available");
     assert.ok(await noa.button("Save").isDisabled());
     await lookAt(noa, "upgrade", out);
+    await noa.menu("Home").click();
+    await noa.watches();
+    await noa.button("Comments").click();
+    await noa.button("Reply").click();
+    await noa.isTold("This feature will be available");
     noa.hasNoFaults(404);
     await noa.context.close();
   });

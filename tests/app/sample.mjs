@@ -1,5 +1,7 @@
 // People and videos that are there before the story begins. They come over the HTTP API.
+import { strict as assert } from "node:assert";
 import { readFile } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { PASSWORD } from "./people.mjs";
 
@@ -16,6 +18,11 @@ const COMMENTS = [
 ];
 
 export async function addSample(node) {
+  // A new cluster raises its feature level shortly after its start.
+  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("accounts"); tries++) {
+    assert.ok(tries < 900, "the feature `accounts` stays unavailable");
+    await sleep(100);
+  }
   const people = {};
   for (const name of ["emil", "maya", "noa", "lin"]) people[name] = await register(node, name);
   const { lin } = people;
@@ -24,6 +31,7 @@ export async function addSample(node) {
   for (const [name, clip, title] of VIDEOS) {
     videos.push(await people[name].publish(title, new URL(`clips/${clip}.mp4`, import.meta.url)));
   }
+  await lin.call("PUT", "me/avatar", await (await fetch(videos[0].cover_url)).blob());
   for (const person of Object.values(people)) {
     if (person !== lin) await person.call("PUT", `users/${lin.id}/follow`);
     await Promise.all(videos.map((video) => person.call("PUT", `videos/${video.id}/like`)));
@@ -45,9 +53,9 @@ export async function logIn(node, name, password = PASSWORD) {
   return clientOf(node, await call(node, undefined, "POST", "sessions", { name, password }));
 }
 
-/** Sends `body` as JSON, unless it is a form. A failure throws an error that has the response's `status`. */
+/** Sends `body` as JSON, unless it is a form or a file. A failure throws an error that has the response's `status`. */
 export async function call(node, token, method, path, body) {
-  const isJson = body && !(body instanceof FormData);
+  const isJson = body && !(body instanceof FormData || body instanceof Blob);
   const headers = {
     ...(token && { Authorization: `Bearer ${token}` }),
     ...(isJson && { "Content-Type": "application/json" }),

@@ -18,6 +18,8 @@ pub(crate) const REQUESTS_MAX: &str = "requests_max";
 pub(crate) const CONNECTIONS: &str = "connections";
 /// Too many bytes of bodies in memory.
 pub(crate) const BODIES: &str = "bodies";
+/// Too many verification mails for one client address or one mailbox.
+pub(crate) const MAILS: &str = "mails";
 /// Too many wrong passwords for one name.
 pub(crate) const WRONG_PASSWORDS: &str = "wrong_passwords";
 
@@ -27,7 +29,7 @@ const WINDOW: Duration = Duration::from_secs(600);
 /// goes on with its count, so counts may then be too high, but no frequent client is missed.
 const ENTRIES_MAX: usize = 256;
 
-/// The refusals of this node in the last 10 to 20 minutes. Clones share them.
+/// Counts this node's rejections in the last 10 to 20 minutes. Clones share the counts.
 #[derive(Clone, Debug, Default)]
 pub struct Refusals(Arc<Mutex<RefusalWindows>>);
 
