@@ -22,7 +22,9 @@ case ${1:-} in
         command -v firefox >/dev/null || packages+=(firefox-esr)
         command -v javac >/dev/null || packages+=(default-jdk-headless)
         ;;
-    --ci) packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 python3-venv shellcheck strace systemd) ;;
+    --ci)
+        packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 python3-venv shellcheck strace systemd)
+        ;;
     *)
         echo "usage: deploy/install-deps.sh [--tests | --long | --ci]" >&2
         exit 2

@@ -1,5 +1,5 @@
-//! Receives videos, validates and cleans them, and stores them with their covers in the bucket. The sweeper deletes blobs
-//! that no video refers to.
+//! Receives videos, validates and cleans them, and stores them with their covers in the bucket. The sweeper
+//! deletes blobs that no video refers to.
 pub(crate) mod blob_key;
 pub(crate) mod body;
 pub(crate) mod picture;

@@ -1,5 +1,5 @@
-//! Validates and cleans uploaded videos, extracts their covers, and generates default user images. All calls to the `media`
-//! crate are here.
+//! Validates and cleans uploaded videos, extracts their covers, and generates default user images. All calls to
+//! the `media` crate are here.
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -180,7 +180,10 @@ pub(crate) fn sniff(first: &[u8]) -> Result<Container, ApiError> {
 
 fn refused(why: &InvalidVideo) -> ApiError {
     if let InvalidVideo::Unreadable { why } = why {
-        tracing::error!(why, "an upload cannot be read or written in the spool directory");
+        tracing::error!(
+            why,
+            "an upload cannot be read or written in the spool directory"
+        );
         return Code::Internal.into();
     }
     ApiError::new(Code::NotAVideo, why.to_string())
