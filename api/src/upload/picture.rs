@@ -1,5 +1,5 @@
-//! Validates and cleans uploaded videos, extracts their covers, and generates default user images. All calls to the `media`
-//! crate are here.
+//! Validates and cleans uploaded videos, extracts their covers, and generates default user images. All calls to
+//! the `media` crate are here.
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
