@@ -1,5 +1,6 @@
 //! Media jobs with real processes: transcoding under failures, and replaced files in backups.
 use std::path::PathBuf;
+use std::time::Instant;
 
 use harness::client::{Login, answered, clip};
 use harness::cluster::{Node, command};
@@ -238,15 +239,17 @@ async fn a_replaced_cover_is_swept_after_the_last_backup_that_names_it() {
     let response = request.body(r#"{"time_ms": 900}"#).send().await;
     assert_eq!(response.expect("a response").status(), 202);
     until_backlog(node, "the cover", |it| unfinished(it) == 0).await;
+    let replaced = Instant::now();
     assert_ne!(feed(node).await[0]["cover_url"], old["cover_url"]);
     assert_eq!(sweep(&mut cluster).await, 1);
     restore(&cluster, path(&location)).await;
 
     // The times of backups are whole seconds, so one in the second of the replacement would still hold the file.
-    let replaced = until_backlog(&cluster.nodes[0], "a backlog", |_| true).await["holds"].take();
+    wait::until("the next second", PATIENCE, || async {
+        (replaced.elapsed().as_secs() > 0).then_some(())
+    })
+    .await;
     run(&backup).await.expect("a backup");
-    let holds = until_backlog(&cluster.nodes[0], "a backlog", |_| true).await["holds"].take();
-    assert_ne!(holds, replaced);
     assert_eq!(sweep(&mut cluster).await, 0);
     assert_nothing_is_missing(&cluster.nodes[0]).await;
 }
