@@ -18,6 +18,7 @@ pub mod logins;
 pub(crate) mod long_poll;
 pub(crate) mod message;
 pub(crate) mod password;
+pub mod processing;
 pub(crate) mod profile;
 pub(crate) mod session;
 pub(crate) mod text;

@@ -3,7 +3,6 @@
 pub(crate) mod blob_key;
 pub(crate) mod body;
 pub(crate) mod picture;
-pub mod processing;
 pub(crate) mod spool;
 pub mod sweeper;
 pub(crate) mod video;
@@ -41,7 +40,7 @@ pub(crate) struct UploadParts {
 /// The state that all uploads share.
 pub(crate) struct Uploads {
     parts: UploadParts,
-    spool: Spool,
+    pub(crate) spool: Spool,
     by_client: Pool<IpAddr>,
     by_user: Pool<UserId>,
     wait: Duration,

@@ -6,7 +6,7 @@ use crate::server::routes;
 use crate::service::app::App;
 use crate::service::health::Health;
 use crate::service::import::Importer;
-use crate::upload::processing::MediaProcessor;
+use crate::service::processing::MediaProcessor;
 
 impl Options {
     /// Validates the settings.

@@ -24,10 +24,10 @@ use crate::limits::fair_share::Share;
 use crate::limits::rate_limit::LimitScope;
 use crate::service::app::App;
 use crate::service::call::Call;
+use crate::service::processing::properties;
 use crate::service::session::Caller;
 use crate::service::text::check_line;
 use crate::upload::body::{MinimumSpeed, UploadBody, UploadBodyError};
-use crate::upload::processing::properties;
 use crate::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 
 const TITLE_CHARACTERS_MAX: usize = 100;

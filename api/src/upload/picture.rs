@@ -185,7 +185,7 @@ fn refused(why: &InvalidVideo) -> ApiError {
     ApiError::new(Code::NotAVideo, why.to_string())
 }
 
-pub(super) async fn read_cover(path: &Path) -> std::io::Result<Cover> {
+pub(crate) async fn read_cover(path: &Path) -> std::io::Result<Cover> {
     let mut bytes = Vec::new();
     let file = fs::File::open(path).await?;
     file.take(COVER_BYTES_MAX + 1)

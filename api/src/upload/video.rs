@@ -281,7 +281,7 @@ fn key(uploads: &Uploads, kind: blob_key::BlobKind, extension: &str) -> String {
     blob_key::new(&parts.cluster, kind, now, &*parts.random, extension)
 }
 
-pub(super) async fn put(
+pub(crate) async fn put(
     uploads: &Uploads,
     cover: &Cover,
     bucket_wait: Duration,

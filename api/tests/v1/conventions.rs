@@ -151,7 +151,10 @@ async fn invalid_input_is_named_and_changes_nothing() {
             rejects(&anna, &route, body, "body").await;
         }
         for (name, member) in members {
-            let mut values = vec![json!(1), json!(true), json!([]), json!({})];
+            let mut values = vec![json!(-1), json!(true), json!([]), json!({})];
+            if member["type"] != "integer" {
+                values.push(json!(1));
+            }
             if let Some(most) = member["maxLength"].as_u64() {
                 values.extend([
                     json!("é".repeat(usize::try_from(most).unwrap() + 1)),

@@ -72,14 +72,14 @@ async fn fetch(url: &Value) -> Vec<u8> {
 }
 
 /// Returns the statuses of the videos in the feed, which must be the same in the author's list.
-async fn listed(api: &Api, author: &Api) -> Vec<String> {
-    let feed = api.list("/feeds/latest", "/status").await;
+async fn listed(api: &Api, author: &Api) -> Vec<Value> {
+    let feed = api.get("/feeds/latest").await;
     assert_eq!(
-        api.list(&format!("/users/{}/videos", author.id()), "/status")
-            .await,
+        api.get(&format!("/users/{}/videos", author.id())).await,
         feed
     );
-    feed
+    let items = feed["items"].as_array().unwrap().iter();
+    items.map(|video| video["status"].clone()).collect()
 }
 
 #[tokio::test]
