@@ -169,7 +169,7 @@ async fn operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
         second.client().get("/douyin/feed/", &[]).await;
         let seen = reader.log().expect("a log");
         let mut lines = seen.lines();
-        let is_it = |line: &str| line.contains(" node 2 access: a request was answered");
+        let is_it = |line: &str| line.contains(" node 2 access: a request succeeded");
         lines.any(is_it).then_some(())
     })
     .await;

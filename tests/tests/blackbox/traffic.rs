@@ -72,7 +72,7 @@ async fn feeds_are_counted_once_at_the_place_of_their_client() {
     assert_eq!(sums(&month), [15, 10, 5].map(Some));
     assert_eq!(month["hours"].as_array().map(Vec::len), Some(30 * 24));
     let refused = node.told_operators("traffic?days=31").await;
-    assert!(refused.contains("1 to 30"), "{refused}");
+    assert!(refused.contains("between 1 and 30"), "{refused}");
     let metrics = node.told_operators("metrics").await;
     let counter = r#"yin_feeds_total{country="CN",region="Shandong",city="Jinan"} 2"#;
     assert!(metrics.contains(counter), "{metrics}");

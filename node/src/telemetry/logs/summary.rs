@@ -41,7 +41,12 @@ impl LogSummary {
         let text = |name: &str| line[name].as_str().unwrap_or_default();
         let (level, target, message) = (text("level"), text("target"), text("message"));
         let kind = match (target, level) {
-            ("access", _) if message == "a request was answered" => return,
+            // Earlier builds wrote the second message.
+            ("access", _)
+                if matches!(message, "a request succeeded" | "a request was answered") =>
+            {
+                return;
+            }
             // A line that sums up others has the route in the field `what`.
             ("access", _) => {
                 let route = line["route"].as_str().unwrap_or_else(|| text("what"));
@@ -134,7 +139,7 @@ mod tests {
             7,
             &format!(r#"{again},"what":"/feed","code":5,"times":40"#),
         );
-        let well = r#""level":"INFO","target":"access","message":"a request was answered""#;
+        let well = r#""level":"INFO","target":"access","message":"a request succeeded""#;
         add(1, 7, well);
         add(
             1,
