@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { accountStory, upgradeStory } from "./accounts.mjs";
 import { checkModules } from "./modules.mjs";
 import { DESKTOP, PHONE, Person, openBrowser } from "./people.mjs";
+import { processingStory } from "./processing.mjs";
 import { addSample, logIn, register } from "./sample.mjs";
 import { lookAt, lookAtScreens } from "./screens.mjs";
 
@@ -222,6 +223,7 @@ const account = await ada.context.storageState();
 for (const { context } of [ada, ben]) await context.close();
 await accountStory(stage);
 await step("every screen looks well, in both themes and sizes", () => lookAtScreens(browser, home.url, account, out));
+await processingStory(stage, account);
 await browser.close();
 
 /** Returns a function that ends the measurement, and returns for how long this machine stood still. */

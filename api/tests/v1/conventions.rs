@@ -34,7 +34,13 @@ impl Operation {
     fn body(&self, name: &str, value: Value) -> Value {
         let required = self.schema["required"].as_array().into_iter().flatten();
         let mut body: Value = required
-            .map(|name| (name.as_str().unwrap(), "plausible text"))
+            .map(|name| name.as_str().unwrap())
+            .map(
+                |name| match self.schema["properties"][name]["type"].as_str() {
+                    Some("integer") => (name, json!(0)),
+                    _ => (name, json!("plausible text")),
+                },
+            )
             .collect();
         body[name] = value;
         body

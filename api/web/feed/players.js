@@ -38,9 +38,13 @@ class Player {
     element.addEventListener("pause", () => { this.state.value = "paused"; });
     element.addEventListener("waiting", () => { this.state.value = "loading"; });
     element.addEventListener("loadedmetadata", () => this.#measure());
-    element.addEventListener("progress", () => {
-      this.#dataAt = performance.now();
-      if (this.isAhead) this.#measureBandwidth();
+    element.addEventListener("progress", () => { this.#dataAt = performance.now(); });
+    for (const event of ["progress", "loadeddata", "timeupdate"]) {
+      element.addEventListener(event, () => this.isAhead && this.#measureBandwidth());
+    }
+    // Some phones load the next video only once it plays. The time until then says nothing about the connection.
+    element.addEventListener("play", () => {
+      if (element.networkState === HTMLMediaElement.NETWORK_IDLE) this.#loadedAt = null;
     });
     element.addEventListener("error", () => this.#failed());
   }
@@ -48,7 +52,7 @@ class Player {
   load(video) {
     if (video === this.video && this.state.value !== UNREACHABLE) return;
     // A video that is left before it was ahead shows a slow connection.
-    if (this.element.buffered.length) this.#measureBandwidth();
+    if (this.#isLoading) this.#measureBandwidth();
     this.#loadedAt = null;
     this.video = video;
     this.#failures = 0;
@@ -107,9 +111,12 @@ class Player {
 
   /** It wants to play, but gets nothing. */
   get isStarving() {
-    const isLoading = this.element.networkState === HTMLMediaElement.NETWORK_LOADING;
-    const isWaiting = isLoading && this.state.value === "loading";
+    const isWaiting = this.#isLoading && this.state.value === "loading";
     return isWaiting && performance.now() - this.#dataAt > SILENCE_MS;
+  }
+
+  get #isLoading() {
+    return this.element.networkState === HTMLMediaElement.NETWORK_LOADING;
   }
 
   get isAhead() {

@@ -45,3 +45,55 @@ impl Jobs {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use model::id::{UserId, VideoId};
+    use model::media::{Media, Need, Properties, Status};
+    use model::time::Timestamp;
+    use model::video::BlobRef;
+
+    use super::*;
+
+    fn finished_with(key: &str) -> Changes {
+        let (width, height, need) = (16, 9, Need::Playable);
+        let file = BlobRef {
+            key: key.to_owned(),
+            bytes: 1,
+            sha256: [0; 32],
+            content_type: String::new(),
+        };
+        let video = Video {
+            author: UserId(1),
+            title: String::new(),
+            video: file.clone(),
+            cover: file.clone(),
+            published: Timestamp(1),
+            media: Some(Media {
+                original: Properties {
+                    width,
+                    height,
+                    duration_ms: 1,
+                    need,
+                },
+                status: Status::Ready,
+                renditions: vec![Rendition {
+                    file,
+                    width,
+                    height,
+                }],
+            }),
+        };
+        Changes::from([(
+            key::VideoById { video: VideoId(1) }.encode(),
+            Some(video.encode()),
+        )])
+    }
+
+    #[test]
+    fn a_second_result_is_found() {
+        let mut jobs = Jobs::default();
+        let results = ["a", "a", "b"].map(|key| jobs.on_commit(&finished_with(key)).is_ok());
+        assert_eq!(results, [true, true, false]);
+    }
+}

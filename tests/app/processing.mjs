@@ -1,0 +1,73 @@
+// The part of the story about transcoding: an upload that Chromium cannot play, its cover, and a slow connection.
+import { strict as assert } from "node:assert";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { PHONE, Person } from "./people.mjs";
+import { lookAt } from "./screens.mjs";
+
+const HEVC = new URL("../fixtures/hevc.mp4", import.meta.url).pathname;
+/** A video that takes this long to arrive counts as a measurement, however small it is. */
+const SLOW_MS = 2_500;
+
+/** `storageState` has the uploader's account. */
+export async function processingStory({ browser, home, out, sample, step }, storageState) {
+  if (process.env.YIN_WITHOUT_FFMPEG) return;
+  const ada = await Person.arrive(browser, `${home.url}/#/upload`, { ...PHONE, storageState });
+  const newest = async () => (await sample.lin.call("GET", "feeds/latest")).items;
+
+  await step("ada sees her HEVC video being processed, and chooses its cover", async () => {
+    let release;
+    const seen = new Promise((resolve) => { release = resolve; });
+    await ada.page.route(/\/v1\/videos\/\d+$/, (route) => seen.then(() => route.continue()));
+    await ada.page.getByLabel("Title").fill("From my new phone");
+    await ada.page.locator("input[type=file]").setInputFiles(HEVC);
+    await ada.button("Post").click();
+    await ada.sees("Processing…");
+    await lookAt(ada, "processing", out);
+    release();
+    await ada.sees("Your video is published.");
+    const [{ cover_url }] = await until(newest, ([video]) => video.title === "From my new phone");
+    await ada.button("Choose a cover").click();
+    await ada.field("Frame for the cover").fill("1500");
+    await lookAt(ada, "choose-cover", out);
+    await ada.button("Use this frame").click();
+    await ada.isTold("The cover will change");
+    await until(newest, ([video]) => video.cover_url !== cover_url);
+  });
+
+  await step("it plays, the app measures the bandwidth, and a slow connection gets the small rendition", async () => {
+    const isLarge = (video) => video.width > 480 && video.sources.length === 2;
+    const large = (await until(newest, (videos) => videos.some(isLarge))).find(isLarge);
+    const [own] = await newest();
+    const pace = () => ada.page.evaluate(() => Number(localStorage.getItem("yin.pace")));
+    await ada.page.route(new RegExp(`/media/video/${own.id}-`), async (route) => {
+      await sleep(SLOW_MS);
+      await route.continue();
+    });
+    const before = await pace();
+    await ada.link("Watch it").click();
+    await ada.watches();
+    await until(pace, (after) => after > 0 && after !== before);
+
+    await ada.page.evaluate(() => localStorage.setItem("yin.pace", "1"));
+    await ada.open("#/upload");
+    await ada.page.reload();
+    await ada.page.getByLabel("Title").waitFor();
+    await ada.open(`#/video/${large.id}`);
+    await ada.watches();
+    const size = await ada.video.locator("video").evaluate((video) => Math.min(video.videoWidth, video.videoHeight));
+    assert.equal(size, 360);
+  });
+  ada.hasNoFaults();
+  await ada.context.close();
+}
+
+/** Returns the first result of `get` that passes `test`. */
+async function until(get, test) {
+  for (let tries = 0; ; tries++) {
+    const value = await get();
+    if (test(value)) return value;
+    assert.ok(tries < 450, `waited in vain for ${test}`);
+    await sleep(200);
+  }
+}
