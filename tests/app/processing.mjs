@@ -45,21 +45,25 @@ export async function processingStory({ browser, home, out, sample, step }, stor
       await route.continue();
     });
     const before = await pace();
-    await ada.link("Watch it").click();
-    await ada.watches();
+    await watchAfterReload(ada, own);
     await until(pace, (after) => after > 0 && after !== before);
 
     await ada.page.evaluate(() => localStorage.setItem("yin.pace", "1"));
-    await ada.open("#/upload");
-    await ada.page.reload();
-    await ada.page.getByLabel("Title").waitFor();
-    await ada.open(`#/video/${large.id}`);
-    await ada.watches();
+    await watchAfterReload(ada, large);
     const size = await ada.video.locator("video").evaluate((video) => Math.min(video.videoWidth, video.videoHeight));
     assert.equal(size, 360);
   });
   ada.hasNoFaults();
   await ada.context.close();
+}
+
+/** The reload empties the browser's media cache. The app is then running, so it chooses the file, not boot.js. */
+async function watchAfterReload(person, video) {
+  await person.open("#/upload");
+  await person.page.reload();
+  await person.page.getByLabel("Title").waitFor();
+  await person.open(`#/video/${video.id}`);
+  await person.watches();
 }
 
 /** Returns the first result of `get` that passes `test`. */

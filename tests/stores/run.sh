@@ -15,6 +15,8 @@ source "$here/../../deploy/env.sh"
 source "$here/servers.sh"
 
 yin=${YIN:-$CARGO_TARGET_DIR/debug/yin}
+# The checks compare what is served with what was uploaded.
+export YIN_MEDIA_JOBS_MAX=0
 clip=$here/../fixtures/clip1.mp4
 work=$(mktemp -d)
 # The clip with 20 MiB of filler in its last sample. Nodes send it in parts.

@@ -274,6 +274,8 @@ pub(crate) fn exec(message: &OsStr, input: &Path, output: &Path) -> std::io::Res
     if std::os::unix::process::parent_id() != server {
         return Err(std::io::Error::other("the server has exited"));
     }
+    // When memory runs out, the kernel should kill ffmpeg rather than the server. Without /proc, this is skipped.
+    drop(std::fs::write("/proc/self/oom_score_adj", "1000"));
     limit_process(&invocation.limits)?;
     let mut command = std::process::Command::new(&ffmpeg);
     for argument in &invocation.args {

@@ -22,7 +22,7 @@ impl Spool {
             let left = entry?.path();
             if left
                 .extension()
-                .is_some_and(|extension| extension == EXTENSION)
+                .is_some_and(|extension| extension == EXTENSION || extension == TABLE_EXTENSION)
             {
                 std::fs::remove_file(left)?;
             }
@@ -54,6 +54,8 @@ impl Spool {
 }
 
 const EXTENSION: &str = "upload";
+/// Of the tone mapping tables that `media` writes beside its output.
+const TABLE_EXTENSION: &str = "cube";
 
 pub(crate) struct SpoolWriter {
     file: BufWriter<File>,
@@ -118,6 +120,7 @@ mod tests {
     fn what_a_crash_left_is_removed_and_nothing_else() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("a.upload"), "x").unwrap();
+        std::fs::write(directory.path().join("a.upload.cube"), "x").unwrap();
         std::fs::write(directory.path().join("b.keep"), "x").unwrap();
         Spool::open(directory.path()).unwrap();
         let left: Vec<_> = std::fs::read_dir(directory.path()).unwrap().collect();

@@ -18,6 +18,11 @@ async fn done(cluster: &Cluster, operation: impl Into<Operation>) {
     assert_eq!(cluster.propose(operation.into()).await.reply, Reply::Done);
 }
 
+async fn announce(cluster: &Cluster) {
+    let (node, is_available) = (NODE, true);
+    done(cluster, AnnounceTranscoder { node, is_available }).await;
+}
+
 fn form(file: &'static [u8]) -> Form {
     Form::new()
         .text("title", "t")
@@ -89,19 +94,9 @@ async fn others_see_a_video_once_it_is_ready_and_its_first_url_keeps_working() {
         anonymous.register("anna").await,
         anonymous.register("berta").await,
     );
-    assert_eq!(
-        anna.upload(form(HEVC)).await.is(201)["status"],
-        "ready",
-        "no node transcodes"
-    );
-    done(
-        &cluster,
-        AnnounceTranscoder {
-            node: NODE,
-            is_available: true,
-        },
-    )
-    .await;
+    let untranscoded = anna.upload(form(HEVC)).await.is(201);
+    assert_eq!(untranscoded["status"], "ready", "no node transcodes");
+    announce(&cluster).await;
     assert_eq!(anna.upload(form(H264)).await.is(201)["status"], "ready");
     let video = anna.upload(form(HEVC)).await.is(201);
     let path = format!("/videos/{}", id(&video));
@@ -156,7 +151,13 @@ async fn others_see_a_video_once_it_is_ready_and_its_first_url_keeps_working() {
     assert_eq!(ready["sources"], json!([video["sources"][0], rendition]));
     let page = String::from_utf8(fetch(&ready["share_url"]).await).unwrap();
     assert!(page.contains(ready["play_url"].as_str().unwrap()));
+}
 
+#[tokio::test]
+async fn only_its_author_sees_a_failed_video_in_lists() {
+    let (cluster, anonymous) = start(1).await;
+    let anna = anonymous.register("anna").await;
+    announce(&cluster).await;
     let video = anna.upload(form(HEVC)).await.is(201);
     let job = claim(&cluster, &video, Task::Transcode).await;
     done(
@@ -173,7 +174,7 @@ async fn others_see_a_video_once_it_is_ready_and_its_first_url_keeps_working() {
         "why"
     );
     assert_eq!(listed(&anna, &anna).await[0], "failed");
-    assert_eq!(listed(&berta, &anna).await, ["ready"; 3]);
+    assert_eq!(listed(&anonymous, &anna).await.len(), 0);
 }
 
 #[tokio::test]

@@ -76,6 +76,10 @@ impl MediaJobs {
 
     /// Keeps this node's entry in the list of transcoders current.
     async fn announce(self, is_available: bool) -> Result<()> {
+        // The entry of a node that cannot work expires, so that uploads do not wait for it forever.
+        if is_available && !self.processor.is_ready() {
+            return Ok(());
+        }
         let (seen, now) = {
             let view = self.read().await?.view;
             let now = time::request_time(&view)?;
@@ -171,7 +175,7 @@ impl Job for Worker {
                 tracing::warn!(
                     video,
                     task,
-                    "a media job has failed: all attempts are used up"
+                    "a media job has failed: giving up after too many attempts"
                 );
                 return Ok(Progress::More);
             }

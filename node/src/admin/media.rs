@@ -33,6 +33,8 @@ pub(crate) struct Backlog {
     pub(crate) queues: Vec<Queue>,
     /// Videos that may still contain private metadata.
     pub(crate) uncleaned_videos: u64,
+    /// The ids of the first ten. Those that cannot be cleaned remain here.
+    pub(crate) uncleaned_ids: Vec<u64>,
     /// Replaced blobs that are not swept yet.
     pub(crate) replaced_blobs: u64,
     /// The backup locations that keep replaced blobs in the bucket.
@@ -144,7 +146,14 @@ fn count(view: &SharedView) -> Result<Backlog, Fault> {
     let queues = Task::ALL
         .into_iter()
         .map(|task| queue(view, task, usize::MAX));
-    let uncleaned = video::records(view, VideoId(0)).map(|it| Ok(u64::from(it?.1.media.is_none())));
+    let (mut uncleaned_videos, mut uncleaned_ids) = (0, Vec::new());
+    for entry in video::records(view, VideoId(0)) {
+        let (id, record) = entry?;
+        if record.media.is_none() {
+            uncleaned_videos += 1;
+            uncleaned_ids.extend((uncleaned_videos <= 10).then_some(id.0));
+        }
+    }
     let replaced = view
         .list::<key::ReplacedBlob>((), None)
         .map(|it| it.map(|_| 1_u64));
@@ -152,7 +161,8 @@ fn count(view: &SharedView) -> Result<Backlog, Fault> {
     Ok(Backlog {
         transcoders: transcoders.into_keys().map(|node| node.0).collect(),
         queues: queues.collect::<Result<_, _>>()?,
-        uncleaned_videos: uncleaned.sum::<Result<_, Fault>>()?,
+        uncleaned_videos,
+        uncleaned_ids,
         replaced_blobs: replaced.sum::<Result<_, _>>()?,
         holds: holds
             .map(|((location, _), oldest)| Hold {

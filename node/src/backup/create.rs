@@ -128,7 +128,7 @@ pub(crate) async fn make(
         ownership::claim(source, &order.to).await?;
     }
     let owned = ownership::acquire(source, &order.to).await?;
-    let id = announce(source, &owned, order).await?;
+    let id = announce(source, &owned, order, progress).await?;
     let work = WorkDirectory::create(source.directory.path())?;
     let copy = work.0.join("state");
     let (mut manifest, blobs) = checkpoint(source, &owned, &copy, order.with_blobs).await?;
@@ -190,6 +190,7 @@ async fn announce(
     source: &BackupSource,
     owned: &OwnedLocation,
     order: &BackupOrder,
+    progress: &watch::Sender<BackupProgress>,
 ) -> Result<u64> {
     if owned.timeline.id == TimelineId::LEGACY {
         return Ok(0);
@@ -201,7 +202,12 @@ async fn announce(
     };
     match announced.await {
         Err(error) if order.is_scheduled => return Err(error),
-        Err(error) => tracing::warn!(%error, "creating a backup without a quorum"),
+        Err(error) => {
+            tracing::warn!(%error, "creating a backup without a quorum");
+            let warning = "the cluster has no quorum, so it may delete videos and images that this backup \
+                           references once they are replaced: back up to this location again later";
+            progress.send_modify(|it| it.warnings.push(warning.to_owned()));
+        }
         Ok(()) => {}
     }
     Ok(id)

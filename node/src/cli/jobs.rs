@@ -45,7 +45,13 @@ fn backlog_text(backlog: &Backlog) -> String {
     let mut lines = vec![
         table(std::iter::once(header).chain(rows)),
         format!("transcoding nodes: {nodes}"),
-        format!("videos not yet cleaned: {}", backlog.uncleaned_videos),
+        match backlog.uncleaned_videos {
+            0 => "all videos are cleaned".to_owned(),
+            count => format!(
+                "videos not yet cleaned: {count}, beginning with {:?}",
+                backlog.uncleaned_ids
+            ),
+        },
         format!("replaced files in the bucket: {}", backlog.replaced_blobs),
     ];
     lines.extend(backlog.holds.iter().map(|hold| match hold.oldest_ms {

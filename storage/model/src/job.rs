@@ -20,14 +20,12 @@ use crate::transaction::{RuleResult, Transaction};
 use crate::video::BlobRef;
 use crate::view::View;
 
-/// A job fails after this many claims.
+/// A job is given up after this many claims.
 pub const ATTEMPTS_MAX: u32 = 5;
 /// A node counts as a transcoder for this long after its latest [`AnnounceTranscoder`].
 pub const TRANSCODER_MS: u64 = 3 * 60 * 1000;
 /// The most jobs that one [`SettleJobs`] changes.
 const SETTLED_MAX: usize = 100;
-/// The reason of a failure after [`ATTEMPTS_MAX`] claims. It is stored: never change it.
-const GAVE_UP: &str = "processing was interrupted repeatedly: upload the video again";
 
 /// What a job does. The order of variants is a stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -85,7 +83,8 @@ pub struct AnnounceTranscoder {
 }
 
 /// Takes the lease of a job that has no valid one, and replies `Done`. If the job has used up its
-/// attempts, fails it instead and replies `Swept`.
+/// attempts, gives it up instead and replies `Swept`. The file may not be at fault, so a processing
+/// video becomes ready as uploaded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimJob {
     pub job: JobId,
@@ -283,6 +282,14 @@ fn finish(at: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
     Ok(())
 }
 
+/// Makes a processing video ready without renditions, and turns its job into a backfill.
+fn publish_as_uploaded(at: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Error> {
+    finish(at, id, JobResult::Renditions(Vec::new()))?;
+    let task = Task::Backfill;
+    enqueue(at, JobId { task, ..id }, None);
+    Ok(())
+}
+
 impl AnnounceTranscoder {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let mut nodes = transcoders(&at.db, at.request_time)?;
@@ -304,7 +311,10 @@ impl ClaimJob {
         let mut job = job.ok_or(Rejection::JobTaken)?;
 
         if job.attempts >= ATTEMPTS_MAX {
-            finish(at, self.job, JobResult::Failed(GAVE_UP.to_owned()))?;
+            match self.job.task {
+                Task::Transcode => publish_as_uploaded(at, self.job)?,
+                Task::Cover | Task::Backfill => at.db.delete(&self.job.key()),
+            }
             return Ok(Reply::Swept { removed: 1 });
         }
         let length_ms = self.lease_ms.saturating_mul(1 << job.attempts);
@@ -353,9 +363,7 @@ impl SettleJobs {
         let jobs = jobs.collect::<Result<Vec<_>, _>>()?;
 
         for &(id, _) in &jobs {
-            finish(at, id, JobResult::Renditions(Vec::new()))?;
-            let task = Task::Backfill;
-            enqueue(at, JobId { task, ..id }, None);
+            publish_as_uploaded(at, id)?;
         }
         let removed = jobs.len() as u64;
         Ok(Reply::Swept { removed })

@@ -127,6 +127,26 @@ async fn restore(cluster: &Cluster, location: &str) {
     assert_eq!(assert_nothing_is_missing(&node).await["named"], 2);
 }
 
+/// Starts the stopped `learner`, and kills it while it holds a lease. `witness` is another node.
+async fn kill_during_a_job(cluster: &mut Cluster, learner: usize, witness: usize) {
+    // A kill between two jobs leaves no lease behind, and is repeated.
+    let running = |it: &Value| it["queues"][0]["running"].as_u64().expect("a count");
+    for attempt in 1.. {
+        assert!(attempt <= 5, "no kill interrupted a job");
+        cluster.run(learner);
+        until_backlog(&cluster.nodes[witness], "a running job", |it| {
+            running(it) > 0
+        })
+        .await;
+        cluster.kill(learner);
+        // This read waits for all that the learner has committed.
+        feed(&cluster.nodes[witness]).await;
+        if running(&until_backlog(&cluster.nodes[witness], "a backlog", |_| true).await) > 0 {
+            break;
+        }
+    }
+}
+
 #[tokio::test]
 async fn each_job_completes_once_although_its_learner_and_the_leader_are_killed() {
     if tier::skipped_by("YIN_WITHOUT_FFMPEG") {
@@ -151,22 +171,7 @@ async fn each_job_completes_once_although_its_learner_and_the_leader_are_killed(
         "all are processing"
     );
 
-    // A kill between two jobs leaves no lease behind, and is repeated.
-    let running = |it: &Value| it["queues"][0]["running"].as_u64().expect("a count");
-    for attempt in 1.. {
-        assert!(attempt <= 5, "no kill interrupted a job");
-        cluster.run(learner);
-        until_backlog(&cluster.nodes[witness], "a running job", |it| {
-            running(it) > 0
-        })
-        .await;
-        cluster.kill(learner);
-        // This read waits for all that the learner has committed.
-        feed(&cluster.nodes[witness]).await;
-        if running(&until_backlog(&cluster.nodes[witness], "a backlog", |_| true).await) > 0 {
-            break;
-        }
-    }
+    kill_during_a_job(&mut cluster, learner, witness).await;
     let before = unfinished(&until_backlog(&cluster.nodes[witness], "a backlog", |_| true).await);
     cluster.run(learner);
     let left = until_backlog(&cluster.nodes[witness], "progress", |it| {

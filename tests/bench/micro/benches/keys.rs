@@ -63,5 +63,6 @@ fn video() -> Video {
         video: blob("video"),
         cover: blob("cover"),
         published: Timestamp(1_795_000_000_000),
+        media: None,
     }
 }

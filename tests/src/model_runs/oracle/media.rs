@@ -168,8 +168,11 @@ impl Oracle {
             return Err(Rejection::JobTaken);
         }
         if leases.len() == 5 {
-            let why = "processing was interrupted repeatedly: upload the video again";
-            self.finish(it.job, &JobResult::Failed(why.to_owned()), 0)?;
+            self.processing.jobs.remove(&it.job);
+            if it.job.task == Task::Transcode {
+                self.finish(it.job, &JobResult::Renditions(Vec::new()), 0)?;
+                self.enqueue(Task::Backfill, it.job.video)?;
+            }
             return Ok(Reply::Swept { removed: 1 });
         }
         let length = it.lease_ms << leases.len();
