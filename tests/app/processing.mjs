@@ -1,5 +1,6 @@
 // The part of the story about transcoding: an upload that Chromium cannot play, its cover, and a slow connection.
 import { strict as assert } from "node:assert";
+import { execFileSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { PHONE, Person } from "./people.mjs";
@@ -36,9 +37,11 @@ export async function processingStory({ browser, home, out, sample, step }, stor
   });
 
   await step("it plays, the app measures the bandwidth, and a slow connection gets the small rendition", async () => {
-    const isLarge = (video) => video.width > 480 && video.sources.length === 2;
-    const large = (await until(newest, (videos) => videos.some(isLarge))).find(isLarge);
     const [own] = await newest();
+    // The sample clips are smaller than their renditions.
+    const recipe = "-v error -y -f lavfi -i testsrc2=size=540x960:duration=2 -c:v libx264 -preset ultrafast -b:v 3M";
+    execFileSync("ffmpeg", [...recipe.split(" "), `${out}/large.mp4`]);
+    const large = await sample.lin.publish("Colours", `${out}/large.mp4`);
     const pace = () => ada.page.evaluate(() => Number(localStorage.getItem("yin.pace")));
     await ada.page.route(new RegExp(`/media/video/${own.id}-`), async (route) => {
       await sleep(SLOW_MS);
@@ -48,7 +51,8 @@ export async function processingStory({ browser, home, out, sample, step }, stor
     await watchAfterReload(ada, own);
     await until(pace, (after) => after > 0 && after !== before);
 
-    await ada.page.evaluate(() => localStorage.setItem("yin.pace", "1"));
+    await until(newest, ([video]) => video.sources.length === 2);
+    await ada.page.addInitScript(() => localStorage.setItem("yin.pace", "1"));
     await watchAfterReload(ada, large);
     const size = await ada.video.locator("video").evaluate((video) => Math.min(video.videoWidth, video.videoHeight));
     assert.equal(size, 360);
