@@ -44,6 +44,7 @@ pub const ALL: &[&str] = &[
     "late-not-applied",
     "session-not-revoked",
     "settings-apart",
+    "job-unfenced",
 ];
 
 /// Returns whether this mutant is switched on in this process.

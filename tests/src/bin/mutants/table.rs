@@ -117,6 +117,7 @@ pub(crate) const ASSIGNED: &[Assigned] = &[
     by(Finder::Sim, "session-not-revoked"),
     // `model` finds it, too. This proves that settings change in the simulator while users register.
     by(Finder::Sim, "settings-apart"),
+    by(Finder::Sim, "job-unfenced"),
 ];
 
 #[cfg(test)]
