@@ -154,7 +154,7 @@ impl Replica {
     /// the same request id until the timeout `within` expires. Returns once this node has applied
     /// the change, so that a later read here sees it.
     ///
-    /// A rejection is a [`Reply`](model::command::Reply), not an error.
+    /// A rejection is a [`Reply`], not an error.
     ///
     /// # Errors
     /// [`Error::Unavailable`] when certainly nothing was changed, [`Error::Unknown`] when that is not
