@@ -31,12 +31,15 @@ class Mailbox:
 class Account:
     def __init__(self):
         self.name, self.headers = f"user{rng.getrandbits(64)}", {}
+        # Mails per client address are limited, and that limit is not a setting.
+        self.http, source = requests.Session(), (f"127.1.{rng.randrange(256)}.{rng.randrange(1, 255)}", 0)
+        self.http.get_adapter("http://").init_poolmanager(1, 1, source_address=source)
         created = self.call("POST", "/users", json={"name": self.name, "password": PASSWORD})
         self.id, self.recovery_code = created["user"]["id"], created["recovery_codes"][0]
         self.headers = {"Authorization": f"Bearer {created['token']}"}
 
     def call(self, method, path, **body):
-        response = requests.request(method, f"{os.environ['URL']}/v1{path}", headers=self.headers, timeout=60, **body)
+        response = self.http.request(method, f"{os.environ['URL']}/v1{path}", headers=self.headers, timeout=60, **body)
         assert response.ok, response.text
         return response.json()
 
