@@ -8,10 +8,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use model::apply::REPEAT_HORIZON_MS;
 use model::cluster::{AdmitNode, NodeInfo};
 use model::command::{Command, Operation, Reply, RequestId};
+use model::error::Fault;
 use model::id::NodeId;
 use model::level::RENEWALS;
+use model::read::Read as _;
 use model::time::Timestamp;
 use model::token::TokenHash;
 use model::view::View;
@@ -163,7 +166,7 @@ impl ClusterAdmission {
             seal,
         )
         .map_err(reject)?;
-        let issued = issued(&reading.view)?;
+        let issued = issued(&reading.view, RequestId(applicant.request)).map_err(reject)?;
         let command = Command {
             request: RequestId(applicant.request),
             issued,
@@ -275,12 +278,19 @@ impl ClusterAdmission {
     }
 }
 
-/// Returns the time of issue for a join, rounded down to 20 minutes. The log recognises a repeated request by its
-/// id and this time, so the time must be the same on every node that receives it.
-fn issued(view: &impl View) -> Result<Timestamp, HandlerError> {
+/// Returns the time of issue for a join. The log recognises a repeated request by its id and this time, so the time
+/// must be the same on every node that receives it. It is rounded down to 20 minutes, and a request that the log
+/// remembers from an earlier period keeps that time.
+fn issued(view: &impl View, request: RequestId) -> Result<Timestamp, Fault> {
     const STEP_MS: u64 = 20 * 60 * 1_000;
-    let now = model::time::request_time(view).map_err(reject)?;
-    Ok(Timestamp(now.0 / STEP_MS * STEP_MS))
+    let period = model::time::request_time(view)?.0 / STEP_MS;
+    for earlier in period.saturating_sub(REPEAT_HORIZON_MS / STEP_MS)..period {
+        let issued = Timestamp(earlier * STEP_MS);
+        if view.has(&model::key::Request { issued, request })? {
+            return Ok(issued);
+        }
+    }
+    Ok(Timestamp(period * STEP_MS))
 }
 
 impl From<&JoinRequest> for Applicant {
@@ -454,4 +464,29 @@ pub(crate) async fn hand_seal_key(
         .await
         .context("sending the seal key")?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use model::memory::Memory;
+
+    use super::*;
+
+    #[test]
+    fn a_retry_in_a_later_period_keeps_its_time_of_issue() {
+        let minute = |minutes: u64| Timestamp(minutes * 60_000);
+        let mut state = Memory::default();
+        for (id, issued, stamp) in [(1, 20, 39), (2, 41, 41)] {
+            let command = Command {
+                request: RequestId([id; 16]),
+                issued: minute(issued),
+                stamp: minute(stamp),
+                actor: None,
+                operation: model::level::raise(model::level::INITIAL),
+            };
+            state.commit(model::apply::apply(&state, command).unwrap().changes);
+        }
+        assert_eq!(issued(&state, RequestId([1; 16])).unwrap(), minute(20));
+        assert_eq!(issued(&state, RequestId([3; 16])).unwrap(), minute(40));
+    }
 }
