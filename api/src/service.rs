@@ -21,6 +21,7 @@ pub(crate) mod password;
 pub mod processing;
 pub(crate) mod profile;
 pub(crate) mod session;
+pub(crate) mod signing;
 pub(crate) mod text;
 pub(crate) mod user;
 pub(crate) mod video;

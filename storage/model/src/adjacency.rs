@@ -1,13 +1,18 @@
-//! Packs all likes, follows or followers of one user into one value, which an engine can cache.
+//! Packs all likes, follows, followers or blocks of one user into one value, which an engine can cache.
 //!
 //! A feed page must know which of 30 videos the viewer likes, which of 30 authors they follow, and which of
 //! those follow them. That takes 90 point reads, mostly of missing keys, or three reads of packed lists.
 use crate::error::Fault;
-use crate::key::{FavoriteBy, Follower, Following, Key as _};
+use crate::key::{BarrierOf, FavoriteBy, Follower, Following, Key as _};
 use crate::view::Pair;
 
 /// The tags of the keys that are packed. All these keys begin with the id of one object.
-pub const KINDS: [u8; 3] = [FavoriteBy::TAG, Following::TAG, Follower::TAG];
+pub const KINDS: [u8; 4] = [
+    FavoriteBy::TAG,
+    Following::TAG,
+    Follower::TAG,
+    BarrierOf::TAG,
+];
 
 /// The bytes that all keys of one list share: the tag and the object's id.
 pub const PREFIX_BYTES: usize = 9;
@@ -101,7 +106,8 @@ impl Adjacency {
         Some(list)
     }
 
-    fn edges(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+    /// Returns the pairs, each with the rest of its key after the prefix, in key order.
+    pub(crate) fn edges(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         let mut packed = self.packed.as_slice();
         std::iter::from_fn(move || Some((take(&mut packed)?, take(&mut packed)?)))
     }

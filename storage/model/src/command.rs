@@ -129,6 +129,24 @@ commands! {
     job::FinishJob since RENDITIONS,
     job::SettleJobs since RENDITIONS,
     replaced::HoldBlobs since RENDITIONS,
+
+    // Privacy.
+    privacy::ShareVideo since COMMUNITY,
+    privacy::UpdateVideo since COMMUNITY,
+    privacy::WithLink since COMMUNITY,
+    privacy::SetPrivacy since COMMUNITY,
+    block::SetBlock since COMMUNITY,
+    block::SetMute since COMMUNITY,
+    relation::AcceptFollower since COMMUNITY,
+    relation::RemoveFollower since COMMUNITY,
+
+    // Deletion.
+
+    // Erasure.
+
+    // Moderation.
+
+    // Registration, quotas and webhooks.
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

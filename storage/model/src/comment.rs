@@ -10,20 +10,19 @@ use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::{CommentId, UserId, VideoId};
-use crate::key::{self, Key, Newest};
+use crate::key::{self, Newest};
+use crate::page::Page;
 use crate::read::Read;
 use crate::record;
 use crate::slot;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction, down, up};
 use crate::user::{self, Profile};
-use crate::video;
 use crate::view::View;
+use crate::visibility::{self, Context, VideoRef, Viewpoint};
 
 /// Maximum number of replies to one comment. It bounds the work of deleting a thread.
 pub const REPLIES_MAX: u64 = 1_000;
-/// Maximum number of comments that [`top_level`] reads for one page.
-const SCAN_MAX: usize = 2_000;
 
 /// The actor comments on a video. The text is already trimmed and checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,33 +68,21 @@ pub struct CommentItem {
     pub reply_count: u64,
 }
 
-/// A page of top-level comments.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommentPage {
-    /// May be short or empty before the end, if many replies were skipped.
-    pub items: Vec<CommentItem>,
-    /// The `after` of the next page; `None` at the end.
-    pub next: Option<CommentId>,
-}
-
-/// Returns the comments under `video`, newest first; `None` when there is no such video.
+/// Returns the comments under a video that `viewer` may see, newest first; `None` if the video is missing or
+/// hidden.
 ///
-/// `after` is the last comment of the previous page. It may have been deleted since.
+/// The sort key is the comment's id.
 ///
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
 pub fn of_video(
     view: &impl View,
     viewer: Option<UserId>,
-    video: VideoId,
+    video: impl Into<VideoRef>,
     after: Option<CommentId>,
     limit: usize,
-) -> Result<Option<Vec<CommentItem>>, Fault> {
-    if !video::exists(view, video)? {
-        return Ok(None);
-    }
-    let listed = newest_first(view, video, after).take(limit);
-    items(view, viewer, listed.collect::<Result<_, _>>()?).map(Some)
+) -> Result<Option<Page<CommentItem>>, Fault> {
+    newest_first(view, viewer, video.into(), after, limit, |_| true)
 }
 
 /// Like [`of_video`], without replies.
@@ -105,67 +92,80 @@ pub fn of_video(
 pub fn top_level(
     view: &impl View,
     viewer: Option<UserId>,
-    video: VideoId,
+    video: impl Into<VideoRef>,
     after: Option<CommentId>,
     limit: usize,
-) -> Result<Option<CommentPage>, Fault> {
-    if !video::exists(view, video)? {
-        return Ok(None);
-    }
-    let (mut listed, mut last, mut next) = (Vec::new(), after, None);
-    for (scanned, entry) in newest_first(view, video, after).enumerate() {
-        let (id, comment) = entry?;
-        let is_top_level = comment.reply_to.is_none();
-        if scanned == SCAN_MAX || (is_top_level && listed.len() == limit) {
-            next = last;
-            break;
-        }
-        last = Some(id);
-        if is_top_level {
-            listed.push((id, comment));
-        }
-    }
-    let items = items(view, viewer, listed)?;
-    Ok(Some(CommentPage { items, next }))
+) -> Result<Option<Page<CommentItem>>, Fault> {
+    let is_top_level = |comment: &record::Comment| comment.reply_to.is_none();
+    newest_first(view, viewer, video.into(), after, limit, is_top_level)
 }
 
-/// Returns up to `limit` replies to `parent` with ids above `after`, oldest first; `None` if `video`
-/// has no such comment.
+/// Returns the replies to `parent` with ids above `after`, oldest first; `None` if the video or that comment is
+/// missing or hidden.
 ///
 /// # Errors
 /// [`Fault`] if the state cannot be read.
 pub fn replies(
     view: &impl View,
     viewer: Option<UserId>,
-    video: VideoId,
+    video: impl Into<VideoRef>,
     parent: CommentId,
     after: Option<CommentId>,
     limit: usize,
-) -> Result<Option<Vec<CommentItem>>, Fault> {
-    if !view.has(&comment_key(video, parent))? {
+) -> Result<Option<Page<CommentItem>>, Fault> {
+    let video = video.into();
+    if visibility::video(view, viewer, video, Context::Direct)?.is_none()
+        || visible(view, viewer, video.id, parent)?.is_none()
+    {
         return Ok(None);
     }
+    let video = video.id;
     let after = after.map(|reply| reply_key(video, parent, reply));
-    let entries = view.list((video, parent), after.as_ref()).take(limit);
-    let listed = entries.map(|entry| {
+    let entries = view.list((video, parent), after.as_ref()).map(|entry| {
         let id = entry?.0.reply;
-        Ok((id, referenced(view, video, id)?))
+        Ok((id.0, (id, referenced(view, video, id)?)))
     });
-    items(view, viewer, listed.collect::<Result<_, Fault>>()?).map(Some)
+    Page::collect(entries, limit, |batch| items(view, viewer, batch)).map(Some)
+}
+
+/// Returns a comment unless it is missing, or its author is hidden from `viewer`. The caller checks the video.
+pub(crate) fn visible(
+    view: &impl View,
+    viewer: Option<UserId>,
+    video: VideoId,
+    id: CommentId,
+) -> Result<Option<record::Comment>, Fault> {
+    let Some(comment) = view.read(&comment_key(video, id))? else {
+        return Ok(None);
+    };
+    let from = Viewpoint::read(view, viewer, comment.author)?;
+    let is_listed = from.lists_user(&visibility::standing(view, comment.author)?);
+    Ok(is_listed.then_some(comment))
 }
 
 fn newest_first(
     view: &impl View,
-    video: VideoId,
+    viewer: Option<UserId>,
+    video: VideoRef,
     after: Option<CommentId>,
-) -> impl Iterator<Item = Result<(CommentId, record::Comment), Fault>> {
-    let from = after.map_or_else(Vec::new, |id| {
-        [comment_key(video, id).encode(), vec![0]].concat()
+    limit: usize,
+    is_wanted: fn(&record::Comment) -> bool,
+) -> Result<Option<Page<CommentItem>>, Fault> {
+    if visibility::video(view, viewer, video, Context::Direct)?.is_none() {
+        return Ok(None);
+    }
+    let after = after.map(|id| comment_key(video.id, id));
+    let entries = view.list(video.id, after.as_ref());
+    let entries =
+        entries.map(|entry| entry.map(|(key, it)| (key.comment.0.0, (key.comment.0, it))));
+    let page = Page::collect(entries, limit, |mut batch| {
+        batch.retain(|(_, comment)| is_wanted(comment));
+        items(view, viewer, batch)
     });
-    view.list_from::<key::CommentOn>(video, from)
-        .map(|entry| entry.map(|(key, comment)| (key.comment.0, comment)))
+    page.map(Some)
 }
 
+/// Adds the authors, and removes the comments of those that are hidden.
 fn items(
     view: &impl View,
     viewer: Option<UserId>,
@@ -173,17 +173,20 @@ fn items(
 ) -> Result<Vec<CommentItem>, Fault> {
     let authors: BTreeSet<_> = listed.iter().map(|(_, comment)| comment.author).collect();
     let authors: Vec<_> = authors.into_iter().collect();
-    let profiles = user::named_profiles(view, viewer, &authors)?;
-    let profiles: BTreeMap<_, _> = authors.into_iter().zip(profiles).collect();
-    let items = listed.into_iter().map(|(id, comment)| CommentItem {
-        id,
-        author: profiles[&comment.author].clone(),
-        text: comment.text,
-        created: comment.created,
-        reply_to: comment.reply_to,
-        reply_count: comment.reply_count,
-    });
-    Ok(items.collect())
+    let profiles = user::listed_profiles(view, viewer, &authors)?;
+    let profiles: BTreeMap<_, _> = profiles.into_iter().map(|it| (it.id, it)).collect();
+    let mut items = Vec::with_capacity(listed.len());
+    items.extend(listed.into_iter().filter_map(|(id, comment)| {
+        Some(CommentItem {
+            id,
+            author: profiles.get(&comment.author)?.clone(),
+            text: comment.text,
+            created: comment.created,
+            reply_to: comment.reply_to,
+            reply_count: comment.reply_count,
+        })
+    }));
+    Ok(items)
 }
 
 fn comment_key(video: VideoId, comment: CommentId) -> key::CommentOn {
@@ -205,11 +208,12 @@ fn referenced(view: &impl View, video: VideoId, id: CommentId) -> Result<record:
         .ok_or_else(|| Fault(format!("comment {id} is referenced but not stored")))
 }
 
-/// Returns the actor, if `video` exists.
+/// Returns the actor, if that user may comment on `video`.
 fn commenter(at: &Transaction<'_, impl View>, video: VideoId) -> Result<UserId, Error> {
-    let author = at.actor()?;
-    if !video::exists(&at.db, video)? {
-        return Err(Rejection::VideoNotFound.into());
+    let author = at.active_actor()?;
+    let record = at.visible_video(author, video, Context::Interaction)?;
+    if record.access.comments_off {
+        return Err(Rejection::CommentsOff.into());
     }
     Ok(author)
 }
@@ -263,10 +267,13 @@ impl AddReply {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
         let author = commenter(at, video)?;
-        let target = at.db.read(&comment_key(video, self.reply_to))?;
-        let target = target.ok_or(Rejection::CommentNotFound)?;
+        let find = |id| {
+            let found = visible(&at.db, Some(author), video, id)?;
+            found.ok_or(Error::Rejected(Rejection::CommentNotFound))
+        };
+        let target = find(self.reply_to)?;
         let (reply_to, mut parent) = match target.reply_to {
-            Some(parent) => (parent, referenced(&at.db, video, parent)?),
+            Some(parent) => (parent, find(parent)?),
             None => (self.reply_to, target),
         };
         if parent.reply_count >= REPLIES_MAX {
@@ -288,9 +295,13 @@ impl DeleteComment {
         // The key contains the video, so a comment under another video is not found.
         let record = at.db.read(&comment_key(video, comment))?;
         let record = record.ok_or(Rejection::CommentNotFound)?;
+        // Users can delete their own comments even under a video that is hidden from them now.
         if actor != record.author {
-            let video = at.db.read(&key::VideoById { video })?;
-            if video.is_none_or(|video| video.author != actor) {
+            let link = at.link;
+            let reference = VideoRef { id: video, link };
+            let seen = visibility::video(&at.db, Some(actor), reference, Context::Direct)?;
+            if seen.ok_or(Rejection::CommentNotFound)?.author != actor {
+                visible(&at.db, Some(actor), video, comment)?.ok_or(Rejection::CommentNotFound)?;
                 return Err(Rejection::NotTheAuthor.into());
             }
         }

@@ -10,11 +10,13 @@ use crate::id::{MessageId, UserId};
 use crate::key::{self, Newest};
 use crate::level;
 use crate::message::{self, ChatMessage, UserPair};
+use crate::page::Page;
 use crate::read::Read;
 use crate::record::Unread;
 use crate::transaction::{RuleResult, Transaction};
 use crate::user::{self, Profile};
 use crate::view::View;
+use crate::visibility;
 
 /// Maximum number of messages that one [`MarkRead`] reads.
 pub const MARK_SCAN_MAX: u64 = 1_000;
@@ -39,7 +41,7 @@ pub struct ConversationItem {
 }
 
 /// Returns up to `limit` conversations of `user` whose last message is older than `before`, most
-/// recent first.
+/// recent first. It omits those with hidden users.
 ///
 /// # Errors
 /// [`Fault`] if the state cannot be read.
@@ -48,15 +50,23 @@ pub fn of_user(
     user: UserId,
     before: Option<MessageId>,
     limit: usize,
-) -> Result<Vec<ConversationItem>, Fault> {
+) -> Result<Page<ConversationItem>, Fault> {
     let after = before.map(|last| key::Inbox {
         user,
         last: Newest(last),
     });
-    let listed = view.list(user, after.as_ref()).take(limit);
-    let peers = listed.map(|entry| entry.map(|(_, peer)| peer));
-    let peers = peers.collect::<Result<Vec<_>, _>>()?;
-    let profiles = user::named_profiles(view, Some(user), &peers)?;
+    let listed = view.list(user, after.as_ref());
+    let peers = listed.map(|entry| entry.map(|(key, peer)| (key.last.0.0, peer)));
+    Page::collect(peers, limit, |peers| with_peers(view, user, &peers))
+}
+
+fn with_peers(
+    view: &impl View,
+    user: UserId,
+    peers: &[UserId],
+) -> Result<Vec<ConversationItem>, Fault> {
+    let profiles = user::listed_profiles(view, Some(user), peers)?;
+    let peers: Vec<_> = profiles.iter().map(|peer| peer.id).collect();
     let last = message::last_of(view, user, &peers)?;
     let unread = view.read_many(peers.iter().map(|&peer| key::UnreadFrom { user, peer }))?;
     let rows = profiles.into_iter().zip(last).zip(unread);
@@ -101,9 +111,7 @@ pub(crate) fn count_unread(
 impl MarkRead {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let (user, peer) = (at.actor()?, self.peer);
-        if !user::exists(&at.db, peer)? {
-            return Err(Rejection::UserNotFound.into());
-        }
+        visibility::user(&at.db, Some(user), peer)?.ok_or(Rejection::UserNotFound)?;
         let (key, pair) = (key::UnreadFrom { user, peer }, UserPair::of(user, peer));
         let (Some(unread), Some(head)) = (at.db.read(&key)?, at.db.read(&pair.head())?) else {
             return Ok(Reply::Done);

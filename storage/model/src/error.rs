@@ -63,6 +63,25 @@ pub enum Rejection {
     ThreadFull,
     #[error("this job is finished, or another worker has claimed it")]
     JobTaken,
+
+    // Privacy.
+    #[error("this account is suspended")]
+    Suspended,
+    #[error("you have blocked this user: unblock them first")]
+    Blocked,
+    #[error("comments are turned off for this video")]
+    CommentsOff,
+    #[error("this user does not accept messages from you")]
+    MessagesRestricted,
+    #[error("you cannot block or mute yourself")]
+    CannotBlockSelf,
+    // Deletion.
+
+    // Erasure.
+
+    // Moderation.
+
+    // Registration, quotas and webhooks.
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

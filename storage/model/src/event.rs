@@ -3,6 +3,7 @@
 //! Events are neither stored nor sent between nodes, so changing them needs no feature level. A
 //! command that is rejected, repeated or has no effect emits none.
 use crate::id::{CommentId, MessageId, UserId, VideoId};
+use crate::visibility::{Access, Standing};
 
 /// Every replica gets the same events in the same order, because it applies the same log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,4 +61,31 @@ pub enum Event {
     NodeRetired,
     NodeRenewed,
     SettingsChanged,
+
+    // Privacy.
+    VideoAccessChanged {
+        video: VideoId,
+        old: Access,
+        new: Access,
+    },
+    StandingChanged {
+        user: UserId,
+        old: Standing,
+        new: Standing,
+    },
+    BarrierChanged {
+        user: UserId,
+        other: UserId,
+    },
+    FollowRequested {
+        follower: UserId,
+        followee: UserId,
+    },
+    // Deletion.
+
+    // Erasure.
+
+    // Moderation.
+
+    // Registration, quotas and webhooks.
 }

@@ -6,16 +6,18 @@
 use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
-use crate::error::{Error, Fault, Rejection};
+use crate::error::Fault;
 use crate::event::Event;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::level;
+use crate::page::Page;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction, down, up};
 use crate::user;
 use crate::video::{self, VideoItem};
 use crate::view::View;
+use crate::visibility::{Context, Viewpoint};
 
 /// The actor likes a video. Liking twice changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,10 +31,10 @@ pub struct Unlike {
     pub video: VideoId,
 }
 
-/// Returns the videos that `user` likes, latest like first; `None` when there is no such user.
+/// Returns the videos that `user` likes and `viewer` may see, latest like first; `None` if the user is missing
+/// or hidden.
 ///
-/// `after` is the last video of the previous page. If that like was removed, the list continues from
-/// its former position. If it has no [`place`], the list starts from the beginning.
+/// The sort key is the like's [`place`].
 ///
 /// # Errors
 /// [`Fault`] when the state cannot be read.
@@ -40,40 +42,18 @@ pub fn liked_by(
     view: &impl View,
     viewer: Option<UserId>,
     user: UserId,
-    after: Option<VideoId>,
+    after: Option<u64>,
     limit: usize,
-) -> Result<Option<Vec<VideoItem>>, Fault> {
-    let place = match after {
-        Some(video) => place(view, user, video)?,
-        None => None,
-    };
-    liked_before(view, viewer, user, place, limit)
-}
-
-/// Like [`liked_by`], but continues below a [`place`], even if that video was liked again since.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
-pub fn liked_before(
-    view: &impl View,
-    viewer: Option<UserId>,
-    user: UserId,
-    place: Option<u64>,
-    limit: usize,
-) -> Result<Option<Vec<VideoItem>>, Fault> {
-    if !user::exists(view, user)? {
-        return Ok(None);
-    }
-    let after = place.map(|sequence| key::FavoriteBy {
+) -> Result<Option<Page<VideoItem>>, Fault> {
+    let after = after.map(|sequence| key::FavoriteBy {
         user,
         sequence: Newest(sequence),
     });
-    let listed = view
-        .list::<key::FavoriteBy>(user, after.as_ref())
-        .take(limit);
-    let videos = listed.map(|entry| entry.map(|(_, video)| video));
-    let videos = videos.collect::<Result<Vec<_>, _>>()?;
-    video::named_items(view, viewer, &videos).map(Some)
+    user::list_of(view, viewer, user, Viewpoint::sees_likes, || {
+        let listed = view.list(user, after.as_ref());
+        let videos = listed.map(|entry| entry.map(|(key, video)| (key.sequence.0, video)));
+        video::page(view, viewer, Context::List, videos, limit)
+    })
 }
 
 /// Returns the sequence number that positions the like in the user's list, even if it was removed.
@@ -92,8 +72,8 @@ pub fn place(view: &impl View, user: UserId, video: VideoId) -> Result<Option<u6
 impl Like {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
-        let user = at.actor()?;
-        let author = author_of(at, video)?;
+        let user = at.active_actor()?;
+        let author = at.visible_video(user, video, Context::Interaction)?.author;
         let edge = key::Favorite { video, user };
         // The next lines overwrite this key, so the engine need not cache this read.
         if at.db.read_once(&edge)?.is_some() {
@@ -119,29 +99,38 @@ impl Unlike {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
         let user = at.actor()?;
-        let author = author_of(at, video)?;
-        let edge = key::Favorite { video, user };
-        let Some(sequence) = at.db.read_once(&edge)? else {
+        // A like can be removed even if its video is hidden now.
+        let Some(sequence) = remove(at, user, video)? else {
+            at.visible_video(user, video, Context::Direct)?;
             return Ok(Reply::Done);
         };
-
-        at.db.delete(&edge);
-        at.db.delete(&key::FavoriteBy {
-            user,
-            sequence: Newest(sequence),
-        });
         if at.totals.level >= level::LIST_PLACES {
             at.db.put(&key::FavoriteEnded { video, user }, &sequence);
         }
-        count(at, video, user, author, down)?;
-        at.emit(Event::Unliked { user, video });
         Ok(Reply::Done)
     }
 }
 
-fn author_of(at: &Transaction<'_, impl View>, video: VideoId) -> Result<UserId, Error> {
+/// Removes a like if it exists, and returns its [`place`]. It stores no `FavoriteEnded`.
+pub(crate) fn remove(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    video: VideoId,
+) -> Result<Option<u64>, Fault> {
+    let edge = key::Favorite { video, user };
+    let Some(sequence) = at.db.read_once(&edge)? else {
+        return Ok(None);
+    };
     let record = at.db.read(&key::VideoById { video })?;
-    Ok(record.ok_or(Rejection::VideoNotFound)?.author)
+    let record = record.ok_or_else(|| Fault(format!("video {video} is liked but not stored")))?;
+    at.db.delete(&edge);
+    at.db.delete(&key::FavoriteBy {
+        user,
+        sequence: Newest(sequence),
+    });
+    count(at, video, user, record.author, down)?;
+    at.emit(Event::Unliked { user, video });
+    Ok(Some(sequence))
 }
 
 fn count(

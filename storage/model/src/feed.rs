@@ -1,16 +1,19 @@
 //! The global feed, newest first.
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
-use crate::key::{self, Newest};
+use crate::key::{self, Key as _, Newest};
+use crate::marks;
+use crate::page::Page;
 use crate::read::Read;
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 use crate::view::View;
+use crate::visibility::{Context, Labels};
 
 /// Returns up to `limit` videos published strictly before `bound` (no bound: the newest).
 ///
-/// Publish times are unique. So a client that passes the last item's time as the next `bound` gets
-/// every video once.
+/// The sort key is the publish time, which is unique. So a client that passes the last item's time as the next
+/// `bound` gets every video once.
 ///
 /// # Errors
 /// [`Fault`] when the state cannot be read.
@@ -19,44 +22,55 @@ pub fn before(
     viewer: Option<UserId>,
     bound: Option<Timestamp>,
     limit: usize,
-) -> Result<Vec<VideoItem>, Fault> {
-    let after = bound.map(|bound| key::Feed {
-        published: Newest(bound),
-    });
-    let listed = view.list((), after.as_ref()).take(limit);
-    let videos = listed.map(|entry| entry.map(|(_, video)| video));
-    let videos = videos.collect::<Result<Vec<_>, _>>()?;
-    video::named_items(view, viewer, &videos)
+) -> Result<Page<VideoItem>, Fault> {
+    let context = Context::Feed(hidden_labels(view, viewer)?);
+    video::page(view, viewer, context, scan(view, bound), limit)
 }
 
-/// Returns the publish time of the last video that [`before`] returns.
+/// Returns whether the feed of `viewer` has all of these videos from a guest's feed, which have `labels`
+/// among them. If so, the two pages differ only in what the viewer likes and follows.
 ///
 /// # Errors
 /// [`Fault`] when the state cannot be read.
-pub fn last_time(
+pub fn is_like_guests(
+    view: &impl View,
+    viewer: UserId,
+    authors: &[UserId],
+    labels: Labels,
+) -> Result<bool, Fault> {
+    let barriers = marks::barriers(view, viewer, authors)?;
+    Ok(!barriers.iter().any(|it| it.separates() || it.mutes)
+        && (labels == Labels::default() || !labels.intersects(hidden_labels(view, Some(viewer))?)))
+}
+
+fn hidden_labels(view: &impl View, viewer: Option<UserId>) -> Result<Labels, Fault> {
+    let record = viewer.map(|user| view.read(&key::UserById { user }));
+    let record = record.transpose()?.flatten();
+    Ok(record.map_or_else(Labels::default, |it| it.standing.privacy.hidden_labels))
+}
+
+fn scan(
     view: &impl View,
     bound: Option<Timestamp>,
-    limit: usize,
-) -> Result<Option<Timestamp>, Fault> {
-    let after = bound.map(|bound| key::Feed {
-        published: Newest(bound),
-    });
-    let mut last = None;
-    for entry in view.list((), after.as_ref()).take(limit) {
-        let (key, _): (key::Feed, VideoId) = entry?;
-        last = Some(key.published.0);
-    }
-    Ok(last)
+) -> impl Iterator<Item = Result<(u64, VideoId), Fault>> {
+    let before = bound.map(|bound| [key::Feed::prefix(Newest(bound)), vec![0]].concat());
+    let listed = view.list_from::<key::Feed>((), before.unwrap_or_default());
+    listed.map(|entry| entry.map(|(key, video)| (key.published.0.0, video)))
+}
+
+fn revision(view: &impl View) -> Result<u64, Fault> {
+    Ok(view.read(&key::FeedRevision {})?.unwrap_or(0))
 }
 
 /// The newest videos of the feed, cached for many views.
 ///
-/// Videos enter the feed in the order of their publish times and never leave it. So an older view
-/// has the same feed, without the later videos, and one head serves all views.
+/// New videos enter the feed in the order of their publish times, and any other change raises its revision.
+/// So an older view of the same revision has the same feed without the later videos, and one head serves both.
 #[derive(Clone, Debug, Default)]
 pub struct Head {
     /// Publish time of the newest video when this head was made.
     newest: Timestamp,
+    revision: u64,
     /// Newest first, without gaps.
     entries: Vec<(Timestamp, VideoId)>,
     /// Whether `entries` reaches back to the first video.
@@ -69,24 +83,26 @@ impl Head {
     /// # Errors
     /// [`Fault`] when the state cannot be read.
     pub fn covers(&self, view: &impl View) -> Result<bool, Fault> {
-        Ok(newest(view)?.is_none_or(|newest| newest <= self.newest))
+        let is_known = newest(view)?.is_none_or(|newest| newest <= self.newest);
+        Ok(is_known && revision(view)? == self.revision)
     }
 
     /// Returns a head with the `keep` newest videos of `view`, which this one does not cover. Reads
-    /// only the new ones.
+    /// only the new ones, unless the revision differs.
     ///
     /// # Errors
     /// [`Fault`] when the state cannot be read.
     pub fn advance(&self, view: &impl View, keep: usize) -> Result<Self, Fault> {
         let mut head = Self {
             newest: newest(view)?.unwrap_or_default(),
+            revision: revision(view)?,
             entries: Vec::with_capacity(keep),
             is_all: true,
         };
         for entry in view.list::<key::Feed>((), None) {
             let (key, video) = entry?;
             let published = key.published.0;
-            if published <= self.newest {
+            if published <= self.newest && head.revision == self.revision {
                 let rest = keep - head.entries.len();
                 head.is_all = self.is_all && self.entries.len() <= rest;
                 head.entries.extend(self.entries.iter().take(rest));
@@ -101,24 +117,20 @@ impl Head {
         Ok(head)
     }
 
-    /// Returns the ids that [`before`] would show for a covered view, where `newest` is the last
-    /// publish time. `None` when the page needs older videos than this head has.
-    #[must_use]
-    fn ids(
-        &self,
+    /// Like [`scan`], for a covered view whose latest publish time is `newest`. It reads the view only
+    /// beyond the end of this head.
+    fn scan<'a>(
+        &'a self,
+        view: &'a impl View,
         newest: Timestamp,
         bound: Option<Timestamp>,
-        limit: usize,
-    ) -> Option<Vec<VideoId>> {
-        let is_in = |published: Timestamp| {
-            published <= newest && bound.is_none_or(|bound| published < bound)
-        };
-        let start = self
-            .entries
-            .partition_point(|(published, _)| !is_in(*published));
-        let rest = &self.entries[start..];
-        (self.is_all || rest.len() >= limit)
-            .then(|| rest.iter().take(limit).map(|(_, video)| *video).collect())
+    ) -> impl Iterator<Item = Result<(u64, VideoId), Fault>> + 'a {
+        let is_late = |time: Timestamp| time > newest || bound.is_some_and(|bound| time >= bound);
+        let cached = &self.entries[self.entries.partition_point(|(time, _)| is_late(*time))..];
+        let end = cached.last().map(|(time, _)| *time).or(bound);
+        let rest = (!self.is_all).then_some(end).into_iter();
+        let cached = cached.iter().map(|(time, video)| Ok((time.0, *video)));
+        cached.chain(rest.flat_map(|end| scan(view, end)))
     }
 }
 
@@ -132,14 +144,10 @@ pub fn before_by(
     viewer: Option<UserId>,
     bound: Option<Timestamp>,
     limit: usize,
-) -> Result<Vec<VideoItem>, Fault> {
-    let Some(newest) = newest(view)? else {
-        return Ok(Vec::new());
-    };
-    match head.ids(newest, bound, limit) {
-        Some(videos) => video::named_items(view, viewer, &videos),
-        None => before(view, viewer, bound, limit),
-    }
+) -> Result<Page<VideoItem>, Fault> {
+    let videos = head.scan(view, newest(view)?.unwrap_or_default(), bound);
+    let context = Context::Feed(hidden_labels(view, viewer)?);
+    video::page(view, viewer, context, videos, limit)
 }
 
 /// Returns the latest publish time in `view`.
@@ -177,51 +185,42 @@ mod tests {
         memory
     }
 
-    fn scanned(view: &Memory, bound: Option<Timestamp>, limit: usize) -> Vec<VideoId> {
-        let after = bound.map(|bound| key::Feed {
-            published: Newest(bound),
-        });
-        let listed = view.list((), after.as_ref()).take(limit);
-        listed.map(|entry| entry.unwrap().1).collect()
-    }
-
-    /// Compares every page of every covered view with a scan. Returns how many pages need a scan.
-    fn pages_left(head: &Head, counts: std::ops::RangeInclusive<u64>) -> usize {
-        let mut left = 0;
-        for count in counts {
-            let view = feed_of(count);
-            assert!(head.covers(&view).unwrap());
-            let newest = newest(&view).unwrap().unwrap_or_default();
-            let bounds = (0..=10 * count + 15).map(|time| Some(Timestamp(time)));
-            for bound in bounds.chain([None]) {
-                for limit in [1, 3, 30] {
-                    match head.ids(newest, bound, limit) {
-                        Some(ids) => assert_eq!(ids, scanned(&view, bound, limit)),
-                        None => left += 1,
-                    }
-                }
-            }
+    /// Compares the feed from every bound with a scan.
+    fn check(head: &Head, view: &Memory) {
+        assert!(head.covers(view).unwrap());
+        let newest = newest(view).unwrap().unwrap_or_default();
+        let bounds = (0..=newest.0 + 15).map(|time| Some(Timestamp(time)));
+        for bound in bounds.chain([None]) {
+            assert!(head.scan(view, newest, bound).eq(scan(view, bound)));
         }
-        left
     }
 
     #[test]
     fn one_head_shows_views_of_any_age_what_a_scan_shows_them() {
         let mut head = Head::default();
-        for count in [1, 2, 5, 6, 9, 10] {
-            let view = feed_of(count);
-            if !head.covers(&view).unwrap() {
-                head = head.advance(&view, 10).unwrap();
-            }
-            assert_eq!(pages_left(&head, 1..=count), 0, "{count}");
+        // From 11 on, the feed is longer than the head.
+        for count in [1, 2, 5, 6, 9, 10, 11, 13, 40] {
+            assert!(!head.covers(&feed_of(count)).unwrap());
+            head = head.advance(&feed_of(count), 10).unwrap();
+            (1..=count).for_each(|older| check(&head, &feed_of(older)));
+            let cached = head.scan(&Memory::default(), head.newest, None).count();
+            assert_eq!(cached as u64, count.min(10));
         }
-        // Now the feed is longer than the head: the last pages need a scan, the first do not.
-        for count in [11, 13, 40] {
-            let view = feed_of(count);
-            assert!(!head.covers(&view).unwrap());
-            head = head.advance(&view, 10).unwrap();
-            assert!(pages_left(&head, count - 5..=count) > 0);
-            assert!(head.ids(Timestamp(10 * count), None, 10).is_some());
+    }
+
+    #[test]
+    fn a_head_does_not_cover_another_revision() {
+        let (full, mut without) = (feed_of(5), feed_of(5));
+        let mut changes = Overlay::new(&full);
+        let published = Newest(Timestamp(30));
+        changes.delete(&key::Feed { published });
+        changes.put(&key::FeedRevision {}, &1);
+        without.commit(changes.into_changes());
+        let mut head = Head::default();
+        for view in [&full, &without, &full] {
+            assert!(!head.covers(view).unwrap());
+            head = head.advance(view, 10).unwrap();
+            check(&head, view);
         }
     }
 }

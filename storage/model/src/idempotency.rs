@@ -14,6 +14,7 @@ use crate::command::{Operation, Reply};
 use crate::error::Rejection;
 use crate::key;
 use crate::media::PublishVideo;
+use crate::privacy::ShareVideo;
 use crate::profile::SetAvatar;
 use crate::read::Read;
 use crate::slot;
@@ -89,10 +90,16 @@ impl Reply {
 fn fingerprint(operation: &Operation) -> u64 {
     let sent = match operation {
         // The entry node makes up the names of the files, and the cover.
-        Operation::Publish(it) | Operation::PublishVideo(PublishVideo { publish: it, .. }) => {
-            postcard::to_stdvec(&(&it.title, it.video.sha256))
-        }
+        Operation::Publish(it)
+        | Operation::PublishVideo(PublishVideo { publish: it, .. })
+        | Operation::ShareVideo(ShareVideo {
+            video: PublishVideo { publish: it, .. },
+            ..
+        }) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
         Operation::SetAvatar(SetAvatar { image: Some(it) }) => postcard::to_stdvec(&it.sha256),
+        Operation::UpdateVideo(it) => {
+            postcard::to_stdvec(&(&it.edit, it.sharing.audience, it.sharing.comments_off))
+        }
         other => postcard::to_stdvec(other),
     };
     slot::fnv1a(&sent.expect("our commands are plain data, which postcard always encodes"))

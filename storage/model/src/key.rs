@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 
 use crate::account::Recovery;
 use crate::backup::BackupStatus;
+use crate::block::Barrier;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::{Reply, RequestId};
@@ -272,6 +273,8 @@ keys! {
     0x27 FormerFile { video: VideoId, tag: u64 } => ();
     /// An unfinished media job.
     0x28 QueuedJob { task: Task, author: UserId, video: VideoId } => Job;
+    /// How often a video has left the feed or returned to it; absent: never.
+    0x29 FeedRevision {} => u64;
 
     /// `user` likes `video`; the value is the edge's sequence.
     0x30 Favorite { video: VideoId, user: UserId } => u64;
@@ -294,6 +297,12 @@ keys! {
     0x43 Friend { user: UserId, sequence: Newest<u64> } => UserId;
     /// The list position of an ended follow, so that pagination can continue from it.
     0x44 FollowEnded { follower: UserId, followee: UserId } => u64;
+    /// A request to follow a private account, and its time.
+    0x45 FollowRequest { followee: UserId, follower: UserId } => Timestamp;
+    /// The same request under the user who made it.
+    0x46 Requested { follower: UserId, followee: UserId } => Timestamp;
+    /// The blocks and mutes between two users; also stored under `other`.
+    0x47 BarrierOf { user: UserId, other: UserId } => Barrier;
 
     /// The summary of a conversation; `low` is the smaller id of the two.
     0x50 ConversationOf { low: UserId, high: UserId } => Conversation;
@@ -309,6 +318,16 @@ keys! {
 
     /// The id of an object that had the id `old` in another system; `noun` as in [`crate::import`].
     0x61 Imported { noun: u64, old: u64 } => u64;
+
+    // Deletion.
+
+    // Erasure.
+
+    // Moderation.
+    /// An account whose data must not be purged, and since when.
+    0x80 LegalHold { user: UserId } => Timestamp;
+
+    // Registration, quotas and webhooks.
 }
 
 /// Returns the stored form of a part of this type.

@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 use crate::command::{Operation, Reply};
 use crate::error::Fault;
 use crate::event::Event;
+use crate::idempotency::Idempotent;
 use crate::key;
+use crate::privacy::WithLink;
 use crate::read::Read;
 use crate::record::SettingChange;
 use crate::replaced::{BEFORE_UPGRADE, Holds};
@@ -23,7 +25,7 @@ use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The highest level that this build knows.
-pub const LATEST: u32 = RENDITIONS;
+pub const LATEST: u32 = COMMUNITY;
 
 /// The level of a new cluster, and of the commands that every build knows.
 pub const INITIAL: u32 = 0;
@@ -83,6 +85,9 @@ pub const UNREAD_COUNTS: u32 = 7;
 /// From this level on, videos have renditions and jobs, and replaced blobs are swept.
 pub const RENDITIONS: u32 = 8;
 
+/// From this level on, users can restrict, block and delete, and the site can be moderated.
+pub const COMMUNITY: u32 = 9;
+
 /// The cluster setting that limits the duration of uploads from [`RENDITIONS`] on.
 const DURATION_LIMIT: &str = "api.upload.duration_s_max";
 
@@ -129,8 +134,14 @@ impl Operation {
         // A loop, and no recursion with `max`: rustc 1.95 compiles that wrongly for releases
         // (findings/rustc-recursive-max.sh).
         let (mut level, mut operation) = (self.own_level(), self);
-        while let Self::Idempotent(wrapper) = operation {
-            operation = &wrapper.operation;
+        while let Self::Idempotent(Idempotent {
+            operation: inner, ..
+        })
+        | Self::WithLink(WithLink {
+            operation: inner, ..
+        }) = operation
+        {
+            operation = inner;
             level = level.max(operation.own_level());
         }
         level

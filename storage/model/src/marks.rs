@@ -1,4 +1,5 @@
-//! Batched lookups of what a viewer likes and follows, for pages with many videos and users.
+//! Batched lookups of what a viewer likes, follows and blocks, for pages with many videos and users.
+use crate::block::Barrier;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Key};
@@ -44,6 +45,32 @@ pub fn followed_by(view: &impl View, viewer: UserId, users: &[UserId]) -> Result
         follower,
         followee: viewer,
     })
+}
+
+/// Returns the barrier between `viewer` and each of `users`, in the same order.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn barriers(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<Barrier>, Fault> {
+    let mut found = vec![Barrier::default(); users.len()];
+    if users == [viewer] {
+        return Ok(found);
+    }
+    if users.len() >= LIST_FROM
+        && let Some(list) = view.adjacency(&key::BarrierOf::prefix(viewer))?
+    {
+        for (other, value) in list.edges() {
+            for (user, barrier) in users.iter().zip(&mut found) {
+                if user.0.to_be_bytes() == other {
+                    *barrier = decode::<key::BarrierOf>(value)?;
+                }
+            }
+        }
+        return Ok(found);
+    }
+    let user = viewer;
+    let stored = view.read_many(users.iter().map(|&other| key::BarrierOf { user, other }))?;
+    Ok(stored.into_iter().map(Option::unwrap_or_default).collect())
 }
 
 /// Reads the viewer's list `L` or single `edge` keys. Both contain the same facts.

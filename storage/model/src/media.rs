@@ -9,10 +9,12 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::VideoId;
 use crate::job::{self, JobId, Task};
+use crate::privacy::Sharing;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction};
-use crate::video::{BlobRef, Publish};
+use crate::video::{self, BlobRef, Publish};
 use crate::view::View;
+use crate::visibility::Labels;
 use crate::{bucket, key, record, replaced};
 
 /// The number of hash bytes in a file's [`tag`].
@@ -156,6 +158,15 @@ pub(crate) fn replace(
 
 impl PublishVideo {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        self.publish(at, Sharing::default(), Labels::default())
+    }
+
+    pub(crate) fn publish(
+        self,
+        at: &mut Transaction<'_, impl View>,
+        sharing: Sharing,
+        labels: Labels,
+    ) -> RuleResult {
         let author = at.actor()?;
         let (status, task) = match self.properties.need {
             Need::Nothing => (Status::Ready, None),
@@ -170,7 +181,7 @@ impl PublishVideo {
             renditions: Vec::new(),
         };
 
-        let (video, published) = self.publish.insert(at, Some(media))?;
+        let (video, published) = self.publish.insert(at, Some(media), sharing, labels)?;
         for task in task
             .into_iter()
             .chain(self.needs_cover.then_some(Task::Cover))
@@ -239,11 +250,8 @@ impl RecordCleaning {
 impl ChooseCover {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, time_ms } = self;
-        let author = at.actor()?;
-        let record = at.db.read(&key::VideoById { video })?;
-        if record.ok_or(Rejection::VideoNotFound)?.author != author {
-            return Err(Rejection::NotTheAuthor.into());
-        }
+        let author = at.active_actor()?;
+        video::own(at, video)?;
 
         let task = Task::Cover;
         job::enqueue(

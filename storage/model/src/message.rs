@@ -14,8 +14,8 @@ use crate::relation;
 use crate::slot;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
-use crate::user;
 use crate::view::View;
+use crate::visibility::{self, MessagesFrom};
 
 /// The actor sends a message. The text is already checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,8 +51,8 @@ pub enum Part {
 /// find fewer.
 const FEW: u64 = 8;
 
-/// Returns messages between `me` and `peer` in ascending time, at most `limit`; `None` when there
-/// is no such peer.
+/// Returns messages between `me` and `peer` in ascending time, at most `limit`; `None` if the
+/// peer is missing or hidden.
 ///
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
@@ -63,7 +63,7 @@ pub fn between(
     part: Part,
     limit: usize,
 ) -> Result<Option<Vec<ChatMessage>>, Fault> {
-    if !user::exists(view, peer)? {
+    if visibility::user(view, Some(me), peer)?.is_none() {
         return Ok(None);
     }
     let pair = UserPair::of(me, peer);
@@ -242,12 +242,18 @@ pub(crate) fn first_with(
 impl SendMessage {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { to, text } = self;
-        let from = at.actor()?;
+        let from = at.active_actor()?;
         if from == to {
             return Err(Rejection::CannotMessageSelf.into());
         }
-        if !user::exists(&at.db, to)? {
-            return Err(Rejection::UserNotFound.into());
+        let (follower, followee) = (to, from);
+        let is_accepted = match at.reachable_user(from, to)?.0.privacy.messages_from {
+            MessagesFrom::Everyone => true,
+            MessagesFrom::Following => at.db.has(&key::Follows { follower, followee })?,
+            MessagesFrom::Nobody => false,
+        };
+        if !is_accepted {
+            return Err(Rejection::MessagesRestricted.into());
         }
         if cluster::chat_friends_only(&at.db)? && !relation::are_friends(&at.db, from, to)? {
             return Err(Rejection::FriendsOnly.into());

@@ -17,6 +17,7 @@ use crate::replaced;
 use crate::transaction::{RuleResult, Transaction};
 use crate::video::BlobRef;
 use crate::view::View;
+use crate::visibility;
 
 /// The most avatars that one command releases.
 const RELEASED_MAX: usize = 100;
@@ -42,13 +43,13 @@ pub struct SetAvatar {
     pub image: Option<BlobRef>,
 }
 
-/// Returns the image of an avatar, if it is its user's current one.
+/// Returns the image of an avatar, if it is the current one of a user whom guests can see.
 ///
 /// # Errors
 /// [`Fault`] if the state cannot be read.
 pub fn current_avatar(view: &impl View, id: AvatarId) -> Result<Option<BlobRef>, Fault> {
     let AvatarId { user, tag } = id;
-    let record = view.read(&key::UserById { user })?;
+    let record = visibility::user(view, None, user)?;
     if record.is_none_or(|record| record.avatar != Some(tag)) {
         return Ok(None);
     }
@@ -119,7 +120,7 @@ fn release_avatars(
 }
 
 fn actor_record(at: &Transaction<'_, impl View>) -> Result<(UserId, record::User), Error> {
-    let user = at.actor()?;
+    let user = at.active_actor()?;
     let record = at.db.read(&key::UserById { user })?;
     let missing = || Fault(format!("user {user} has a session but no record"));
     Ok((user, record.ok_or_else(missing)?))

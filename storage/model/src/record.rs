@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use crate::account::Recovery;
 use crate::backup::BackupStatus;
+use crate::block::Barrier;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::Reply;
@@ -23,6 +24,7 @@ use crate::time::Timestamp;
 use crate::timeline::Timeline;
 use crate::traffic::Traffic;
 use crate::video::BlobRef;
+use crate::visibility::{Access, Standing};
 
 /// A value as it is stored.
 pub trait Record: Serialize + DeserializeOwned {
@@ -93,6 +95,15 @@ records! {
     Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
     BackupStatus, Timeline, Token, Traffic, UserCounts, VideoCounts,
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
+    Barrier,
+
+    // Deletion.
+
+    // Erasure.
+
+    // Moderation.
+
+    // Registration, quotas and webhooks.
 }
 
 /// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type
@@ -132,7 +143,6 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 extended_record!(Comment: reply_to, reply_count);
 extended_record!(SettingChange: author, reason);
-extended_record!(User: display_name, bio, avatar);
 
 /// The counters and times that nearly every command changes. They share one record, so updating
 /// them takes one write.
@@ -209,6 +219,39 @@ pub struct User {
     pub bio: String,
     /// The [`AvatarId::tag`] of the uploaded avatar.
     pub avatar: Option<u64>,
+    /// This field came with version 3.
+    pub standing: Standing,
+}
+
+/// The oldest version that has all fields with other values than their defaults is written.
+impl Record for User {
+    const VERSION: u8 = 3;
+
+    fn encode(&self) -> Vec<u8> {
+        let first = (&self.name, self.registered);
+        let second = (&self.display_name, &self.bio, self.avatar);
+        if !is_default(&self.standing) {
+            encode_as(Self::VERSION, self)
+        } else if second != (&String::new(), &String::new(), None) {
+            encode_as(2, &(first, second))
+        } else {
+            encode_as(1, &first)
+        }
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        let ((name, registered), (display_name, bio, avatar)) = match version {
+            1 => (read_body(body)?, Default::default()),
+            2 => read_body(body)?,
+            _ => return Err(unknown_version(version, Self::VERSION)),
+        };
+        Ok(Self {
+            display_name,
+            bio,
+            avatar,
+            ..Self::new(name, registered)
+        })
+    }
 }
 
 impl User {
@@ -221,6 +264,7 @@ impl User {
             display_name: String::new(),
             bio: String::new(),
             avatar: None,
+            standing: Standing::default(),
         }
     }
 }
@@ -247,6 +291,7 @@ pub struct UserCounts {
     pub follower_count: u64,
     /// Likes that this user's videos received.
     pub total_favorited: u64,
+    /// Videos that are live and public.
     pub work_count: u64,
     /// Videos that this user likes.
     pub favorite_count: u64,
@@ -282,41 +327,40 @@ pub struct Video {
     pub published: Timestamp,
     /// `None` until the file has been cleaned. This field came with version 2.
     pub media: Option<Media>,
+    /// This field came with version 3.
+    pub access: Access,
 }
 
-/// Version 1 is written while `media` is `None`. Unlike `extended_record!`, this reads it without a copy:
-/// feeds read many of these records, which are too long for the stack buffer.
+/// The oldest version that has all fields with other values than their defaults is written.
 impl Record for Video {
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
 
     fn encode(&self) -> Vec<u8> {
-        if self.media.is_some() {
-            return encode_as(Self::VERSION, self);
+        let files = (&self.video, &self.cover);
+        let first = (self.author, &self.title, files, self.published);
+        if !is_default(&self.access) {
+            encode_as(Self::VERSION, self)
+        } else if self.media.is_some() {
+            encode_as(2, &(first, &self.media))
+        } else {
+            encode_as(1, &first)
         }
-        encode_as(
-            1,
-            &(
-                self.author,
-                &self.title,
-                &self.video,
-                &self.cover,
-                self.published,
-            ),
-        )
     }
 
     fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
-        if version != 1 {
-            return Err(unknown_version(version, Self::VERSION));
-        }
-        let (author, title, video, cover, published) = read_body(body)?;
+        let ((author, title, video, cover, published), media) = match version {
+            1 => (read_body(body)?, None),
+            2 => read_body(body)?,
+            _ => return Err(unknown_version(version, Self::VERSION)),
+        };
         Ok(Self {
             author,
             title,
             video,
             cover,
             published,
-            media: None,
+            media,
+            access: Access::default(),
         })
     }
 }

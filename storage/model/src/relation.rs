@@ -10,10 +10,12 @@ use crate::id::{MessageId, UserId};
 use crate::key::{self, Newest};
 use crate::level;
 use crate::message;
+use crate::page::{Page, SKIPPED_MAX};
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction, down, up};
 use crate::user::{self, Profile};
 use crate::view::View;
+use crate::visibility::{self, Viewpoint};
 
 /// How many conversations are checked for friends in one read.
 const INBOX_STEP: usize = 64;
@@ -22,15 +24,27 @@ const INBOX_STEP: usize = 64;
 /// messages, a list of one friend took 14 ms.
 const FRIENDS_SORTED_MAX: usize = 512;
 
-/// The actor follows `user`. Following twice changes nothing.
+/// The actor follows `user`, or requests it if that account is private. Following twice changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Follow {
     pub user: UserId,
 }
 
-/// The actor no longer follows `user`. Unfollowing twice changes nothing.
+/// The actor no longer follows `user`, or withdraws the request. Unfollowing twice changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unfollow {
+    pub user: UserId,
+}
+
+/// The actor accepts the follow request of `user`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcceptFollower {
+    pub user: UserId,
+}
+
+/// The actor removes `user` as a follower, or declines the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveFollower {
     pub user: UserId,
 }
 
@@ -45,10 +59,9 @@ pub struct FriendItem {
     pub is_sent: bool,
 }
 
-/// Returns the users that `user` follows, latest first; `None` when there is no such user.
+/// Returns the users that `user` follows, latest first; `None` if the user is missing or hidden.
 ///
-/// `after` is the last user of the previous page. If that follow has ended, the list continues from
-/// its former position. If it has no [`place`], the list starts from the beginning.
+/// The sort key is the follow's [`place`].
 ///
 /// # Errors
 /// [`Fault`] when the state cannot be read.
@@ -56,42 +69,23 @@ pub fn following(
     view: &impl View,
     viewer: Option<UserId>,
     user: UserId,
-    after: Option<UserId>,
+    after: Option<u64>,
     limit: usize,
-) -> Result<Option<Vec<Profile>>, Fault> {
-    let place = match after {
-        Some(followee) => place(view, user, followee)?,
-        None => None,
-    };
-    following_before(view, viewer, user, place, limit)
-}
-
-/// Like [`following`], but continues below a [`place`], even if that follow was renewed since.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
-pub fn following_before(
-    view: &impl View,
-    viewer: Option<UserId>,
-    user: UserId,
-    place: Option<u64>,
-    limit: usize,
-) -> Result<Option<Vec<Profile>>, Fault> {
-    if !user::exists(view, user)? {
-        return Ok(None);
-    }
-    let after = place.map(|sequence| key::Following {
+) -> Result<Option<Page<Profile>>, Fault> {
+    let after = after.map(|sequence| key::Following {
         user,
         sequence: Newest(sequence),
     });
-    let listed = view.list(user, after.as_ref()).take(limit);
-    let users = listed.map(|entry| entry.map(|(_, followee)| followee));
-    let users = users.collect::<Result<Vec<_>, _>>()?;
-    user::named_profiles(view, viewer, &users).map(Some)
+    user::list_of(view, viewer, user, Viewpoint::sees_follows, || {
+        let listed = view.list(user, after.as_ref());
+        let users = listed.map(|entry| entry.map(|(key, other)| (key.sequence.0, other)));
+        Page::collect(users, limit, |it| user::listed_profiles(view, viewer, &it))
+    })
 }
 
-/// Returns the followers of `user`, latest first; `None` when there is no such user. `after`: see
-/// [`following`].
+/// Returns the followers of `user`, latest first; `None` if the user is missing or hidden.
+///
+/// The sort key is the follow's [`place`].
 ///
 /// # Errors
 /// [`Fault`] when the state cannot be read.
@@ -99,38 +93,37 @@ pub fn followers(
     view: &impl View,
     viewer: Option<UserId>,
     user: UserId,
-    after: Option<UserId>,
+    after: Option<u64>,
     limit: usize,
-) -> Result<Option<Vec<Profile>>, Fault> {
-    let place = match after {
-        Some(follower) => place(view, follower, user)?,
-        None => None,
-    };
-    followers_before(view, viewer, user, place, limit)
-}
-
-/// Like [`followers`], but continues below a [`place`], even if that follow was renewed since.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
-pub fn followers_before(
-    view: &impl View,
-    viewer: Option<UserId>,
-    user: UserId,
-    place: Option<u64>,
-    limit: usize,
-) -> Result<Option<Vec<Profile>>, Fault> {
-    if !user::exists(view, user)? {
-        return Ok(None);
-    }
-    let after = place.map(|sequence| key::Follower {
+) -> Result<Option<Page<Profile>>, Fault> {
+    let after = after.map(|sequence| key::Follower {
         user,
         sequence: Newest(sequence),
     });
-    let listed = view.list(user, after.as_ref()).take(limit);
-    let users = listed.map(|entry| entry.map(|(_, follower)| follower));
-    let users = users.collect::<Result<Vec<_>, _>>()?;
-    user::named_profiles(view, viewer, &users).map(Some)
+    user::list_of(view, viewer, user, Viewpoint::sees_follows, || {
+        let listed = view.list(user, after.as_ref());
+        let users = listed.map(|entry| entry.map(|(key, other)| (key.sequence.0, other)));
+        Page::collect(users, limit, |it| user::listed_profiles(view, viewer, &it))
+    })
+}
+
+/// Returns the users whose requests to follow `followee` await approval. The sort key is the user's id.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn requests(
+    view: &impl View,
+    followee: UserId,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Page<Profile>, Fault> {
+    let after = after.map(UserId);
+    let after = after.map(|follower| key::FollowRequest { followee, follower });
+    let listed = view.list(followee, after.as_ref());
+    let users = listed.map(|entry| entry.map(|(key, _)| (key.follower.0, key.follower)));
+    Page::collect(users, limit, |users| {
+        user::listed_profiles(view, Some(followee), &users)
+    })
 }
 
 /// Returns the sequence number that positions a follow in both users' lists, even if the follow has
@@ -146,7 +139,7 @@ pub fn place(view: &impl View, follower: UserId, followee: UserId) -> Result<Opt
     view.read(&key::FollowEnded { follower, followee })
 }
 
-/// Returns the friends of `user`; `None` when there is no such user.
+/// Returns the friends of `user`; `None` if the user is missing or hidden.
 ///
 /// In the user's own list, friends with the latest message come first, then the latest friendships.
 /// Another user's list shows the latest friendships first, and no messages.
@@ -174,9 +167,33 @@ pub fn friends_after(
     after: Option<UserId>,
     limit: usize,
 ) -> Result<Option<Vec<FriendItem>>, Fault> {
-    if !user::exists(view, user)? {
-        return Ok(None);
-    }
+    let page = user::list_of(view, Some(viewer), user, Viewpoint::sees_follows, || {
+        let (mut page, mut after, mut skipped) = (Page::<FriendItem>::default(), after, 0);
+        while page.len() < limit && skipped < SKIPPED_MAX {
+            let wanted = limit - page.len();
+            let mut friends = all_friends_after(view, viewer, user, after, wanted)?;
+            let read = friends.len();
+            after = friends.last().map(|it| it.profile.id);
+            friends.retain(|it| it.profile.is_listed(Some(viewer)));
+            skipped += read - friends.len();
+            page.items.extend(friends);
+            if read < wanted {
+                break;
+            }
+        }
+        Ok(page)
+    })?;
+    Ok(page.map(|page| page.items))
+}
+
+/// Like [`friends_after`], including hidden friends.
+fn all_friends_after(
+    view: &impl View,
+    viewer: UserId,
+    user: UserId,
+    after: Option<UserId>,
+    limit: usize,
+) -> Result<Vec<FriendItem>, Fault> {
     // Messages decide the order only in the viewer's own list.
     let last_message = |peer: UserId| -> Result<Option<MessageId>, Fault> {
         if viewer != user {
@@ -231,7 +248,7 @@ pub fn friends_after(
                 is_sent: false,
             },
         });
-    Ok(Some(items.collect()))
+    Ok(items.collect())
 }
 
 /// Returns the current or former position of a friendship in both users' lists. `None` unless both
@@ -347,99 +364,150 @@ fn friends_in_inbox(
 impl Follow {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let followee = self.user;
-        let follower = at.actor()?;
+        let follower = at.active_actor()?;
         if follower == followee {
             return Err(Rejection::CannotFollowSelf.into());
         }
-        if !user::exists(&at.db, followee)? {
-            return Err(Rejection::UserNotFound.into());
-        }
-        let edge = key::Follows { follower, followee };
-        if at.db.read_once(&edge)?.is_some() {
+        let (standing, from) = at.reachable_user(follower, followee)?;
+        if from.follows {
             return Ok(Reply::Done);
         }
-        let is_followed = at.db.has(&key::Follows {
-            follower: followee,
-            followee: follower,
-        })?;
 
-        let number = at.next_sequence();
-        let sequence = Newest(number);
-        at.db.put(&edge, &number);
-        at.db.put(
-            &key::Following {
-                user: follower,
-                sequence,
-            },
-            &followee,
-        );
-        at.db.put(
-            &key::Follower {
-                user: followee,
-                sequence,
-            },
-            &follower,
-        );
-        if is_followed {
-            for (user, friend) in [(follower, followee), (followee, follower)] {
-                at.db.put(&key::Friend { user, sequence }, &friend);
-            }
+        if !standing.privacy.is_private {
+            add_follow(at, follower, followee)?;
+        } else if !at.db.has(&key::Requested { follower, followee })? {
+            let now = at.now;
+            at.db.put(&key::Requested { follower, followee }, &now);
+            at.db.put(&key::FollowRequest { followee, follower }, &now);
+            at.emit(Event::FollowRequested { follower, followee });
         }
-        at.count_user(follower, |counts| up(&mut counts.follow_count))?;
-        at.count_user(followee, |counts| up(&mut counts.follower_count))?;
-        at.emit(Event::Followed { follower, followee });
         Ok(Reply::Done)
     }
 }
 
 impl Unfollow {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let followee = self.user;
-        let follower = at.actor()?;
-        if follower == followee {
-            return Err(Rejection::CannotFollowSelf.into());
-        }
-        if !user::exists(&at.db, followee)? {
+        let actor = at.actor()?;
+        detach(at, actor, actor, self.user)
+    }
+}
+
+impl RemoveFollower {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let actor = at.actor()?;
+        detach(at, actor, self.user, actor)
+    }
+}
+
+impl AcceptFollower {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (follower, followee) = (self.user, at.active_actor()?);
+        at.reachable_user(followee, follower)?;
+        if at.db.has(&key::Requested { follower, followee })? {
+            add_follow(at, follower, followee)?;
+        } else if !at.db.has(&key::Follows { follower, followee })? {
             return Err(Rejection::UserNotFound.into());
         }
-        let edge = key::Follows { follower, followee };
-        let Some(sequence) = at.db.read_once(&edge)? else {
-            return Ok(Reply::Done);
-        };
-        let back = at.db.read(&key::Follows {
-            follower: followee,
-            followee: follower,
-        })?;
-
-        at.db.delete(&edge);
-        at.db.delete(&key::Following {
-            user: follower,
-            sequence: Newest(sequence),
-        });
-        at.db.delete(&key::Follower {
-            user: followee,
-            sequence: Newest(sequence),
-        });
-        if at.totals.level >= level::LIST_PLACES {
-            at.db
-                .put(&key::FollowEnded { follower, followee }, &sequence);
-        }
-        if let Some(back) = back {
-            let friends_since = Newest(sequence.max(back));
-            at.db.delete(&key::Friend {
-                user: follower,
-                sequence: friends_since,
-            });
-            at.db.delete(&key::Friend {
-                user: followee,
-                sequence: friends_since,
-            });
-        }
-        at.count_user(follower, |counts| down(&mut counts.follow_count))?;
-        at.count_user(followee, |counts| down(&mut counts.follower_count))?;
-        at.emit(Event::Unfollowed { follower, followee });
         Ok(Reply::Done)
     }
+}
+
+/// Ends a follow or a request for `actor`, who is one of the two users. The other one may be hidden now.
+fn detach(
+    at: &mut Transaction<'_, impl View>,
+    actor: UserId,
+    follower: UserId,
+    followee: UserId,
+) -> RuleResult {
+    if follower == followee {
+        return Err(Rejection::CannotFollowSelf.into());
+    }
+    if !end_follow(at, follower, followee)? && !end_request(at, follower, followee)? {
+        let other = if actor == follower {
+            followee
+        } else {
+            follower
+        };
+        visibility::user(&at.db, Some(actor), other)?.ok_or(Rejection::UserNotFound)?;
+    }
+    Ok(Reply::Done)
+}
+
+/// Adds a follow that does not exist yet, in place of its request.
+fn add_follow(
+    at: &mut Transaction<'_, impl View>,
+    follower: UserId,
+    followee: UserId,
+) -> Result<(), Fault> {
+    end_request(at, follower, followee)?;
+    let is_followed = at.db.has(&key::Follows {
+        follower: followee,
+        followee: follower,
+    })?;
+    let number = at.next_sequence();
+    let sequence = Newest(number);
+    at.db.put(&key::Follows { follower, followee }, &number);
+    let user = follower;
+    at.db.put(&key::Following { user, sequence }, &followee);
+    let user = followee;
+    at.db.put(&key::Follower { user, sequence }, &follower);
+    if is_followed {
+        for (user, friend) in [(follower, followee), (followee, follower)] {
+            at.db.put(&key::Friend { user, sequence }, &friend);
+        }
+    }
+    at.count_user(follower, |counts| up(&mut counts.follow_count))?;
+    at.count_user(followee, |counts| up(&mut counts.follower_count))?;
+    at.emit(Event::Followed { follower, followee });
+    Ok(())
+}
+
+/// Ends a follow, and stores its place in `FollowEnded`. Returns whether it existed.
+pub(crate) fn end_follow(
+    at: &mut Transaction<'_, impl View>,
+    follower: UserId,
+    followee: UserId,
+) -> Result<bool, Fault> {
+    let edge = key::Follows { follower, followee };
+    let Some(number) = at.db.read_once(&edge)? else {
+        return Ok(false);
+    };
+    let back = at.db.read(&key::Follows {
+        follower: followee,
+        followee: follower,
+    })?;
+    at.db.delete(&edge);
+    let (user, sequence) = (follower, Newest(number));
+    at.db.delete(&key::Following { user, sequence });
+    let user = followee;
+    at.db.delete(&key::Follower { user, sequence });
+    if at.totals.level >= level::LIST_PLACES {
+        at.db.put(&key::FollowEnded { follower, followee }, &number);
+    }
+    if let Some(back) = back {
+        let sequence = Newest(number.max(back));
+        for user in [follower, followee] {
+            at.db.delete(&key::Friend { user, sequence });
+        }
+    }
+    at.count_user(follower, |counts| down(&mut counts.follow_count))?;
+    at.count_user(followee, |counts| down(&mut counts.follower_count))?;
+    at.emit(Event::Unfollowed { follower, followee });
+    Ok(true)
+}
+
+/// Removes a follow request. Returns whether it existed.
+pub(crate) fn end_request(
+    at: &mut Transaction<'_, impl View>,
+    follower: UserId,
+    followee: UserId,
+) -> Result<bool, Fault> {
+    let exists = at.db.has(&key::Requested { follower, followee })?;
+    if exists {
+        at.db.delete(&key::Requested { follower, followee });
+        at.db.delete(&key::FollowRequest { followee, follower });
+    }
+    Ok(exists)
 }
 
 #[cfg(test)]

@@ -7,11 +7,12 @@ use crate::key;
 use crate::level;
 use crate::overlay::Overlay;
 use crate::read::Read;
-use crate::record::{Totals, UserCounts, VideoCounts};
+use crate::record::{self, Totals, UserCounts, VideoCounts};
 use crate::slot;
 use crate::time::{Timestamp, next_request_time};
 use crate::token::TokenHash;
 use crate::view::View;
+use crate::visibility::{self, Context, Standing, UserState, VideoRef, Viewpoint};
 
 /// The result of a rule.
 pub(crate) type RuleResult = Result<Reply, Error>;
@@ -27,6 +28,8 @@ pub(crate) struct Transaction<'a, V> {
     /// The time by which remembered requests expire.
     pub(crate) request_time: Timestamp,
     pub(crate) events: Vec<Event>,
+    /// The secret of the link by which the actor came; see [`crate::privacy::WithLink`].
+    pub(crate) link: Option<u64>,
     actor: Option<TokenHash>,
     /// Set while an import acts for a user, without a token.
     acting: Option<UserId>,
@@ -54,6 +57,7 @@ impl<'a, V: View> Transaction<'a, V> {
             now,
             request_time,
             events: Vec::new(),
+            link: None,
             actor,
             acting: None,
         }
@@ -75,6 +79,47 @@ impl<'a, V: View> Transaction<'a, V> {
             Some(user) => Ok(user),
             None => self.token().map(|(_, user)| user),
         }
+    }
+
+    /// Like [`Self::actor`], for commands that others would notice: rejects a suspended user.
+    pub(crate) fn active_actor(&self) -> Result<UserId, Error> {
+        let user = self.actor()?;
+        match visibility::standing(&self.db, user)?.state {
+            UserState::Active => Ok(user),
+            UserState::Suspended => Err(Rejection::Suspended.into()),
+            // Only an import can act for a user without a session.
+            UserState::Deleted => Err(Rejection::UserNotFound.into()),
+        }
+    }
+
+    /// Returns the record of a video if `actor` may see it in `context`.
+    pub(crate) fn visible_video(
+        &self,
+        actor: UserId,
+        id: VideoId,
+        context: Context,
+    ) -> Result<record::Video, Error> {
+        let link = self.link;
+        let found = visibility::video(&self.db, Some(actor), VideoRef { id, link }, context)?;
+        Ok(found.ok_or(Rejection::VideoNotFound)?)
+    }
+
+    /// Returns the standing of a user whom `actor` may follow or message, and how the two are related.
+    pub(crate) fn reachable_user(
+        &self,
+        actor: UserId,
+        user: UserId,
+    ) -> Result<(Standing, Viewpoint), Error> {
+        let record = self.db.read(&key::UserById { user })?;
+        let standing = record.ok_or(Rejection::UserNotFound)?.standing;
+        let from = Viewpoint::read(&self.db, Some(actor), user)?;
+        if !from.sees_user(&standing) {
+            return Err(Rejection::UserNotFound.into());
+        }
+        if from.barrier.blocks {
+            return Err(Rejection::Blocked.into());
+        }
+        Ok((standing, from))
     }
 
     /// Makes the next rules see `user` as the sender, and `time` as the leader's clock.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
 use crate::account::{self, CodeHash, Recovery};
+use crate::block::Barrier;
 use crate::cluster;
 use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
@@ -12,6 +13,7 @@ use crate::id::UserId;
 use crate::key;
 use crate::level;
 use crate::marks;
+use crate::page::Page;
 use crate::read::{MultiGet, Read};
 use crate::record;
 use crate::slot;
@@ -20,6 +22,7 @@ use crate::time::Timestamp;
 use crate::token::{self, TokenHash};
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
+use crate::visibility::{self, Standing, Viewpoint};
 
 /// A new account with its first token. The name is already trimmed and checked for length.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +84,30 @@ pub struct Profile {
     pub total_favorited: u64,
     pub work_count: u64,
     pub favorite_count: u64,
+    pub standing: Standing,
+    /// From the viewer's side.
+    pub barrier: Barrier,
+    /// Whether the viewer's follow request awaits this user's approval.
+    pub is_requested: bool,
+}
+
+impl Profile {
+    /// Returns how `viewer`, for whom this profile was read, is related to its user.
+    #[must_use]
+    pub fn viewpoint(&self, viewer: Option<UserId>) -> Viewpoint {
+        Viewpoint {
+            is_self: viewer == Some(self.id),
+            follows: self.is_follow,
+            barrier: self.barrier,
+            ..Viewpoint::default()
+        }
+    }
+
+    /// Returns whether lists show this user to `viewer`, for whom this profile was read.
+    #[must_use]
+    pub fn is_listed(&self, viewer: Option<UserId>) -> bool {
+        self.viewpoint(viewer).lists_user(&self.standing)
+    }
 }
 
 /// What a login needs to know.
@@ -116,7 +143,7 @@ pub fn fold_spaced_name(name: &str) -> String {
     folded.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the profile of `user` as `viewer` sees it.
+/// Returns the profile of `user` as `viewer` sees it; `None` if it is missing or hidden.
 ///
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
@@ -125,10 +152,14 @@ pub fn profile(
     viewer: Option<UserId>,
     user: UserId,
 ) -> Result<Option<Profile>, Fault> {
-    Ok(profiles(view, viewer, &[user])?.pop().flatten())
+    let Some(profile) = profiles(view, viewer, &[user])?.pop().flatten() else {
+        return Ok(None);
+    };
+    let is_seen = profile.is_listed(viewer) || visibility::user(view, viewer, user)?.is_some();
+    Ok(is_seen.then_some(profile))
 }
 
-/// Returns the profiles of `users` as `viewer` sees them, in the same order.
+/// Returns the profiles of `users` for `viewer`, in the same order, including hidden ones.
 ///
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
@@ -143,32 +174,47 @@ pub fn profiles(
     let mut fetched = reads.fetch(view)?;
     let records = fetched.take(records)?;
     let counts = fetched.take(counts)?;
-    let follows = match viewer {
-        Some(viewer) => marks::follows(view, viewer, users)?,
-        None => vec![false; users.len()],
+    let (follows, barriers) = match viewer {
+        Some(viewer) => (
+            marks::follows(view, viewer, users)?,
+            marks::barriers(view, viewer, users)?,
+        ),
+        None => Default::default(),
     };
-    let rows = users.iter().zip(records).zip(counts).zip(follows);
-    Ok(rows
-        .map(|(((&id, record), counts), is_follow)| {
-            let counts = counts.unwrap_or_default();
-            record.map(|record| Profile {
-                id,
-                name: record.name,
-                display_name: record.display_name,
-                bio: record.bio,
-                avatar: record.avatar,
-                follow_count: counts.follow_count,
-                follower_count: counts.follower_count,
-                is_follow,
-                total_favorited: counts.total_favorited,
-                work_count: counts.work_count,
-                favorite_count: counts.favorite_count,
-            })
-        })
-        .collect())
+    let mut profiles = Vec::with_capacity(users.len());
+    for (index, ((&id, record), counts)) in users.iter().zip(records).zip(counts).enumerate() {
+        let counts = counts.unwrap_or_default();
+        let is_private = record
+            .as_ref()
+            .is_some_and(|it| it.standing.privacy.is_private);
+        let is_requested = match viewer.filter(|_| is_private) {
+            Some(follower) => view.has(&key::Requested {
+                follower,
+                followee: id,
+            })?,
+            None => false,
+        };
+        profiles.push(record.map(|record| Profile {
+            id,
+            name: record.name,
+            display_name: record.display_name,
+            bio: record.bio,
+            avatar: record.avatar,
+            follow_count: counts.follow_count,
+            follower_count: counts.follower_count,
+            is_follow: follows.get(index) == Some(&true),
+            total_favorited: counts.total_favorited,
+            work_count: counts.work_count,
+            favorite_count: counts.favorite_count,
+            standing: record.standing,
+            barrier: barriers.get(index).copied().unwrap_or_default(),
+            is_requested,
+        }));
+    }
+    Ok(profiles)
 }
 
-/// Returns the profiles of users that other records name: a missing one is a fault.
+/// Like [`profiles`], for users that other records name: a missing one is a fault.
 pub(crate) fn named_profiles(
     view: &impl View,
     viewer: Option<UserId>,
@@ -179,6 +225,48 @@ pub(crate) fn named_profiles(
         profile.ok_or_else(|| Fault(format!("user {user} is referenced but not stored")))
     });
     named.collect()
+}
+
+/// Like [`named_profiles`], without those that lists hide from `viewer`.
+pub(crate) fn listed_profiles(
+    view: &impl View,
+    viewer: Option<UserId>,
+    users: &[UserId],
+) -> Result<Vec<Profile>, Fault> {
+    let mut profiles = named_profiles(view, viewer, users)?;
+    profiles.retain(|profile| profile.is_listed(viewer));
+    Ok(profiles)
+}
+
+/// Reads one of the lists of `user`. Returns `None` if the user is missing or hidden, and an empty page unless
+/// `is_open`, a method of [`Viewpoint`], holds.
+pub(crate) fn list_of<T>(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+    is_open: fn(Viewpoint, &Standing) -> bool,
+    read: impl FnOnce() -> Result<Page<T>, Fault>,
+) -> Result<Option<Page<T>>, Fault> {
+    match visibility::user_and_viewpoint(view, viewer, user)? {
+        Some((record, from)) if is_open(from, &record.standing) => read().map(Some),
+        found => Ok(found.map(|_| Page::default())),
+    }
+}
+
+/// Stores the standing of an existing user.
+pub(crate) fn set_standing(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    new: Standing,
+) -> Result<(), Error> {
+    let key = key::UserById { user };
+    let mut record = at.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
+    let old = std::mem::replace(&mut record.standing, new);
+    if old != new {
+        at.db.put(&key, &record);
+        at.emit(Event::StandingChanged { user, old, new });
+    }
+    Ok(())
 }
 
 /// Returns the account with this name, in any spelling that looks alike.
@@ -206,10 +294,6 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
 /// [`Fault`] if the state cannot be read.
 pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     user_named(view, name, level::LATEST)
-}
-
-pub(crate) fn exists(view: &impl View, user: UserId) -> Result<bool, Fault> {
-    view.has(&key::UserById { user })
 }
 
 /// Adds an account of another system, without a session.

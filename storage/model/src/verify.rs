@@ -8,6 +8,7 @@ mod conversations;
 mod cursor;
 mod imports;
 mod media;
+mod privacy;
 mod sessions;
 mod threads;
 mod totals;
@@ -75,6 +76,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     sessions::recount(&mut audit)?;
     accounts::recount(&mut audit)?;
     media::recount(&mut audit)?;
+    privacy::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;

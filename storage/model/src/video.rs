@@ -11,13 +11,16 @@ use crate::id::{UserId, VideoId};
 use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::media::{self, Media, Status};
+use crate::page::Page;
+use crate::privacy::Sharing;
 use crate::read::{MultiGet, Read};
 use crate::record;
 use crate::slot;
 use crate::time::Timestamp;
-use crate::transaction::{RuleResult, Transaction, up};
+use crate::transaction::{RuleResult, Transaction, down, up};
 use crate::user::{self, Profile};
 use crate::view::View;
+use crate::visibility::{self, Access, Context, Labels, VideoRef, VideoState, Viewpoint};
 
 /// A file in the bucket, stored before any command names it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,9 +62,16 @@ pub struct VideoItem {
     pub is_favorite: bool,
     /// `None` until the file has been cleaned.
     pub media: Option<Media>,
+    pub access: Access,
 }
 
 impl VideoItem {
+    /// Returns whether guests may fetch its files. If not, their URLs must be signed.
+    #[must_use]
+    pub fn has_public_media(&self) -> bool {
+        Viewpoint::default().sees_video(&self.access, &self.author.standing, Context::Media)
+    }
+
     /// Returns the best file that plays everywhere, or the uploaded one if there is none.
     #[must_use]
     pub fn playable(&self) -> &BlobRef {
@@ -74,24 +84,25 @@ impl VideoItem {
     }
 }
 
-/// Returns the video `id` as `viewer` sees it.
+/// Returns a video as `viewer` sees it; `None` if it is missing or hidden.
 ///
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
 pub fn item(
     view: &impl View,
     viewer: Option<UserId>,
-    id: VideoId,
+    video: impl Into<VideoRef>,
 ) -> Result<Option<VideoItem>, Fault> {
-    if !exists(view, id)? {
+    let video = video.into();
+    if visibility::video(view, viewer, video, Context::Direct)?.is_none() {
         return Ok(None);
     }
-    Ok(named_items(view, viewer, &[id])?.pop())
+    Ok(named_items(view, viewer, &[video.id])?.pop())
 }
 
-/// Returns what `author` published, newest first; `None` when there is no such user.
+/// Returns the videos of `author` that `viewer` may see, newest first; `None` if the user is missing or hidden.
 ///
-/// `after` is the last video of the page before; `limit` is at least 1.
+/// The sort key is the video's id.
 ///
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
@@ -101,18 +112,16 @@ pub fn published_by(
     author: UserId,
     after: Option<VideoId>,
     limit: usize,
-) -> Result<Option<Vec<VideoItem>>, Fault> {
-    if !user::exists(view, author)? {
-        return Ok(None);
-    }
+) -> Result<Option<Page<VideoItem>>, Fault> {
     let after = after.map(|video| key::PublishedBy {
         author,
         video: Newest(video),
     });
-    let listed = view.list(author, after.as_ref()).take(limit);
-    let videos = listed.map(|entry| entry.map(|(key, ())| key.video.0));
-    let videos = videos.collect::<Result<Vec<_>, _>>()?;
-    named_items(view, viewer, &videos).map(Some)
+    user::list_of(view, viewer, author, Viewpoint::lists_user, || {
+        let listed = view.list(author, after.as_ref());
+        let videos = listed.map(|entry| entry.map(|(key, ())| (key.video.0.0, key.video.0)));
+        page(view, viewer, Context::List, videos, limit)
+    })
 }
 
 /// Returns the blobs of a video: video and cover.
@@ -142,11 +151,28 @@ pub fn records(
     listed.map(|entry| entry.map(|(key, record)| (key.video, record)))
 }
 
-pub(crate) fn exists(view: &impl View, video: VideoId) -> Result<bool, Fault> {
-    view.has(&key::VideoById { video })
+/// Returns a page of those `videos`, each with its sort key, that `viewer` may see in `context`.
+pub(crate) fn page(
+    view: &impl View,
+    viewer: Option<UserId>,
+    context: Context,
+    videos: impl Iterator<Item = Result<(u64, VideoId), Fault>>,
+    limit: usize,
+) -> Result<Page<VideoItem>, Fault> {
+    Page::collect(videos, limit, |ids| {
+        let mut items = named_items(view, viewer, &ids)?;
+        items.retain(|item| {
+            let from = Viewpoint {
+                has_link: item.is_favorite,
+                ..item.author.viewpoint(viewer)
+            };
+            from.sees_video(&item.access, &item.author.standing, context)
+        });
+        Ok(items)
+    })
 }
 
-/// Returns the videos `ids`, in the same order. Other records name them: a missing one is a fault.
+/// Returns the videos `ids`, in the same order, including hidden ones. Other records name them: a missing one is a fault.
 ///
 /// It needs a few rounds of reads for any number of videos: one for the videos, one for the
 /// authors, and the viewer's likes and follows.
@@ -188,14 +214,74 @@ pub(crate) fn named_items(
                 comment_count: counts.comment_count,
                 is_favorite,
                 media: record.media,
+                access: record.access,
             }
         })
         .collect())
 }
 
+/// Returns the record of a video of the actor.
+pub(crate) fn own(at: &Transaction<'_, impl View>, id: VideoId) -> Result<record::Video, Error> {
+    let actor = at.actor()?;
+    let record = at.visible_video(actor, id, Context::Direct)?;
+    if record.author != actor {
+        return Err(Rejection::NotTheAuthor.into());
+    }
+    Ok(record)
+}
+
+/// Changes the audience, state or labels of the stored video `record`, with its list entries and its author's
+/// `work_count`. A deleted video must not be changed again.
+pub(crate) fn set_access(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &mut record::Video,
+    new: Access,
+) -> Result<(), Fault> {
+    let old = std::mem::replace(&mut record.access, new);
+    if old == new {
+        return Ok(());
+    }
+    if old.is_published() != new.is_published() {
+        set_published(at, video, record, new.is_published())?;
+        let revision = at.db.read(&key::FeedRevision {})?.unwrap_or(0) + 1;
+        at.db.put(&key::FeedRevision {}, &revision);
+    }
+    if new.state == VideoState::Deleted {
+        let (author, video) = (record.author, Newest(video));
+        at.db.delete(&key::PublishedBy { author, video });
+    }
+    at.db.put(&key::VideoById { video }, record);
+    at.emit(Event::VideoAccessChanged { video, old, new });
+    Ok(())
+}
+
+/// Returns the publish time for a video that enters the feed now. A held video can be given one before
+/// [`set_access`] makes it live.
+pub(crate) fn next_publish_time(at: &mut Transaction<'_, impl View>) -> Timestamp {
+    at.totals.newest = Timestamp(at.stamp.0.max(at.totals.newest.0.saturating_add(1)));
+    at.totals.newest
+}
+
+fn set_published(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &record::Video,
+    is_published: bool,
+) -> Result<(), Fault> {
+    let published = Newest(record.published);
+    if is_published {
+        at.db.put(&key::Feed { published }, &video);
+    } else {
+        at.db.delete(&key::Feed { published });
+    }
+    let step = if is_published { up } else { down };
+    at.count_user(record.author, |counts| step(&mut counts.work_count))
+}
+
 impl Publish {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (video, published) = self.insert(at, None)?;
+        let (video, published) = self.insert(at, None, Sharing::default(), Labels::default())?;
         Ok(Reply::Published { video, published })
     }
 
@@ -204,56 +290,45 @@ impl Publish {
         self,
         at: &mut Transaction<'_, impl View>,
         media: Option<Media>,
+        sharing: Sharing,
+        labels: Labels,
     ) -> Result<(VideoId, Timestamp), Error> {
-        let author = at.actor()?;
+        let author = at.active_actor()?;
         for blob in [&self.video, &self.cover] {
             bucket::check_unreferenced(&at.db, &blob.key)?;
         }
+        let standing = visibility::standing(&at.db, author)?;
+        let access = sharing.applied_to(Access {
+            audience: standing.privacy.default_audience,
+            labels,
+            ..Access::default()
+        });
 
-        let published = Timestamp(at.stamp.0.max(at.totals.newest.0.saturating_add(1)));
-        at.totals.newest = published;
+        let published = next_publish_time(at);
         let video = VideoId(at.next_id(|totals| &mut totals.videos, slot::of_id(author.0))?);
-        at.db.put(
-            &key::UsedBlob {
-                key: self.video.key.clone(),
-            },
-            &video,
-        );
-        at.db.put(
-            &key::UsedBlob {
-                key: self.cover.key.clone(),
-            },
-            &video,
-        );
-        at.db.put(
-            &key::PublishedBy {
-                author,
-                video: Newest(video),
-            },
-            &(),
-        );
-        at.db.put(
-            &key::Feed {
-                published: Newest(published),
-            },
-            &video,
-        );
-        let Self {
-            title,
-            video: bytes,
-            cover,
-        } = self;
+        for blob in [&self.video, &self.cover] {
+            let key = blob.key.clone();
+            at.db.put(&key::UsedBlob { key }, &video);
+        }
+        let listed = key::PublishedBy {
+            author,
+            video: Newest(video),
+        };
+        at.db.put(&listed, &());
         let record = record::Video {
             author,
-            title,
-            video: bytes,
-            cover,
+            title: self.title,
+            video: self.video,
+            cover: self.cover,
             published,
             media,
+            access,
         };
         at.db.put(&key::VideoById { video }, &record);
         at.emit(Event::VideoPublished { video, author });
-        at.count_user(author, |counts| up(&mut counts.work_count))?;
+        if access.is_published() {
+            set_published(at, video, &record, true)?;
+        }
         Ok((video, published))
     }
 }
@@ -261,16 +336,12 @@ impl Publish {
 impl EditVideo {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, title } = self;
-        let actor = at.actor()?;
-        let key = key::VideoById { video };
-        let mut record = at.db.read(&key)?.ok_or(Rejection::VideoNotFound)?;
-        if record.author != actor {
-            return Err(Rejection::NotTheAuthor.into());
-        }
+        at.active_actor()?;
+        let mut record = own(at, video)?;
 
         if let Some(title) = title {
             record.title = title;
-            at.db.put(&key, &record);
+            at.db.put(&key::VideoById { video }, &record);
             at.emit(Event::VideoEdited { video });
         }
         Ok(Reply::Done)

@@ -119,18 +119,17 @@ impl<'v> Lists<'v> {
         })?;
         let mut works = Vec::new();
         self.published.of(&user, audit, |audit, listed, ()| {
-            recounted.work_count += 1;
             let video = listed.video.0;
             works.push(video);
             if works.len() >= VIDEOS_MAX {
-                recounted.total_favorited += favorites_of(audit, &std::mem::take(&mut works))?;
+                count_works(audit, &std::mem::take(&mut works), &mut recounted)?;
             }
             let record = key::VideoById { video };
             audit.expect_that(&listed, &record, "a video of this author", move |record| {
                 record.author == user
             })
         })?;
-        recounted.total_favorited += favorites_of(audit, &works)?;
+        count_works(audit, &works, &mut recounted)?;
         compare_counts(audit, user, &stored, &recounted);
         Ok(())
     }
@@ -186,9 +185,16 @@ impl<'v> Lists<'v> {
     }
 }
 
-/// Returns how many likes these videos have together. Wrong counts are known from the walk through
+/// Adds these videos and their likes to their author's counts. Wrong like counts are known from the walk through
 /// the videos.
-fn favorites_of<V: View>(audit: &Audit<'_, V>, videos: &[VideoId]) -> Result<u64, Fault> {
+fn count_works<V: View>(
+    audit: &Audit<'_, V>,
+    videos: &[VideoId],
+    author: &mut UserCounts,
+) -> Result<(), Fault> {
+    let records = videos.iter().map(|&video| key::VideoById { video });
+    let records = audit.view.read_many(records)?.into_iter().flatten();
+    author.work_count += records.filter(|it| it.access.is_published()).count() as u64;
     let counts = audit
         .view
         .read_many(videos.iter().map(|&video| key::VideoCount { video }))?;
@@ -196,7 +202,8 @@ fn favorites_of<V: View>(audit: &Audit<'_, V>, videos: &[VideoId]) -> Result<u64
         let right = audit.wrong_favorites.get(video).copied();
         right.unwrap_or_else(|| counts.unwrap_or_default().favorite_count)
     });
-    Ok(counts.sum())
+    author.total_favorited += counts.sum::<u64>();
+    Ok(())
 }
 
 fn compare_counts<V: View>(

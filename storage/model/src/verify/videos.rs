@@ -9,6 +9,7 @@ use crate::media::Status;
 use crate::read::Read;
 use crate::record::{Video, VideoCounts};
 use crate::view::View;
+use crate::visibility::VideoState;
 
 pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault> {
     let view = audit.view;
@@ -68,21 +69,14 @@ fn one_video<'v, V: View>(
     let Video {
         author, published, ..
     } = record;
-    audit.expect(
-        key,
-        &key::Feed {
-            published: Newest(published),
-        },
-        video,
-    )?;
-    audit.expect(
-        key,
-        &key::PublishedBy {
-            author,
-            video: Newest(video),
-        },
-        (),
-    )?;
+    if record.access.is_published() {
+        let published = Newest(published);
+        audit.expect(key, &key::Feed { published }, video)?;
+    }
+    if record.access.state != VideoState::Deleted {
+        let video = Newest(video);
+        audit.expect(key, &key::PublishedBy { author, video }, ())?;
+    }
     for blob in record.blobs() {
         let blob = blob.key.clone();
         audit.expect(key, &key::UsedBlob { key: blob }, video)?;
@@ -136,8 +130,8 @@ fn feed<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         audit.expect_that(
             &key,
             &record,
-            "a video published at that time",
-            move |record| record.published == published,
+            "a live, public video published at that time",
+            move |record| record.published == published && record.access.is_published(),
         )?;
     }
     Ok(())

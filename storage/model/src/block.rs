@@ -1,0 +1,155 @@
+//! Blocks and mutes.
+//!
+//! A block hides two users from each other, and ends their follows and follow requests. Their earlier likes,
+//! comments and messages stay. A mute only removes a user's videos from the viewer's feeds.
+//!
+//! Both are stored under both users, so a page needs one packed list ([`crate::adjacency`]) of its viewer.
+use serde::{Deserialize, Serialize};
+
+use crate::command::Reply;
+use crate::error::{Error, Fault, Rejection};
+use crate::event::Event;
+use crate::id::UserId;
+use crate::key;
+use crate::page::Page;
+use crate::read::Read;
+use crate::relation;
+use crate::transaction::{RuleResult, Transaction};
+use crate::user::{self, Profile};
+use crate::view::View;
+use crate::visibility::UserState;
+
+/// The blocks and mutes between a user and another, from the first one's side. The default is not stored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Barrier {
+    pub blocks: bool,
+    pub mutes: bool,
+    pub is_blocked: bool,
+    pub is_muted: bool,
+}
+
+/// The actor blocks or unblocks `user`. This works even if `user` is suspended or has blocked the actor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetBlock {
+    pub user: UserId,
+    pub is_on: bool,
+}
+
+/// The actor mutes or unmutes `user`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetMute {
+    pub user: UserId,
+    pub is_on: bool,
+}
+
+impl Barrier {
+    /// Returns whether either user blocks the other.
+    #[must_use]
+    pub fn separates(self) -> bool {
+        self.blocks || self.is_blocked
+    }
+
+    /// Returns the same barrier from the other user's side.
+    pub(crate) fn reversed(self) -> Self {
+        Self {
+            blocks: self.is_blocked,
+            mutes: self.is_muted,
+            is_blocked: self.blocks,
+            is_muted: self.mutes,
+        }
+    }
+}
+
+/// Returns the users with ids above `after` for whose barrier with `user` `is_wanted` holds, by id.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn list(
+    view: &impl View,
+    user: UserId,
+    is_wanted: fn(Barrier) -> bool,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Page<Profile>, Fault> {
+    let after = after.map(|other| barrier_key(user, UserId(other)));
+    let entries = view.list(user, after.as_ref());
+    let entries = entries.map(|entry| entry.map(|(key, it)| (key.other.0, (key.other, it))));
+    Page::collect(entries, limit, |batch| {
+        let wanted = batch.iter().filter(|(_, barrier)| is_wanted(*barrier));
+        let others: Vec<_> = wanted.map(|(other, _)| *other).collect();
+        let mut profiles = user::named_profiles(view, Some(user), &others)?;
+        profiles.retain(|it| it.standing.state != UserState::Deleted);
+        Ok(profiles)
+    })
+}
+
+pub(crate) fn between(view: &impl View, user: UserId, other: UserId) -> Result<Barrier, Fault> {
+    Ok(view.read(&barrier_key(user, other))?.unwrap_or_default())
+}
+
+/// Stores both sides of a barrier. The default removes them.
+pub(crate) fn store(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    other: UserId,
+    barrier: Barrier,
+) {
+    for (key, side) in [
+        (barrier_key(user, other), barrier),
+        (barrier_key(other, user), barrier.reversed()),
+    ] {
+        if side == Barrier::default() {
+            at.db.delete(&key);
+        } else {
+            at.db.put(&key, &side);
+        }
+    }
+    at.emit(Event::BarrierChanged { user, other });
+}
+
+fn barrier_key(user: UserId, other: UserId) -> key::BarrierOf {
+    key::BarrierOf { user, other }
+}
+
+/// Changes the barrier between the actor and `other`, and returns the actor.
+fn change(
+    at: &mut Transaction<'_, impl View>,
+    other: UserId,
+    change: impl FnOnce(&mut Barrier),
+) -> Result<UserId, Error> {
+    let user = at.actor()?;
+    if user == other {
+        return Err(Rejection::CannotBlockSelf.into());
+    }
+    let record = at.db.read(&key::UserById { user: other })?;
+    if record.is_none_or(|it| it.standing.state == UserState::Deleted) {
+        return Err(Rejection::UserNotFound.into());
+    }
+    let old = between(&at.db, user, other)?;
+    let mut new = old;
+    change(&mut new);
+    if new != old {
+        store(at, user, other, new);
+    }
+    Ok(user)
+}
+
+impl SetBlock {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = change(at, self.user, |barrier| barrier.blocks = self.is_on)?;
+        if self.is_on {
+            for (follower, followee) in [(user, self.user), (self.user, user)] {
+                relation::end_follow(at, follower, followee)?;
+                relation::end_request(at, follower, followee)?;
+            }
+        }
+        Ok(Reply::Done)
+    }
+}
+
+impl SetMute {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        change(at, self.user, |barrier| barrier.mutes = self.is_on)?;
+        Ok(Reply::Done)
+    }
+}

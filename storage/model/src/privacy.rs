@@ -1,0 +1,115 @@
+//! The commands by which users choose who sees their videos and accounts. The rule is in
+//! [`crate::visibility`].
+use serde::{Deserialize, Serialize};
+
+use crate::command::{Operation, Reply};
+use crate::media::PublishVideo;
+use crate::transaction::{RuleResult, Transaction};
+use crate::user;
+use crate::video::{self, EditVideo};
+use crate::view::View;
+use crate::visibility::{self, Access, Audience, Labels, MessagesFrom};
+
+/// What an author chooses about a video. `None` means unchanged, or the default for a new video.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sharing {
+    pub audience: Option<Audience>,
+    pub comments_off: Option<bool>,
+    /// A random number from the entry node. It becomes the [`Access::link`] if the video becomes unlisted.
+    pub link: u64,
+}
+
+/// A [`PublishVideo`] with the author's choices.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShareVideo {
+    pub video: PublishVideo,
+    pub sharing: Sharing,
+    pub labels: Labels,
+}
+
+/// An [`EditVideo`] that also changes the author's choices.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpdateVideo {
+    pub edit: EditVideo,
+    pub sharing: Sharing,
+}
+
+/// Runs `operation` for a viewer who came by the link of an unlisted video.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WithLink {
+    pub link: u64,
+    pub operation: Box<Operation>,
+}
+
+/// Changes the actor's [`visibility::Privacy`]. `None` leaves a setting unchanged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetPrivacy {
+    pub is_private: Option<bool>,
+    pub hides_likes: Option<bool>,
+    pub messages_from: Option<MessagesFrom>,
+    pub default_audience: Option<Audience>,
+    pub hides_sensitive: Option<bool>,
+    pub hides_ai_generated: Option<bool>,
+}
+
+impl Sharing {
+    /// Returns `old` with these choices. A link stays valid only while its video stays unlisted.
+    pub(crate) fn applied_to(self, old: Access) -> Access {
+        let audience = self.audience.unwrap_or(old.audience);
+        Access {
+            audience,
+            link: match (audience, old.link) {
+                (Audience::Unlisted, 0) => self.link,
+                (Audience::Unlisted, link) => link,
+                _ => 0,
+            },
+            comments_off: self.comments_off.unwrap_or(old.comments_off),
+            ..old
+        }
+    }
+}
+
+impl ShareVideo {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        self.video.publish(at, self.sharing, self.labels)
+    }
+}
+
+impl UpdateVideo {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let id = self.edit.video;
+        self.edit.apply(at)?;
+        let mut record = video::own(at, id)?;
+        let access = self.sharing.applied_to(record.access);
+        video::set_access(at, id, &mut record, access)?;
+        Ok(Reply::Done)
+    }
+}
+
+impl WithLink {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        at.link = Some(self.link);
+        self.operation.dispatch(at)
+    }
+}
+
+impl SetPrivacy {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        fn set<T: Copy>(setting: &mut T, value: Option<T>) {
+            *setting = value.unwrap_or(*setting);
+        }
+        let user = at.actor()?;
+        let mut standing = visibility::standing(&at.db, user)?;
+
+        let privacy = &mut standing.privacy;
+        set(&mut privacy.is_private, self.is_private);
+        set(&mut privacy.hides_likes, self.hides_likes);
+        set(&mut privacy.messages_from, self.messages_from);
+        set(&mut privacy.default_audience, self.default_audience);
+        let labels = &mut privacy.hidden_labels;
+        set(&mut labels.is_sensitive, self.hides_sensitive);
+        set(&mut labels.is_ai_generated, self.hides_ai_generated);
+        user::set_standing(at, user, standing)?;
+        Ok(Reply::Done)
+    }
+}

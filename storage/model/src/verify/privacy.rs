@@ -1,0 +1,34 @@
+//! Checks blocks, mutes and follow requests, which are stored under both users.
+use super::Audit;
+use crate::error::Fault;
+use crate::key::{self, Key as _};
+use crate::read::Read;
+use crate::view::View;
+
+pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::BarrierOf>((), None) {
+        let (key, barrier) = entry?;
+        let (user, other) = (key.other, key.user);
+        audit.expect(&key, &key::BarrierOf { user, other }, barrier.reversed())?;
+        if barrier.separates() {
+            let (follower, followee) = (user, other);
+            let follow = key::Follows { follower, followee };
+            let what = key::describe(&follow.encode());
+            audit.lookup(&follow, move |audit, stored| {
+                audit.compare(|| format!("{what}, despite a block"), &stored, &None);
+                Ok(())
+            })?;
+        }
+    }
+    for entry in audit.view.list::<key::FollowRequest>((), None) {
+        let (key, time) = entry?;
+        let key::FollowRequest { followee, follower } = key;
+        audit.expect(&key, &key::Requested { follower, followee }, time)?;
+    }
+    for entry in audit.view.list::<key::Requested>((), None) {
+        let (key, time) = entry?;
+        let key::Requested { follower, followee } = key;
+        audit.expect(&key, &key::FollowRequest { followee, follower }, time)?;
+    }
+    Ok(())
+}
