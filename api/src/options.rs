@@ -15,6 +15,9 @@ pub struct Options {
     /// as `public_url`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cdn_url: Option<String>,
+    /// How long a node that is cut off from the leader keeps serving public videos and images. It does not learn of
+    /// deletions and takedowns meanwhile.
+    pub media_stale_s_max: u64,
     /// IANA name of the time zone for `create_date`, and for the hours that operators see.
     pub time_zone: String,
     /// Trusted proxies: their `X-Forwarded-*` headers are used. Addresses or networks (`10.0.0.0/8`).
@@ -186,6 +189,7 @@ impl Default for Options {
         Self {
             public_url: None,
             cdn_url: None,
+            media_stale_s_max: 3_600,
             time_zone: "Asia/Shanghai".to_owned(),
             trusted_proxies: Vec::new(),
             redirect_to_nearest: false,

@@ -16,6 +16,7 @@ pub mod import;
 pub(crate) mod live_options;
 pub mod logins;
 pub(crate) mod long_poll;
+pub(crate) mod media_access;
 pub(crate) mod message;
 pub(crate) mod password;
 pub mod processing;

@@ -10,6 +10,7 @@ mod feed;
 mod me;
 mod openapi;
 mod paging;
+mod privacy;
 pub(crate) mod problem;
 mod scalar;
 mod session;
@@ -62,6 +63,17 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Optional, routes!(user::list_following)),
     endpoint(Write,  Required, routes!(user::follow_user)),
     endpoint(Write,  Required, routes!(user::unfollow_user)),
+    endpoint(Write,  Required, routes!(privacy::update_privacy)),
+    endpoint(Write,  Required, routes!(privacy::block_user)),
+    endpoint(Write,  Required, routes!(privacy::unblock_user)),
+    endpoint(Write,  Required, routes!(privacy::mute_user)),
+    endpoint(Write,  Required, routes!(privacy::unmute_user)),
+    endpoint(Read,   Required, routes!(privacy::list_blocks)),
+    endpoint(Read,   Required, routes!(privacy::list_mutes)),
+    endpoint(Read,   Required, routes!(privacy::list_follow_requests)),
+    endpoint(Write,  Required, routes!(privacy::accept_follow_request)),
+    endpoint(Write,  Required, routes!(privacy::decline_follow_request)),
+    endpoint(Write,  Required, routes!(privacy::remove_follower)),
     endpoint(Upload, Required, routes!(video::upload_video)),
     endpoint(Read,   Optional, routes!(video::get_video)),
     endpoint(Write,  Required, routes!(video::update_video)),

@@ -1,12 +1,13 @@
 //! The URLs of videos, covers, avatars and share pages.
 //!
-//! A blob's URL contains a prefix of the content's hash, so caches may keep its content forever.
+//! A blob's URL contains a prefix of the content's hash, so its content never changes.
 use std::borrow::Cow;
 
 use model::id::VideoId;
 use model::media::TAG_BYTES;
 use model::user::Profile;
-use model::video::BlobRef;
+use model::video::{BlobRef, VideoItem};
+use model::visibility::UserState;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::http::base_url::BaseUrl;
@@ -44,24 +45,30 @@ fn write_file_name(id: VideoId, blob: &BlobRef, out: &mut Vec<u8>) {
     out.extend_from_slice(extension(&blob.content_type).as_bytes());
 }
 
-/// Like [`write`], as a string.
-pub(crate) fn blob(base: &BaseUrl, kind: &str, id: VideoId, blob: &BlobRef) -> String {
-    let mut url = Vec::with_capacity(base.as_str().len() + 48);
-    write(base, kind, id, blob, &mut url);
-    String::from_utf8(url).expect("a URL is UTF-8")
-}
-
 /// Returns the URL of the user's uploaded avatar, or of the generated one.
 pub(crate) fn avatar(base: &BaseUrl, profile: &Profile) -> String {
     let (base, mut id) = (base.as_str(), itoa::Buffer::new());
-    match profile.avatar {
+    match profile
+        .avatar
+        .filter(|_| profile.standing.state == UserState::Active)
+    {
         Some(tag) => format!("{base}/media/avatar/{}-{tag:016x}.jpg", profile.id),
         None => [base, "/static/avatar/", id.format(profile.id.0), ".png"].concat(),
     }
 }
 
-pub(crate) fn video_page(site: &BaseUrl, id: VideoId) -> String {
-    [site.as_str(), "/v/", itoa::Buffer::new().format(id.0)].concat()
+/// Returns the URL of a video's share page. That of an unlisted video contains its secret.
+pub(crate) fn video_page(site: &BaseUrl, item: &VideoItem) -> String {
+    let page = [site.as_str(), "/v/", itoa::Buffer::new().format(item.id.0)].concat();
+    match item.access.link {
+        0 => page,
+        link => format!("{page}?key={link:016x}"),
+    }
+}
+
+/// Parses the `key` of a [`video_page`].
+pub(crate) fn link(key: &str) -> Option<u64> {
+    u64::from_str_radix(key, 16).ok()
 }
 
 pub(crate) fn user_page(site: &BaseUrl, name: &str) -> String {

@@ -17,6 +17,7 @@ use crate::douyin::wire::{self, RenderContext, Shape};
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::json;
 use crate::service::call::{Call, Credential};
+use crate::service::media_access::MediaUrls;
 use crate::service::session::Caller;
 
 pub(crate) struct DouyinCall {
@@ -85,6 +86,7 @@ impl DouyinCall {
     pub(crate) fn render_context(&self) -> RenderContext {
         RenderContext {
             base: self.base().clone(),
+            media: MediaUrls::public(self.base().clone()),
             zone: self.app.parsed.zone.clone(),
         }
     }

@@ -3,11 +3,12 @@ use model::command::Operation;
 use model::comment::{self, CommentItem, DeleteComment};
 use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
+use model::page::Page;
 use model::video;
 use storage::state::SharedView;
 
 use crate::douyin::call::DouyinCall;
-use crate::douyin::list::{self, Listing, Page};
+use crate::douyin::list::{self, Listing};
 use crate::douyin::wire::Shape;
 use crate::http::error::{Code, HandlerResult};
 use crate::service;
@@ -29,7 +30,7 @@ pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
 
 async fn add(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerResult {
     let text = call.params.input("comment_text")?;
-    let item = service::comment::add(call, caller, video, None, text).await?;
+    let item = service::comment::add(call, caller, video.into(), None, text).await?;
     call.respond_with(COMMENT, |context, json| item.write(context, json))
 }
 
@@ -58,17 +59,17 @@ impl Listing for UnderVideo {
     const NAME: &'static str = "comment_list";
     const MISSING: Code = Code::VideoNotFound;
 
-    fn page(&self, view: &SharedView, page: Page) -> Result<Option<Vec<CommentItem>>, Fault> {
-        let after = page.after.map(CommentId);
-        comment::of_video(view, self.viewer, self.video, after, page.limit)
-    }
-
-    fn id(item: &CommentItem) -> u64 {
-        item.id.0
+    fn page(
+        &self,
+        view: &SharedView,
+        after: Option<u64>,
+        limit: usize,
+    ) -> Result<Option<Page<CommentItem>>, Fault> {
+        comment::of_video(view, self.viewer, self.video, after.map(CommentId), limit)
     }
 
     fn size(&self, view: &SharedView) -> Result<u64, Fault> {
-        let video = video::item(view, None, self.video)?;
+        let video = video::item(view, self.viewer, self.video)?;
         Ok(video.map_or(0, |video| video.comment_count))
     }
 }

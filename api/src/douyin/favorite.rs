@@ -3,12 +3,13 @@ use model::command::Operation;
 use model::error::Fault;
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
+use model::page::Page;
 use model::user;
 use model::video::VideoItem;
 use storage::state::SharedView;
 
 use crate::douyin::call::DouyinCall;
-use crate::douyin::list::{self, Listing, Page};
+use crate::douyin::list::{self, Listing};
 use crate::http::error::{Code, HandlerResult};
 
 /// `POST /douyin/favorite/action/`: 1 likes, 2 unlikes; either may be repeated.
@@ -41,21 +42,25 @@ impl Listing for Liked {
     const NAME: &'static str = "video_list";
     const MISSING: Code = Code::UserNotFound;
 
-    fn page(&self, view: &SharedView, page: Page) -> Result<Option<Vec<VideoItem>>, Fault> {
-        let after = page.after.map(VideoId);
-        favorite::liked_by(view, self.viewer, self.user, after, page.limit)
+    fn page(
+        &self,
+        view: &SharedView,
+        after: Option<u64>,
+        limit: usize,
+    ) -> Result<Option<Page<VideoItem>>, Fault> {
+        favorite::liked_by(view, self.viewer, self.user, after, limit)
     }
 
-    fn id(item: &VideoItem) -> u64 {
-        item.id.0
+    fn media_viewer(&self) -> Option<UserId> {
+        self.viewer
     }
 
     fn size(&self, view: &SharedView) -> Result<u64, Fault> {
-        let user = user::profile(view, None, self.user)?;
+        let user = user::profile(view, self.viewer, self.user)?;
         Ok(user.map_or(0, |user| user.favorite_count))
     }
 
-    fn has_position(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {
-        Ok(favorite::place(view, self.user, VideoId(element))?.is_some())
+    fn position(&self, view: &SharedView, element: u64) -> Result<Option<u64>, Fault> {
+        favorite::place(view, self.user, VideoId(element))
     }
 }

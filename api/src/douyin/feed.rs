@@ -1,7 +1,11 @@
 //! `/douyin/feed/`: the videos of all users, newest first.
+use std::sync::Arc;
+
 use bytes::Bytes;
+use model::error::Fault;
 use model::feed;
 use model::id::UserId;
+use model::page::Page;
 use model::time::Timestamp;
 
 use crate::douyin::call::DouyinCall;
@@ -23,15 +27,15 @@ pub(crate) async fn feed(call: DouyinCall) -> HandlerResult {
     let reader = call.read().await?;
     let viewer = reader.viewer();
     let (reader, bound) = settle(&call, reader, latest.map(Moment::before)).await?;
-    let next_time = match latest.and_then(Moment::second) {
-        Some(second) => behind_second(&call, &reader, second, bound)?,
-        None => None,
-    };
-    let body = match (bound, next_time) {
-        (None, None) => first_page(&call, &reader, viewer)?,
-        _ => page(&call, &reader, viewer, bound, next_time)?,
-    };
-    Ok(json(body))
+    let second = latest.and_then(Moment::second);
+    if bound.is_none()
+        && let Some(page) = &*first_page(&call, &reader)?
+        && page.videos.are_for(&reader.view, viewer)?
+        && behind_second(&call, &reader, second, page.last)?.is_none()
+    {
+        return Ok(json(page.body(&reader.view, viewer)?));
+    }
+    Ok(json(page(&call, &reader, viewer, bound, second)?))
 }
 
 /// Returns the view to read from, and the bound unless all videos are older.
@@ -73,34 +77,24 @@ fn is_beyond(reader: &Reader, bound: Timestamp) -> Result<bool, ApiError> {
 fn behind_second(
     call: &DouyinCall,
     reader: &Reader,
-    second: Timestamp,
-    bound: Option<Timestamp>,
+    second: Option<Timestamp>,
+    last: Option<Timestamp>,
 ) -> Result<Option<Timestamp>, ApiError> {
-    let last = feed::last_time(&reader.view, bound, VIDEOS_MAX)?;
-    if last.is_none_or(|last| last < second) {
+    let Some(second) = second.filter(|second| last.is_some_and(|last| last >= *second)) else {
         return Ok(None);
-    }
+    };
     let now = call.leader_time(&reader.view)?;
     let is_over = now.0 >= second.0 + 1_000 + TRAVEL_MS;
     Ok(is_over.then_some(Timestamp(second.0 - 1)))
 }
 
-fn first_page(
-    call: &DouyinCall,
-    reader: &Reader,
-    viewer: Option<UserId>,
-) -> Result<Bytes, ApiError> {
-    let page = call.api.first_pages.get(reader.position, call.base(), || {
-        let items = call
-            .app
-            .newest_videos
-            .page(&reader.view, None, None, VIDEOS_MAX)?;
+/// Returns the first page of a guest.
+fn first_page(call: &DouyinCall, reader: &Reader) -> Result<Arc<Option<FirstPage>>, Fault> {
+    call.api.first_pages.get(reader.position, call.base(), || {
+        let newest = &call.app.newest_videos;
+        let items = newest.page(&reader.view, None, None, VIDEOS_MAX)?;
         Ok((!items.is_empty()).then(|| FirstPage::render(&call.render_context(), &items)))
-    })?;
-    match &*page {
-        Some(page) => Ok(page.body(&reader.view, viewer)?),
-        None => nothing(call, reader),
-    }
+    })
 }
 
 fn page(
@@ -108,17 +102,15 @@ fn page(
     reader: &Reader,
     viewer: Option<UserId>,
     bound: Option<Timestamp>,
-    next_time: Option<Timestamp>,
+    second: Option<Timestamp>,
 ) -> Result<Bytes, ApiError> {
-    let mut items = call
-        .app
-        .newest_videos
-        .page(&reader.view, viewer, bound, VIDEOS_MAX)?;
-    if items.is_empty() {
-        return nothing(call, reader);
-    }
+    let newest = &call.app.newest_videos;
+    let Page { mut items, next } = newest.page(&reader.view, viewer, bound, VIDEOS_MAX)?;
+    let Some(last) = items.last_mut() else {
+        return nothing(call, reader, next.map(Timestamp));
+    };
     // The page shows this time only as its `next_time`.
-    if let (Some(next_time), Some(last)) = (next_time, items.last_mut()) {
+    if let Some(next_time) = behind_second(call, reader, second, Some(last.published))? {
         last.published = next_time;
     }
     let mut text = Json::with_capacity((items.len() + 1) * wire::ITEM_BYTES);
@@ -126,14 +118,15 @@ fn page(
     Ok(text.into_bytes())
 }
 
-/// Responds that there are no older videos. `next_time` is the present, so the client starts again at the top.
-/// It is always later than the newest video, whatever this machine's clock says.
-fn nothing(call: &DouyinCall, reader: &Reader) -> Result<Bytes, ApiError> {
+/// Responds with an empty page. If only hidden videos were read, the feed continues at `next`. Otherwise there are
+/// no older videos, and `next_time` is the present, so the client starts again at the top. That is always later than
+/// the newest video, whatever this machine's clock says.
+fn nothing(call: &DouyinCall, reader: &Reader, next: Option<Timestamp>) -> Result<Bytes, ApiError> {
     let newest = feed::newest(&reader.view)?.unwrap_or_default();
     let now = call.app.parts.clock.now().max(Timestamp(newest.0 + 1));
     let mut text = Json::default();
     wire::start("video_list", &mut text);
     text.raw("[");
-    wire::end_feed(now, &mut text);
+    wire::end_feed(next.unwrap_or(now), &mut text);
     Ok(text.into_bytes())
 }

@@ -2,7 +2,8 @@
 //!
 //! Every applied write makes the cached page stale, even a chat message. Writes need not invalidate it: the first
 //! reader at the new position renders a new page. Two flags of each video depend on the viewer (following the
-//! author, liking the video), so they are omitted from the text and inserted per request.
+//! author, liking the video), so they are omitted from the text and inserted per request. A viewer who blocks or
+//! filters any of the videos gets a page of their own.
 //!
 //! ```text
 //! log entry                  reader                what it gets
@@ -17,15 +18,16 @@
 
 use bytes::Bytes;
 use model::error::Fault;
-use model::id::{UserId, VideoId};
+use model::id::UserId;
 use model::marks;
+use model::time::Timestamp;
 use model::video::VideoItem;
 use model::view::View;
 
 use crate::douyin::json::Json;
 use crate::douyin::wire::{self, RenderContext};
 use crate::http::base_url::BaseUrl;
-use crate::service::feed::PageCache;
+use crate::service::feed::{PageCache, SharedVideos};
 
 /// The length of `false`, the longer value of a flag.
 const FLAG_BYTES: usize = 5;
@@ -35,9 +37,9 @@ pub(crate) type FirstPages = PageCache<BaseUrl, Option<FirstPage>>;
 
 /// The page of one position and one base URL.
 pub(crate) struct FirstPage {
-    videos: Vec<VideoId>,
-    /// The author of each video.
-    authors: Vec<UserId>,
+    pub(crate) videos: SharedVideos,
+    /// The publish time of the last video.
+    pub(crate) last: Option<Timestamp>,
     /// The whole response without the flags.
     text: Bytes,
     /// Where in `text` the flags belong: for each video whether its author is followed, then whether it is
@@ -56,8 +58,8 @@ impl FirstPage {
         let text = json.into_bytes();
         let anonymous = filled(&text, &flags, std::iter::repeat(false));
         Self {
-            videos: items.iter().map(|item| item.id).collect(),
-            authors: items.iter().map(|item| item.author.id).collect(),
+            videos: SharedVideos::of(items),
+            last: items.last().map(|item| item.published),
             text,
             flags,
             anonymous,
@@ -72,8 +74,8 @@ impl FirstPage {
         let Some(viewer) = viewer else {
             return Ok(self.anonymous.clone());
         };
-        let follows = marks::follows(view, viewer, &self.authors)?;
-        let likes = marks::likes(view, viewer, &self.videos)?;
+        let follows = marks::follows(view, viewer, &self.videos.authors)?;
+        let likes = marks::likes(view, viewer, &self.videos.ids)?;
         let pairs = follows.into_iter().zip(likes);
         let marks = pairs.flat_map(|(is_follow, is_favorite)| [is_follow, is_favorite]);
         Ok(filled(&self.text, &self.flags, marks))
@@ -100,14 +102,15 @@ mod tests {
     use model::command::{Command, Operation, Reply, RequestId};
     use model::favorite::Like;
     use model::feed;
+    use model::id::VideoId;
     use model::memory::Memory;
     use model::relation::Follow;
-    use model::time::Timestamp;
     use model::token::TokenHash;
     use model::user::Register;
     use model::video::{BlobRef, Publish};
 
     use super::*;
+    use crate::service::media_access::MediaUrls;
 
     /// A state and the number of its last change.
     #[derive(Default)]
@@ -165,7 +168,7 @@ mod tests {
         }
 
         fn items(&self, viewer: Option<UserId>) -> Vec<VideoItem> {
-            feed::before(&self.state, viewer, None, 30).unwrap()
+            feed::before(&self.state, viewer, None, 30).unwrap().items
         }
 
         fn prepared(&self, base: &BaseUrl, viewer: Option<UserId>) -> Bytes {
@@ -184,6 +187,7 @@ mod tests {
     fn context(base: &BaseUrl) -> RenderContext {
         RenderContext {
             base: base.clone(),
+            media: MediaUrls::public(base.clone()),
             zone: TimeZone::UTC,
         }
     }

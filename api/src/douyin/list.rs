@@ -13,6 +13,8 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures_util::stream;
 use model::error::Fault;
+use model::id::UserId;
+use model::page::Page;
 use parking_lot::Mutex;
 use storage::state::SharedView;
 use tokio::task::AbortHandle;
@@ -28,6 +30,7 @@ use crate::limits::queue::{LISTS, QueueTimer};
 use crate::limits::scheduler::Permit;
 use crate::seam;
 use crate::service::app::App;
+use crate::service::media_access::MediaUrls;
 
 /// Read on the async thread: a few milliseconds at most.
 const FIRST_PAGE: usize = 100;
@@ -37,13 +40,6 @@ const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A view keeps old data on the disk, so a slower client is cut off. A phone that gets 20 kB a second has 12
 /// MB by then, some 6,000 long comments.
 const VIEW_TIME_MAX: Duration = Duration::from_secs(600);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Page {
-    /// Id of the last element that the client has.
-    pub(crate) after: Option<u64>,
-    pub(crate) limit: usize,
-}
 
 /// Waits until this client may read a list that is expensive to compute.
 ///
@@ -74,14 +70,23 @@ pub(crate) trait Listing: Send + Sync + 'static {
     /// The error when the list's owner does not exist.
     const MISSING: Code;
 
-    fn page(&self, view: &SharedView, page: Page) -> Result<Option<Vec<Self::Item>>, Fault>;
-    fn id(item: &Self::Item) -> u64;
+    /// Reads at most `limit` elements after the sort key `after`.
+    fn page(
+        &self,
+        view: &SharedView,
+        after: Option<u64>,
+        limit: usize,
+    ) -> Result<Option<Page<Self::Item>>, Fault>;
     /// Returns how many elements the whole list has, by its counter.
     fn size(&self, view: &SharedView) -> Result<u64, Fault>;
-    /// Returns whether a page can begin behind `element`. It may have left the list. Where the ids give the
-    /// order, every element has a position.
-    fn has_position(&self, _view: &SharedView, _element: u64) -> Result<bool, Fault> {
-        Ok(true)
+    /// Returns the sort key of the element with the id `element`, which may have left the list. Where the ids give
+    /// the order, every element has one.
+    fn position(&self, _view: &SharedView, element: u64) -> Result<Option<u64>, Fault> {
+        Ok(Some(element))
+    }
+    /// Returns the viewer if this is a list of videos, whose URLs may need signatures.
+    fn media_viewer(&self) -> Option<UserId> {
+        None
     }
 }
 
@@ -115,29 +120,29 @@ pub(crate) async fn respond<L: Listing>(
     listing: L,
 ) -> HandlerResult {
     let limit = limit(call, call.app.options().list_items_max)?;
-    let page = Page {
-        after: cursor(call)?,
-        limit: limit.min(FIRST_PAGE),
-    };
+    let position = cursor(call)?.map(|element| listing.position(&view, element));
+    let position = position.transpose()?;
     let full = || ApiError::from(Code::Overloaded).by(LISTS);
     let slot = call.app.list_slots.slot(call.origin.client);
     if slot.is_none() && limit > FIRST_PAGE && listing.size(&view)? > FIRST_PAGE as u64 {
         // Before the first page is read for nothing.
         return Err(full());
     }
-    let context = call.render_context();
-    let items = listing.page(&view, page)?.ok_or(L::MISSING)?;
-    if let Some(after) = page.after
-        && !listing.has_position(&view, after)?
-    {
+    let mut context = call.render_context();
+    if let Some(viewer) = listing.media_viewer() {
+        context.media = MediaUrls::signing(call, &view, Some(viewer))?;
+    }
+    let first = listing.page(&view, position.flatten(), limit.min(FIRST_PAGE))?;
+    let Page { items, next } = first.ok_or(L::MISSING)?;
+    // A hidden list is empty, and must not reveal its elements by this error.
+    if position == Some(None) && !items.is_empty() {
         return Err(unknown_cursor());
     }
     let mut text = Json::with_capacity((items.len() + 1) * wire::ITEM_BYTES);
     wire::start(L::NAME, &mut text);
     text.raw("[");
     wire::write_all(&items, &context, &mut text);
-    let last = items.last().map(L::id);
-    if items.len() < page.limit || page.limit == limit {
+    if next.is_none() || items.len() == limit {
         text.raw(wire::LIST_END);
         return Ok(json(text.into_bytes()));
     }
@@ -145,7 +150,8 @@ pub(crate) async fn respond<L: Listing>(
         listing: Arc::new(listing),
         context,
         view: Lease::new(view),
-        after: last,
+        after: next,
+        is_empty: items.is_empty(),
         left: limit - items.len(),
         app: call.app.clone(),
         address: call.origin.address,
@@ -169,6 +175,8 @@ struct Rest<L> {
     context: RenderContext,
     view: Lease,
     after: Option<u64>,
+    /// Whether no element was sent yet.
+    is_empty: bool,
     left: usize,
     app: App,
     address: IpAddr,
@@ -183,10 +191,7 @@ struct BrokenOff(String);
 impl<L: Listing> Rest<L> {
     /// Reads the next page. Returns its JSON, and the state for the following page (`None` after the last).
     async fn next(mut self) -> Result<(Bytes, Option<Self>), BrokenOff> {
-        let page = Page {
-            after: self.after,
-            limit: self.left.min(PAGE),
-        };
+        let (after, limit, is_empty) = (self.after, self.left.min(PAGE), self.is_empty);
         let waiting = QueueTimer::start(LISTS);
         let scheduler = &self.app.list_scheduler;
         let permit = scheduler.next(self.address, PERMIT_TIMEOUT).await;
@@ -204,22 +209,22 @@ impl<L: Listing> Rest<L> {
         let (listing, context) = (Arc::clone(&self.listing), self.context.clone());
         let read = move || -> Result<_, ApiError> {
             // The first page found the owner in the same view.
-            let items = listing.page(&view, page)?.unwrap_or_default();
+            let Page { items, next } = listing.page(&view, after, limit)?.unwrap_or_default();
             let mut text = Json::with_capacity((items.len() + 1) * wire::ITEM_BYTES);
-            if !items.is_empty() {
+            if !is_empty && !items.is_empty() {
                 text.raw(",");
             }
             wire::write_all(&items, &context, &mut text);
             drop(permit);
-            Ok((text, items.len(), items.last().map(L::id)))
+            Ok((text, items.len(), next))
         };
-        let (mut text, count, last) = seam::run(&self.app.parts.hashing, read)
+        let (mut text, count, next) = seam::run(&self.app.parts.hashing, read)
             .await
             .map_err(|error| BrokenOff(error.to_string()))?
             .map_err(|error| BrokenOff(error.message))?;
         self.left -= count.min(self.left);
-        self.after = last.or(self.after);
-        let is_end = count < page.limit || self.left == 0;
+        (self.after, self.is_empty) = (next, is_empty && count == 0);
+        let is_end = next.is_none() || self.left == 0;
         if is_end {
             text.raw(wire::LIST_END);
         }

@@ -3,13 +3,14 @@ use axum::extract::{Request, State};
 use bytes::Bytes;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
+use model::page::Page;
 use model::user;
 use model::video::{self, VideoItem};
 use storage::state::SharedView;
 
 use crate::douyin::Douyin;
 use crate::douyin::call::{DouyinCall, NoFields, respond};
-use crate::douyin::list::{self, Listing, Page};
+use crate::douyin::list::{self, Listing};
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::part::PartHead;
 use crate::service::call::Call;
@@ -62,17 +63,21 @@ impl Listing for Published {
     const NAME: &'static str = "video_list";
     const MISSING: Code = Code::UserNotFound;
 
-    fn page(&self, view: &SharedView, page: Page) -> Result<Option<Vec<VideoItem>>, Fault> {
-        let after = page.after.map(VideoId);
-        video::published_by(view, self.viewer, self.author, after, page.limit)
+    fn page(
+        &self,
+        view: &SharedView,
+        after: Option<u64>,
+        limit: usize,
+    ) -> Result<Option<Page<VideoItem>>, Fault> {
+        video::published_by(view, self.viewer, self.author, after.map(VideoId), limit)
     }
 
-    fn id(item: &VideoItem) -> u64 {
-        item.id.0
+    fn media_viewer(&self) -> Option<UserId> {
+        self.viewer
     }
 
     fn size(&self, view: &SharedView) -> Result<u64, Fault> {
-        let author = user::profile(view, None, self.author)?;
+        let author = user::profile(view, self.viewer, self.author)?;
         Ok(author.map_or(0, |author| author.work_count))
     }
 }

@@ -2,12 +2,13 @@
 use model::command::Operation;
 use model::error::Fault;
 use model::id::UserId;
+use model::page::Page;
 use model::relation::{self, Follow, Unfollow};
 use model::user::{self, Profile};
 use storage::state::SharedView;
 
 use crate::douyin::call::DouyinCall;
-use crate::douyin::list::{self, Listing, Page};
+use crate::douyin::list::{self, Listing};
 use crate::http::error::{Code, HandlerResult};
 use crate::http::response::json;
 use crate::seam;
@@ -47,11 +48,8 @@ pub(crate) async fn friends(call: DouyinCall) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let limit = list::limit(&call, call.app.options().friends_max)?;
     let after = list::cursor(&call)?.map(UserId);
-    if let Some(friend) = after
-        && relation::friendship_place(&reader.view, user, friend)?.is_none()
-    {
-        return Err(list::unknown_cursor());
-    }
+    let place = after.map(|friend| relation::friendship_place(&reader.view, user, friend));
+    let is_cursor_unknown = place.transpose()? == Some(None);
     // All are read to sort them, however few are asked for.
     let permit = list::permit(&call).await?;
     let found = seam::run(&call.app.parts.blocking, move || {
@@ -61,6 +59,9 @@ pub(crate) async fn friends(call: DouyinCall) -> HandlerResult {
     })
     .await??;
     let items = found.ok_or(Code::UserNotFound)?;
+    if is_cursor_unknown && !items.is_empty() {
+        return Err(list::unknown_cursor());
+    }
     Ok(json(call.list_body("user_list", &items)))
 }
 
@@ -81,32 +82,30 @@ impl Listing for Related {
     const NAME: &'static str = "user_list";
     const MISSING: Code = Code::UserNotFound;
 
-    fn page(&self, view: &SharedView, page: Page) -> Result<Option<Vec<Profile>>, Fault> {
-        let after = page.after.map(UserId);
+    fn page(
+        &self,
+        view: &SharedView,
+        after: Option<u64>,
+        limit: usize,
+    ) -> Result<Option<Page<Profile>>, Fault> {
         match self.side {
-            Side::Following => relation::following(view, self.viewer, self.user, after, page.limit),
-            Side::Followers => relation::followers(view, self.viewer, self.user, after, page.limit),
+            Side::Following => relation::following(view, self.viewer, self.user, after, limit),
+            Side::Followers => relation::followers(view, self.viewer, self.user, after, limit),
         }
     }
 
-    fn id(item: &Profile) -> u64 {
-        item.id.0
-    }
-
     fn size(&self, view: &SharedView) -> Result<u64, Fault> {
-        let user = user::profile(view, None, self.user)?;
+        let user = user::profile(view, self.viewer, self.user)?;
         Ok(user.map_or(0, |user| match self.side {
             Side::Following => user.follow_count,
             Side::Followers => user.follower_count,
         }))
     }
 
-    fn has_position(&self, view: &SharedView, element: u64) -> Result<bool, Fault> {
-        let other = UserId(element);
-        let place = match self.side {
-            Side::Following => relation::place(view, self.user, other)?,
-            Side::Followers => relation::place(view, other, self.user)?,
-        };
-        Ok(place.is_some())
+    fn position(&self, view: &SharedView, element: u64) -> Result<Option<u64>, Fault> {
+        match self.side {
+            Side::Following => relation::place(view, self.user, UserId(element)),
+            Side::Followers => relation::place(view, UserId(element), self.user),
+        }
     }
 }

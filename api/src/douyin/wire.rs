@@ -13,6 +13,7 @@ use crate::delivery::url;
 use crate::douyin::json::Json;
 use crate::http::base_url::BaseUrl;
 use crate::http::error::Code;
+use crate::service::media_access::MediaUrls;
 
 #[cfg(test)]
 mod shapes;
@@ -27,6 +28,7 @@ const NO_SIGNATURE: &str = r#""Nothing written here yet.""#;
 #[derive(Clone)]
 pub(crate) struct RenderContext {
     pub(crate) base: BaseUrl,
+    pub(crate) media: MediaUrls,
     pub(crate) zone: TimeZone,
 }
 
@@ -124,15 +126,13 @@ pub(crate) fn write_video(
     json.raw(",\"author\":{");
     write_user(&item.author, context, json, &mut flag);
     json.raw("},\"play_url\":\"");
-    url::write(
-        &context.base,
-        "video",
-        item.id,
-        item.playable(),
-        json.buffer(),
-    );
+    context
+        .media
+        .write("video", item, item.playable(), json.buffer());
     json.raw("\",\"cover_url\":\"");
-    url::write(&context.base, "cover", item.id, &item.cover, json.buffer());
+    context
+        .media
+        .write("cover", item, &item.cover, json.buffer());
     json.raw("\",\"favorite_count\":");
     json.number(item.favorite_count);
     json.raw(",\"comment_count\":");

@@ -50,6 +50,7 @@ codes! {
     1009 IdempotencyKeyReused  422 422 "this Idempotency-Key was used for a different request: use a new key for each request";
     1010 WordRefused           200 400 "a text contains a word that is not allowed";
     1011 CursorInvalid         200 400 "the cursor does not belong to this list: start again without it";
+    1020 ValueUnknown          200 400 "a parameter has none of its allowed values";
     2001 TokenMissing          200 401 "authentication is required: log in and send the token";
     2002 TokenInvalid          200 401 "the token is not valid: log in again";
     2003 CredentialsWrong      200 401 "wrong user name or password";
@@ -63,6 +64,7 @@ codes! {
     2011 SessionNotFound       200 404 "no such session";
     2012 PasswordWrong         200 403 "the password is wrong";
     2013 MailDisabled          200 403 "this site does not send mail: use a recovery code, or ask the operator";
+    2020 Suspended             200 403 "your account is suspended: see the reason in your account, where you can also appeal";
     3001 UserNotFound          200 404 "no such user";
     3002 VideoNotFound         200 404 "no such video";
     3003 CommentNotFound       200 404 "no such comment on this video";
@@ -77,6 +79,10 @@ codes! {
     3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
     3013 NotAnImage            200 400 "the file is not a supported image: send JPEG, PNG, WebP or GIF";
     3014 VideoTooLong          200 400 "the video is too long: shorten it and upload it again";
+    3020 Blocked               200 403 "you have blocked this user: unblock them first";
+    3021 CommentsOff           200 403 "comments are turned off for this video";
+    3022 MessagesRestricted    200 403 "this user does not accept messages from you";
+    3023 CannotBlockSelf       200 400 "you cannot block or mute yourself";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
@@ -244,6 +250,11 @@ impl From<Rejection> for ApiError {
             Rejection::TooManyCodes => Code::TooManyCodes,
             Rejection::SessionNotFound => Code::SessionNotFound,
             Rejection::ThreadFull => Code::ThreadFull,
+            Rejection::Suspended => Code::Suspended,
+            Rejection::Blocked => Code::Blocked,
+            Rejection::CommentsOff => Code::CommentsOff,
+            Rejection::MessagesRestricted => Code::MessagesRestricted,
+            Rejection::CannotBlockSelf => Code::CannotBlockSelf,
             Rejection::LevelTooLow { .. } => Code::UpgradeInProgress,
             Rejection::InvalidJoinToken
             | Rejection::NodeNotFound

@@ -2,6 +2,7 @@
 //!
 //! Paths contain ids, never bucket keys, so clients cannot reach other blobs.
 use std::net::IpAddr;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
@@ -13,11 +14,11 @@ use http::header::{
     CONTENT_TYPE, ETAG, X_CONTENT_TYPE_OPTIONS,
 };
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, StatusCode};
-use model::error::Fault;
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use model::id::{ID_MAX, UserId, VideoId};
 use model::profile::{self, AvatarId};
-use model::video::{self, BlobRef};
+use model::video::BlobRef;
+use model::visibility::{self, Context};
 use raft::interface::Consistency;
 use storage::blob;
 use storage::state::SharedView;
@@ -30,10 +31,14 @@ use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::log_throttle::is_new_cause;
 use crate::http::trace::RequestTrace;
 use crate::service::app::{App, RequestSlot};
+use crate::service::media_access::Grant;
 use crate::upload::picture::Cover;
 
-/// URLs contain a hash of their content, so it may be kept for ever.
-const FOR_EVER: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
+/// A file never changes, but it may be deleted or restricted. After an hour, caches revalidate it by its `ETag`.
+const PUBLIC: HeaderValue = HeaderValue::from_static("public, max-age=3600");
+const PRIVATE: HeaderValue = HeaderValue::from_static("private, max-age=3600");
+/// How long a node that is cut off from the leader accepts signed URLs.
+const SIGNED_STALE_MAX: Duration = Duration::from_secs(60);
 /// Default pictures may be drawn differently by the next release.
 const FOR_A_DAY: HeaderValue = HeaderValue::from_static("public, max-age=86400");
 const NOSNIFF: HeaderValue = HeaderValue::from_static("nosniff");
@@ -48,41 +53,36 @@ pub(crate) async fn media(
     State(app): State<App>,
     permit: RequestPermit,
     method: Method,
+    uri: Uri,
     headers: HeaderMap,
     path: Result<Path<(String, String)>, PathRejection>,
 ) -> HandlerResult {
     let Path((kind, file)) = path.map_err(|_| Code::FileNotFound)?;
     let (id, tag) = name(&file).ok_or(Code::FileNotFound)?;
-    let blob = match kind.as_str() {
-        "video" | "cover" => {
-            match find(&app, |view| locate(view, &kind, VideoId(id), tag)).await? {
-                Located::Current(blob) => Some(blob),
-                Located::ReplacedBy(blob) => {
-                    let name = url::file_name(VideoId(id), &blob);
-                    return Ok(Redirect::temporary(&name).into_response());
-                }
-            }
-        }
+    let grant = uri
+        .query()
+        .and_then(|it| Grant::parse(it, app.parts.clock.now()));
+    let (stale_max, keep) = match grant {
+        Some(_) => (SIGNED_STALE_MAX, PRIVATE),
+        None => (Duration::from_secs(app.options().media_stale_s_max), PUBLIC),
+    };
+    let located = find(&app, stale_max, |view| match kind.as_str() {
+        "video" | "cover" => locate(view, &kind, VideoId(id), tag, grant.as_ref()),
         "avatar" => {
             let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
             let user = UserId(id);
-            Some(
-                find(&app, |view| {
-                    profile::current_avatar(view, AvatarId { user, tag })
-                })
-                .await?,
-            )
+            Ok(profile::current_avatar(view, AvatarId { user, tag })?.map(Located::Current))
         }
-        _ => None,
-    };
-    serve(
-        &app,
-        &permit,
-        &method,
-        &headers,
-        &blob.ok_or(Code::FileNotFound)?,
-    )
-    .await
+        _ => Err(Code::FileNotFound.into()),
+    });
+    match located.await? {
+        Located::Current(blob) => serve(&app, &permit, &method, &headers, &blob, keep).await,
+        Located::ReplacedBy(blob) => {
+            let mut location = url::file_name(VideoId(id), &blob);
+            location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
+            Ok(Redirect::temporary(&location).into_response())
+        }
+    }
 }
 
 enum Located {
@@ -90,9 +90,20 @@ enum Located {
     ReplacedBy(BlobRef),
 }
 
-/// Finds the file of a video that a URL names; `kind` is `video` or `cover`.
-fn locate(view: &SharedView, kind: &str, id: VideoId, tag: &str) -> Result<Option<Located>, Fault> {
-    let Some(record) = video::record(view, id)? else {
+/// Finds the file of a video that a URL names, if the URL grants access to it; `kind` is `video` or `cover`.
+fn locate(
+    view: &SharedView,
+    kind: &str,
+    id: VideoId,
+    tag: &str,
+    grant: Option<&Grant<'_>>,
+) -> Result<Option<Located>, ApiError> {
+    let public = visibility::video(view, None, id, Context::Media)?;
+    let record = match grant {
+        Some(grant) if public.is_none() => grant.video(view, id)?,
+        _ => public,
+    };
+    let Some(record) = record else {
         return Ok(None);
     };
     let is_named = |blob: &&BlobRef| url::tag(blob) == tag.as_bytes();
@@ -169,12 +180,14 @@ fn number(text: &str) -> Option<u64> {
         .filter(|id| *id <= ID_MAX)
 }
 
-/// Looks up a blob. A node that does not know it catches up first: the client may have seen it elsewhere.
+/// Looks up a blob in a view that is at most `stale_max` old, so that a node that is cut off does not serve a
+/// removed video indefinitely. A node that does not find it catches up: the client may have seen it elsewhere.
 async fn find<T>(
     app: &App,
-    query: impl Fn(&SharedView) -> Result<Option<T>, Fault>,
+    stale_max: Duration,
+    query: impl Fn(&SharedView) -> Result<Option<T>, ApiError>,
 ) -> Result<T, ApiError> {
-    for consistency in [Consistency::Local, Consistency::Session(None)] {
+    for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
         let within = app.options().read_timeout();
         let reading = app.parts.replica.read(consistency, within).await?;
         if let Some(found) = query(&reading.view)? {
@@ -190,10 +203,11 @@ async fn serve(
     method: &Method,
     headers: &HeaderMap,
     blob: &BlobRef,
+    keep: HeaderValue,
 ) -> HandlerResult {
     let etag = etag(&blob.sha256);
     let requested = RequestedBytes::of(method, headers, &etag, blob.bytes);
-    let mut response = head(requested, &etag, &blob.content_type, blob.bytes, FOR_EVER)?;
+    let mut response = head(requested, &etag, &blob.content_type, blob.bytes, keep)?;
     let range = requested.range(blob.bytes);
     if !range.is_empty() && *method == Method::GET {
         app.bucket.check(RESTART_MAX).await?;

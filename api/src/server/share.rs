@@ -5,6 +5,7 @@ use http::request::Parts;
 use model::id::VideoId;
 use model::user::Profile;
 use model::video;
+use model::visibility::VideoRef;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
@@ -12,6 +13,7 @@ use crate::http::response::escape_html;
 use crate::server::page;
 use crate::service::app::App;
 use crate::service::call::Call;
+use crate::service::media_access::MediaUrls;
 use crate::service::user;
 
 /// Open Graph properties without their prefix `og:`, and their unescaped values.
@@ -26,22 +28,27 @@ pub(crate) async fn video(
     let tags = async {
         let Path(id) = id.map_err(|_| Code::VideoNotFound)?;
         let call = admit(&app, &head)?;
+        let mut query = head.uri.query().unwrap_or_default().split('&');
+        let link = query.find_map(|pair| url::link(pair.strip_prefix("key=")?));
+        let id = VideoId(id);
         let found = call.find(call.read_locally().await?, |view, _| {
-            video::item(view, None, VideoId(id))
+            video::item(view, None, VideoRef { id, link })
         });
-        let (_, item) = found.await?.ok_or(Code::VideoNotFound)?;
-        let file = item.playable().clone();
+        let (reader, item) = found.await?.ok_or(Code::VideoNotFound)?;
+        let urls = MediaUrls::of(&call, &reader.view, None, std::slice::from_ref(&item))?;
+        // Link previews cannot blur a picture.
+        let shown = |kind, file| match item.access.labels.is_sensitive {
+            true => String::new(),
+            false => urls.url(kind, &item, file),
+        };
         Ok(vec![
             ("type", "video.other".to_owned()),
-            ("title", item.title),
+            ("title", item.title.clone()),
             ("description", label(&item.author)),
-            ("url", url::video_page(call.site(), item.id)),
-            (
-                "image",
-                url::blob(call.base(), "cover", item.id, &item.cover),
-            ),
-            ("video", url::blob(call.base(), "video", item.id, &file)),
-            ("video:type", file.content_type),
+            ("url", url::video_page(call.site(), &item)),
+            ("image", shown("cover", &item.cover)),
+            ("video", shown("video", item.playable())),
+            ("video:type", item.playable().content_type.clone()),
         ])
     };
     respond(&app, &head, Some("../"), tags.await)

@@ -10,7 +10,7 @@ use model::command::Reply;
 use model::id::UserId;
 use model::level;
 use model::time::Timestamp;
-use model::user::{self, Profile};
+use model::user;
 use raft::interface::{Consistency, Written};
 
 use crate::http::error::{ApiError, Code};
@@ -21,7 +21,7 @@ use crate::service::codes;
 use crate::service::logins::{self, PendingLogin};
 use crate::service::session::Caller;
 use crate::service::text::Input;
-use crate::service::user::{PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, named};
+use crate::service::user::{PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, id_of};
 
 /// The longest address that SMTP can carry (RFC 5321, section 4.5.3.1.3).
 const EMAIL_BYTES_MAX: usize = 254;
@@ -150,13 +150,14 @@ pub(crate) async fn reset_password(
 async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), ApiError> {
     let (replica, within) = (&app.parts.replica, app.options().write_timeout());
     let view = replica.read(Consistency::Session(None), within).await?.view;
-    let Some(Profile { id: user, name, .. }) = named(&view, None, name)? else {
+    let Some(user) = id_of(&view, name)? else {
         return Ok(());
     };
     let mailed_to = account::recovery(&view, user)?.email;
     let Some(Ok(address)) = mailed_to.as_deref().map(str::parse) else {
         return Ok(());
     };
+    let name = name_of(&view, user)?;
     let code = codes::generate(&*app.parts.random);
     let issue = IssueResetCode {
         user,
@@ -216,7 +217,7 @@ async fn check_code(
     call.require_level(level::ACCOUNTS).await?;
     let view = call.read_behind_barrier().await?.view;
     let (hash, now) = (codes::hash(code.value), model::time::log_time(&view)?);
-    match named(&view, None, name)?.map(|profile| profile.id) {
+    match id_of(&view, name)? {
         Some(user) if accepts(&account::recovery(&view, user)?, hash, now) => Ok((user, hash)),
         _ => Err(ApiError::invalid(
             Code::InvalidCode,
@@ -227,7 +228,7 @@ async fn check_code(
 }
 
 fn name_of(view: &storage::state::SharedView, user: UserId) -> Result<String, ApiError> {
-    Ok(user::profile(view, None, user)?
+    Ok(user::profile(view, Some(user), user)?
         .ok_or(Code::UserNotFound)?
         .name)
 }

@@ -1,12 +1,14 @@
 //! Comments on videos.
 use model::command::{Operation, Reply};
 use model::comment::{AddComment, AddReply, CommentItem};
-use model::id::{CommentId, VideoId};
+use model::id::CommentId;
+use model::visibility::VideoRef;
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::service::text::{self, Input};
+use crate::service::video::with_link;
 
 const TEXT_CHARACTERS_MAX: usize = 500;
 
@@ -14,7 +16,7 @@ const TEXT_CHARACTERS_MAX: usize = 500;
 pub(crate) async fn add(
     call: &Call,
     caller: Caller,
-    video: VideoId,
+    VideoRef { id: video, link }: VideoRef,
     reply_to: Option<CommentId>,
     text: Input<'_>,
 ) -> Result<CommentItem, ApiError> {
@@ -30,7 +32,9 @@ pub(crate) async fn add(
             text,
         }),
     };
-    let written = call.write(Some(caller.token), operation).await?;
+    let written = call
+        .write(Some(caller.token), with_link(link, operation))
+        .await?;
     let (comment, reply_to) = match &written.reply {
         Reply::Commented { comment } => (comment, None),
         Reply::Replied { comment, reply_to } => (comment, Some(*reply_to)),

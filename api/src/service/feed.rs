@@ -3,9 +3,12 @@ use std::sync::Arc;
 
 use model::error::Fault;
 use model::feed::{self, Head};
-use model::id::UserId;
+use model::id::{UserId, VideoId};
+use model::page::Page;
 use model::time::Timestamp;
 use model::video::VideoItem;
+use model::view::View;
+use model::visibility::Labels;
 use parking_lot::RwLock;
 use raft::position::Position;
 use storage::state::SharedView;
@@ -16,7 +19,7 @@ const NEWEST_MAX: usize = 1_024;
 const VARIANTS_MAX: usize = 4;
 
 /// Caches the ids of the newest videos for all requests. One list serves views of any age (see [`Head`]), and
-/// only new videos make it stale.
+/// only changes to the feed make it stale.
 #[derive(Debug, Default)]
 pub(crate) struct NewestVideos(RwLock<Arc<Head>>);
 
@@ -28,7 +31,7 @@ impl NewestVideos {
         viewer: Option<UserId>,
         bound: Option<Timestamp>,
         limit: usize,
-    ) -> Result<Vec<VideoItem>, Fault> {
+    ) -> Result<Page<VideoItem>, Fault> {
         feed::before_by(&*self.covering(view)?, view, viewer, bound, limit)
     }
 
@@ -42,6 +45,37 @@ impl NewestVideos {
             *cached = Arc::new(cached.advance(view, NEWEST_MAX)?);
         }
         Ok(Arc::clone(&cached))
+    }
+}
+
+/// The contents of a cached page that was read for a guest.
+pub(crate) struct SharedVideos {
+    pub(crate) ids: Vec<VideoId>,
+    /// The author of each video.
+    pub(crate) authors: Vec<UserId>,
+    /// The labels of all of them.
+    labels: Labels,
+}
+
+impl SharedVideos {
+    pub(crate) fn of(items: &[VideoItem]) -> Self {
+        let (ids, authors) = items.iter().map(|item| (item.id, item.author.id)).unzip();
+        let labels = Labels {
+            is_sensitive: items.iter().any(|it| it.access.labels.is_sensitive),
+            is_ai_generated: items.iter().any(|it| it.access.labels.is_ai_generated),
+        };
+        Self {
+            ids,
+            authors,
+            labels,
+        }
+    }
+
+    /// Returns whether `viewer` gets the same videos. If not, the viewer's page must be read separately.
+    pub(crate) fn are_for(&self, view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {
+        viewer.map_or(Ok(true), |viewer| {
+            feed::is_like_guests(view, viewer, &self.authors, self.labels)
+        })
     }
 }
 

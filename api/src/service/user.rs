@@ -36,12 +36,16 @@ pub(crate) fn named(
     viewer: Option<UserId>,
     name: &str,
 ) -> Result<Option<Profile>, Fault> {
+    id_of(view, name)?.map_or(Ok(None), |id| user::profile(view, viewer, id))
+}
+
+/// Like [`named`], but also finds a hidden user.
+pub(crate) fn id_of(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     // Normalizing a long text is expensive.
     if name.len() > INPUT_BYTES_MAX {
         return Ok(None);
     }
-    let id = user::named(view, name.trim())?;
-    id.map_or(Ok(None), |id| user::profile(view, viewer, id))
+    user::named(view, name.trim())
 }
 
 /// Validates the name and the password, creates the account, and logs it in.

@@ -9,7 +9,9 @@ use model::command::{Operation, Reply};
 use model::id::UserId;
 use model::level;
 use model::media::PublishVideo;
+use model::privacy::{ShareVideo, Sharing, WithLink};
 use model::video::{self, Publish};
+use model::visibility::{Audience, Labels};
 use raft::interface::Written;
 use tokio::time;
 
@@ -22,6 +24,7 @@ use crate::http::part::PartHead;
 use crate::http::trace::WriteStatus;
 use crate::limits::fair_share::Share;
 use crate::limits::rate_limit::LimitScope;
+use crate::seam;
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::processing::properties;
@@ -43,11 +46,34 @@ pub(crate) trait UploadForm: Send + Sync + 'static {
     const FILE: &'static str;
     /// The names of the fields that are passed to [`UploadForm::add`].
     const TEXTS: &'static [&'static str];
+    /// Like `TEXTS`, for fields that may be absent.
+    const OPTIONAL: &'static [&'static str] = &[];
 
     fn call(&self) -> &Call;
     /// Records a text field. If it is a token, this sets the call's credential.
     fn add(&mut self, head: PartHead, value: Bytes);
     fn title(&self) -> Result<&str, ApiError>;
+    /// Returns the author's choices. The caller adds the link.
+    fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
+        Ok(Default::default())
+    }
+}
+
+/// Returns a secret for the link of an unlisted video.
+pub(crate) fn new_link(app: &App) -> u64 {
+    u64::from_be_bytes(seam::random(&*app.parts.random))
+}
+
+/// Adds the secret of the link by which the caller came, if any, to an operation on a video.
+pub(crate) fn with_link(link: Option<u64>, operation: impl Into<Operation>) -> Operation {
+    let operation = operation.into();
+    match link {
+        Some(link) => {
+            let operation = Box::new(operation);
+            WithLink { link, operation }.into()
+        }
+        None => operation,
+    }
 }
 
 /// Validates a title, and returns it as it is stored.
@@ -143,7 +169,7 @@ impl<F: UploadForm> Upload<F> {
             let name = head.name.as_str();
             if name == F::FILE && self.video.is_none() {
                 self.video = Some(self.receive_video(&mut multipart).await?);
-            } else if F::TEXTS.contains(&name) {
+            } else if F::TEXTS.contains(&name) || F::OPTIONAL.contains(&name) {
                 let mut value = BytesMut::new();
                 while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
                     if value.len() + chunk.len() > FIELD_BYTES_MAX {
@@ -193,8 +219,17 @@ impl<F: UploadForm> Upload<F> {
             .take()
             .ok_or_else(|| ApiError::missing(F::FILE))?;
         let call = self.form.call();
-        // If this node has not applied the new level yet, the video is processed like those of earlier builds.
-        let has_renditions = call.app.parts.replica.level()? >= level::RENDITIONS;
+        let (mut sharing, labels) = self.form.choices()?;
+        if sharing.audience.is_some_and(|it| it != Audience::Public)
+            || sharing.comments_off == Some(true)
+            || labels != Labels::default()
+        {
+            // The video must never be published without them.
+            call.require_level(level::COMMUNITY).await?;
+        }
+        // If this node has not applied a new level yet, the video is processed like those of earlier builds.
+        let level = call.app.parts.replica.level()?;
+        let has_renditions = level >= level::RENDITIONS;
         let options = call.app.options().upload.clone();
         let duration_s_max = if has_renditions {
             options.duration_s_max
@@ -209,18 +244,25 @@ impl<F: UploadForm> Upload<F> {
             video: stored.video.clone(),
             cover: stored.cover.clone(),
         };
-        let operation = if has_renditions {
-            Operation::PublishVideo(PublishVideo {
-                publish,
-                properties: properties(
-                    &stored.clip,
-                    stored.video.bytes,
-                    options.rendition_height_max,
-                ),
-                needs_cover: stored.needs_cover,
-            })
-        } else {
-            Operation::Publish(publish)
+        let video = PublishVideo {
+            publish,
+            properties: properties(
+                &stored.clip,
+                stored.video.bytes,
+                options.rendition_height_max,
+            ),
+            needs_cover: stored.needs_cover,
+        };
+        sharing.link = new_link(&call.app);
+        let operation = match level {
+            level::COMMUNITY.. => ShareVideo {
+                video,
+                sharing,
+                labels,
+            }
+            .into(),
+            level::RENDITIONS.. => video.into(),
+            _ => video.publish.into(),
         };
         let written = call.write(Some(caller.token), operation).await;
         let is_unused = match &written {

@@ -7,11 +7,13 @@ use bytes::Bytes;
 use http::StatusCode;
 use model::command::Operation;
 use model::error::Fault;
-use model::id::UserId;
+use model::id::{UserId, VideoId};
+use model::visibility::VideoRef;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use storage::state::SharedView;
 
+use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::form::{self, Field};
 use crate::http::response::json;
@@ -73,6 +75,14 @@ impl V1Call {
         parse_id(name, self.path(name)?).map(make)
     }
 
+    /// Returns the video in the path, with the secret in the query parameter `key`. A malformed key is a wrong one.
+    pub(super) fn video(&self) -> Result<VideoRef, ApiError> {
+        Ok(VideoRef {
+            id: self.id("id", VideoId)?,
+            link: self.query("key")?.and_then(url::link),
+        })
+    }
+
     /// Returns the first query parameter `name`.
     pub(super) fn query(&self, name: &str) -> Result<Option<&str>, ApiError> {
         let found = self.query.iter().find(|(key, _)| key == name.as_bytes());
@@ -126,6 +136,16 @@ impl V1Call {
     ) -> HandlerResult {
         self.write(Some(caller.token), operation.into()).await?;
         Ok(StatusCode::NO_CONTENT.into_response())
+    }
+
+    /// Authenticates the caller, writes an operation about the user in the path, and responds with 204.
+    pub(super) async fn write_about_user<O: Into<Operation>>(
+        &self,
+        operation: fn(UserId) -> O,
+    ) -> HandlerResult {
+        let caller = self.authenticate_writer().await?;
+        let operation = operation(self.id("id", UserId)?).into();
+        self.write_and_respond(caller, operation).await
     }
 }
 

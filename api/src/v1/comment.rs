@@ -13,6 +13,7 @@ use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, Time, parse_id};
 use crate::v1::user::{User, follows_viewer};
+use crate::v1::video::Link;
 
 /// A comment on a video, or a reply to one.
 #[derive(Serialize, ToSchema)]
@@ -72,50 +73,50 @@ fn respond(
 
 /// List a video's top-level comments
 #[utoipa::path(
-    get, path = "/v1/videos/{id}/comments", tag = "comments", params(Paging),
+    get, path = "/v1/videos/{id}/comments", tag = "comments", params(Paging, Link),
     responses((status = 200, description = "Newest first", body = CommentPage))
 )]
 pub(super) async fn list_comments(call: V1Call) -> HandlerResult {
-    let (video, paging) = (call.id("id", VideoId)?, Paging::of(&call)?);
+    let (video, paging) = (call.video()?, Paging::of(&call)?);
     let reader = paging.read().await?;
     let after = paging.after.map(CommentId);
     let page = comment::top_level(&reader.view, reader.viewer(), video, after, paging.limit)?
         .ok_or(Code::VideoNotFound)?;
-    let next_cursor = paging.cursor(&reader, page.next.map(|id| id.0));
+    let next_cursor = paging.cursor(&reader, page.next);
     respond(&call, &reader, page.items, next_cursor)
 }
 
 /// List the replies to a comment
 #[utoipa::path(
-    get, path = "/v1/videos/{id}/comments/{comment_id}/replies", tag = "comments", params(Paging),
+    get, path = "/v1/videos/{id}/comments/{comment_id}/replies", tag = "comments", params(Paging, Link),
     responses((status = 200, description = "Oldest first", body = CommentPage))
 )]
 pub(super) async fn list_replies(call: V1Call) -> HandlerResult {
-    let (video, parent) = (call.id("id", VideoId)?, call.id("comment_id", CommentId)?);
+    let (video, parent) = (call.video()?, call.id("comment_id", CommentId)?);
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
     let after = paging.after.map(CommentId);
-    let mut items = comment::replies(
+    let page = comment::replies(
         &reader.view,
         reader.viewer(),
         video,
         parent,
         after,
-        paging.fetch(),
+        paging.limit,
     )?
     .ok_or(Code::CommentNotFound)?;
-    let next_cursor = paging.cursor(&reader, paging.trim(&mut items).map(|last| last.id.0));
-    respond(&call, &reader, items, next_cursor)
+    let next_cursor = paging.cursor(&reader, page.next);
+    respond(&call, &reader, page.items, next_cursor)
 }
 
 /// Post a comment or a reply
 #[utoipa::path(
-    post, path = "/v1/videos/{id}/comments", tag = "comments", request_body = NewComment,
+    post, path = "/v1/videos/{id}/comments", tag = "comments", request_body = NewComment, params(Link),
     responses((status = 201, description = "The new comment", body = Comment))
 )]
 pub(super) async fn create_comment(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let video = call.id("id", VideoId)?;
+    let video = call.video()?;
     let NewComment { text, reply_to } = call.json()?;
     let reply_to = reply_to
         .map(|id| parse_id("reply_to", &id).map(CommentId))

@@ -3,6 +3,7 @@ use model::command::Reply;
 use model::conversation::{self, MarkRead};
 use model::id::{MessageId, UserId};
 use model::message::{self, ChatMessage, Part};
+use model::page::Page;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -80,8 +81,9 @@ pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let reader = paging.catch_up(reader).await?;
     let before = paging.after.map(MessageId);
-    let mut items = conversation::of_user(&reader.view, caller.user, before, paging.fetch())?;
-    let next_cursor = paging.cursor(&reader, paging.trim(&mut items).map(|it| it.last.id.0));
+    let Page { items, next } =
+        conversation::of_user(&reader.view, caller.user, before, paging.limit)?;
+    let next_cursor = paging.cursor(&reader, next);
     let marks = follows_viewer(&reader, &items, |item| item.peer.id)?;
     let items = items
         .into_iter()

@@ -1,8 +1,9 @@
 //! Feeds. The first page of the latest videos is cached as JSON, without the members that depend on the viewer.
 use bytes::Bytes;
 use model::error::Fault;
-use model::id::{UserId, VideoId};
+use model::id::UserId;
 use model::marks;
+use model::page::Page;
 use model::time::Timestamp;
 use model::video::VideoItem;
 use storage::state::SharedView;
@@ -11,20 +12,20 @@ use crate::http::base_url::BaseUrl;
 use crate::http::error::HandlerResult;
 use crate::http::response::json;
 use crate::service::call::Call;
-use crate::service::feed::PageCache;
+use crate::service::feed::{PageCache, SharedVideos};
+use crate::service::media_access::MediaUrls;
 use crate::v1::call::{V1Call, write_json};
 use crate::v1::paging::Paging;
 use crate::v1::video::{self, Video, VideoPage};
 
 /// The maximum length of the members that a viewer adds to a video.
-const VIEWER_BYTES: usize = 52;
+const VIEWER_BYTES: usize = 100;
 
 /// First pages by media base URL, site base URL and limit.
 pub(super) type FirstPages = PageCache<(BaseUrl, BaseUrl, usize), FirstPage>;
 
 pub(super) struct FirstPage {
-    videos: Vec<VideoId>,
-    authors: Vec<UserId>,
+    videos: SharedVideos,
     /// The authors of the videos that this page omits because they are not ready. They get their own page.
     unlisted: Vec<UserId>,
     /// The response without a viewer.
@@ -41,36 +42,40 @@ pub(super) struct FirstPage {
 pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
+    let (view, bound) = (&reader.view, paging.after.map(Timestamp));
     let read = |viewer| {
-        let bound = paging.after.map(Timestamp);
-        let mut items = call
-            .app
+        call.app
             .newest_videos
-            .page(&reader.view, viewer, bound, paging.fetch())?;
-        let last = paging.trim(&mut items).map(|last| last.published.0);
-        Ok::<_, Fault>((items, paging.cursor(&reader, last)))
+            .page(view, viewer, bound, paging.limit)
     };
-    if paging.after.is_none() {
+    if bound.is_none() {
         let key = (call.base().clone(), call.site().clone(), paging.limit);
         let page = call.api.first_pages.get(reader.position, &key, || {
-            let (items, next_cursor) = read(None)?;
-            Ok(FirstPage::render(&call, items, next_cursor))
+            let Page { items, next } = read(None)?;
+            Ok(FirstPage::render(
+                &call,
+                items,
+                paging.cursor(&reader, next),
+            ))
         })?;
-        match reader.viewer() {
-            None => return Ok(json(page.text.clone())),
-            Some(viewer) if page.unlisted.contains(&viewer) => {}
-            Some(viewer) => return Ok(json(page.for_viewer(&reader.view, viewer)?)),
+        let Some(viewer) = reader.viewer() else {
+            return Ok(json(page.text.clone()));
+        };
+        if !page.unlisted.contains(&viewer) && page.videos.are_for(view, Some(viewer))? {
+            return Ok(json(page.for_viewer(view, viewer)?));
         }
     }
-    let (items, next_cursor) = read(reader.viewer())?;
-    video::respond(&call, &reader, items, next_cursor)
+    video::respond(&call, &reader, &paging, read(reader.viewer())?)
 }
 
 impl FirstPage {
     fn render(call: &Call, mut items: Vec<VideoItem>, next_cursor: Option<String>) -> Self {
         let unlisted = items.extract_if(.., |item| !video::is_listed(item, None));
         let unlisted = unlisted.map(|item| item.author.id).collect();
-        let (videos, authors) = items.iter().map(|item| (item.id, item.author.id)).unzip();
+        let (videos, urls) = (
+            SharedVideos::of(&items),
+            MediaUrls::public(call.base().clone()),
+        );
         let mut text = Vec::with_capacity((items.len() + 1) << 10);
         let mut ends = Vec::with_capacity(items.len());
         text.extend_from_slice(br#"{"items":["#);
@@ -78,7 +83,7 @@ impl FirstPage {
             if !ends.is_empty() {
                 text.push(b',');
             }
-            write_json(&Video::new(call, item, None), &mut text);
+            write_json(&Video::new(call, &urls, item, None), &mut text);
             ends.push(text.len() - "}}".len());
         }
         text.push(b']');
@@ -89,24 +94,27 @@ impl FirstPage {
         text.push(b'}');
         Self {
             videos,
-            authors,
             unlisted,
             text: text.into(),
             ends,
         }
     }
 
-    /// Returns the response for `viewer`. `view` is at this page's position.
+    /// Returns the response for `viewer`. `view` is at this page's position. The viewer neither blocks nor mutes any
+    /// of the authors, and none of them has a private account.
     fn for_viewer(&self, view: &SharedView, viewer: UserId) -> Result<Bytes, Fault> {
-        let followed = marks::follows(view, viewer, &self.authors)?;
-        let follows_you = marks::followed_by(view, viewer, &self.authors)?;
-        let liked = marks::likes(view, viewer, &self.videos)?;
+        let followed = marks::follows(view, viewer, &self.videos.authors)?;
+        let follows_you = marks::followed_by(view, viewer, &self.videos.authors)?;
+        let liked = marks::likes(view, viewer, &self.videos.ids)?;
         let mut text = Vec::with_capacity(self.text.len() + VIEWER_BYTES * self.ends.len());
         let mut copied = 0;
         for (index, &end) in self.ends.iter().enumerate() {
             text.extend_from_slice(&self.text[copied..end]);
             for (member, flag) in [
-                (r#","followed":"#, followed[index]),
+                (
+                    r#","blocked":false,"muted":false,"requested":false,"followed":"#,
+                    followed[index],
+                ),
                 (r#","follows_you":"#, follows_you[index]),
                 (r#"},"liked":"#, liked[index]),
             ] {

@@ -1,6 +1,7 @@
 //! The caller's own profile.
 use axum::extract::{Request, State};
 use model::profile::SetAvatar;
+use model::visibility::Role;
 use model::{account, user};
 use raft::interface::Written;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,15 @@ use crate::service::session::{Caller, Reader};
 use crate::service::text::Input;
 use crate::v1::V1;
 use crate::v1::call::{V1Call, ok};
+use crate::v1::privacy::Privacy;
+use crate::v1::scalar::Names;
 use crate::v1::user::User;
+
+pub(super) const ROLES: Names<Role> = Names(&[
+    ("user", Role::User),
+    ("moderator", Role::Moderator),
+    ("admin", Role::Admin),
+]);
 
 /// Your profile, with the members that only you can see.
 #[derive(Serialize, ToSchema)]
@@ -20,12 +29,15 @@ pub(super) struct Me {
     #[serde(flatten)]
     user: User,
     #[serde(flatten)]
-    recovery: RecoveryOptions,
+    settings: OwnSettings,
 }
 
-/// How you can reset a forgotten password.
+/// The members of your profile that only you can see.
 #[derive(Serialize, ToSchema)]
-struct RecoveryOptions {
+struct OwnSettings {
+    /// Known values: `user`, `moderator`, `admin`.
+    role: &'static str,
+    privacy: Privacy,
     /// The verified address.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -55,15 +67,18 @@ struct ProfileUpdate {
 struct Image(Vec<u8>);
 
 fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
-    let profile = user::profile(&reader.view, None, caller.user)?.ok_or(Code::TokenInvalid)?;
+    let profile =
+        user::profile(&reader.view, Some(caller.user), caller.user)?.ok_or(Code::TokenInvalid)?;
     let recovery = account::recovery(&reader.view, caller.user)?;
     Ok(ok(&Me {
-        user: User::new(call, profile, Some(false)),
-        recovery: RecoveryOptions {
+        settings: OwnSettings {
+            role: ROLES.name(profile.standing.role),
+            privacy: profile.standing.privacy.into(),
             email: recovery.email,
             pending_email: recovery.pending_email,
             recovery_code_count: recovery.codes.len() as u64,
         },
+        user: User::new(call, profile, Some(false)),
     }))
 }
 

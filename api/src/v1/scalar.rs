@@ -1,4 +1,4 @@
-//! Ids and times in JSON. Declare their fields with `#[schema(value_type = String)]`.
+//! Ids, times and enumerations in JSON. Declare ids and times with `#[schema(value_type = String)]`.
 use model::id::ID_MAX;
 use model::time::Timestamp;
 use serde::{Serialize, Serializer};
@@ -12,6 +12,27 @@ pub(super) struct Id(pub(super) u64);
 /// A time, serialized as RFC 3339 in UTC with milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Time(pub(super) Timestamp);
+
+/// The names of an enumeration's values. Schemas declare them as strings, so that clients accept new ones.
+pub(super) struct Names<T: 'static>(pub(super) &'static [(&'static str, T)]);
+
+impl<T: Copy + PartialEq> Names<T> {
+    pub(super) fn name(&self, value: T) -> &'static str {
+        let found = self.0.iter().find(|(_, it)| *it == value);
+        found.expect("every value has a name").0
+    }
+
+    /// Parses the name that the client sent in `field`, if any.
+    pub(super) fn parse(&self, field: &str, name: Option<&str>) -> Result<Option<T>, ApiError> {
+        let found = self.0.iter().find(|(it, _)| Some(*it) == name);
+        if name.is_some() && found.is_none() {
+            let names: Vec<_> = self.0.iter().map(|(name, _)| *name).collect();
+            let message = format!("{field} must be one of: {}", names.join(", "));
+            return Err(ApiError::invalid(Code::ValueUnknown, field, message));
+        }
+        Ok(found.map(|(_, value)| *value))
+    }
+}
 
 /// Parses the id that the client sent in `field`.
 pub(super) fn parse_id(field: &str, text: &str) -> Result<u64, ApiError> {

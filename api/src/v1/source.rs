@@ -3,8 +3,7 @@ use model::video::{BlobRef, VideoItem};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::delivery::url;
-use crate::service::call::Call;
+use crate::service::media_access::MediaUrls;
 
 /// One file of a video.
 #[derive(Serialize, ToSchema)]
@@ -27,9 +26,9 @@ pub(super) struct Source {
 }
 
 /// Returns the original, followed by the renditions.
-pub(super) fn sources(call: &Call, item: &VideoItem) -> Vec<Source> {
+pub(super) fn sources(urls: &MediaUrls, item: &VideoItem) -> Vec<Source> {
     let source = |kind, file: &BlobRef, size: Option<(u32, u32)>| Source {
-        url: url::blob(call.base(), "video", item.id, file),
+        url: urls.url("video", item, file),
         kind,
         content_type: file.content_type.clone(),
         bytes: file.bytes,

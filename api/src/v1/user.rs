@@ -4,6 +4,7 @@ use model::id::UserId;
 use model::marks;
 use model::relation::{self, Follow, Unfollow};
 use model::user::{self, Profile};
+use model::visibility::UserState;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -32,11 +33,30 @@ pub(super) struct User {
     share_url: String,
     follower_count: u64,
     following_count: u64,
+    /// The number of public videos.
     video_count: u64,
     /// The number of videos that this user likes.
     liked_count: u64,
     /// The number of likes of this user's videos.
     received_like_count: u64,
+    /// Follows need this user's approval, and only followers see the user's videos and lists.
+    private: bool,
+    /// Present if the account is suspended. Only its owner and moderators see it then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    suspended: Option<bool>,
+    /// Whether the viewer blocks this user. Absent without a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    blocked: Option<bool>,
+    /// Whether the viewer mutes this user. Absent without a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    muted: Option<bool>,
+    /// Whether the viewer's follow request awaits this user's approval. Absent without a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    requested: Option<bool>,
     /// Whether the viewer follows this user. Absent without a token.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -64,6 +84,11 @@ impl User {
             video_count: profile.work_count,
             liked_count: profile.favorite_count,
             received_like_count: profile.total_favorited,
+            private: profile.standing.privacy.is_private,
+            suspended: (profile.standing.state == UserState::Suspended).then_some(true),
+            blocked: follows_you.map(|_| profile.barrier.blocks),
+            muted: follows_you.map(|_| profile.barrier.mutes),
+            requested: follows_you.map(|_| profile.is_requested),
             followed: follows_you.map(|_| profile.is_follow),
             follows_you,
         }
@@ -72,7 +97,8 @@ impl User {
     /// Returns the user of a new session, as that user sees it.
     pub(super) async fn logged_in(call: &Call, session: &NewSession) -> Result<Self, ApiError> {
         let view = call.read_after(&session.written).await?.view;
-        let profile = user::profile(&view, None, session.user)?.ok_or(Code::UserNotFound)?;
+        let profile =
+            user::profile(&view, Some(session.user), session.user)?.ok_or(Code::UserNotFound)?;
         Ok(Self::new(call, profile, Some(false)))
     }
 
@@ -101,11 +127,12 @@ pub(super) fn follows_viewer<T>(
     Ok(marks.into_iter().map(Some).chain(std::iter::repeat(None)))
 }
 
-fn respond(
+/// Responds with a page of profiles that were read for the viewer of `reader`.
+pub(super) fn respond(
     call: &Call,
     reader: &Reader,
-    profiles: Vec<Profile>,
     next_cursor: Option<String>,
+    profiles: Vec<Profile>,
 ) -> HandlerResult {
     let marks = follows_viewer(reader, &profiles, |it| it.id)?;
     let items = profiles.into_iter().zip(marks);
@@ -131,7 +158,7 @@ pub(super) async fn find_users(call: V1Call) -> HandlerResult {
         service::user::named(view, viewer, name)
     });
     match found.await {
-        Ok((reader, profile)) => respond(&call, &reader, vec![profile], None),
+        Ok((reader, profile)) => respond(&call, &reader, None, vec![profile]),
         Err(error) if error.code == Code::UserNotFound => Ok(ok(&UserPage {
             items: Vec::new(),
             next_cursor: None,
@@ -162,15 +189,20 @@ pub(super) async fn get_user(call: V1Call) -> HandlerResult {
 pub(super) async fn list_followers(call: V1Call) -> HandlerResult {
     let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
     let reader = paging.read().await?;
-    let view = &reader.view;
-    let mut items =
-        relation::followers_before(view, reader.viewer(), id, paging.after, paging.fetch())?
-            .ok_or(Code::UserNotFound)?;
-    let last = paging
-        .trim(&mut items)
-        .map(|last| relation::place(view, last.id, id));
-    let next_cursor = paging.cursor(&reader, last.transpose()?.flatten());
-    respond(&call, &reader, items, next_cursor)
+    let page = relation::followers(
+        &reader.view,
+        reader.viewer(),
+        id,
+        paging.after,
+        paging.limit,
+    )?
+    .ok_or(Code::UserNotFound)?;
+    respond(
+        &call,
+        &reader,
+        paging.cursor(&reader, page.next),
+        page.items,
+    )
 }
 
 /// List the users that a user follows
@@ -181,35 +213,38 @@ pub(super) async fn list_followers(call: V1Call) -> HandlerResult {
 pub(super) async fn list_following(call: V1Call) -> HandlerResult {
     let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
     let reader = paging.read().await?;
-    let view = &reader.view;
-    let mut items =
-        relation::following_before(view, reader.viewer(), id, paging.after, paging.fetch())?
-            .ok_or(Code::UserNotFound)?;
-    let last = paging
-        .trim(&mut items)
-        .map(|last| relation::place(view, id, last.id));
-    let next_cursor = paging.cursor(&reader, last.transpose()?.flatten());
-    respond(&call, &reader, items, next_cursor)
+    let page = relation::following(
+        &reader.view,
+        reader.viewer(),
+        id,
+        paging.after,
+        paging.limit,
+    )?
+    .ok_or(Code::UserNotFound)?;
+    respond(
+        &call,
+        &reader,
+        paging.cursor(&reader, page.next),
+        page.items,
+    )
 }
 
 /// Follow a user
+///
+/// If the account is `private`, this makes a follow request, and the user becomes `requested`.
 #[utoipa::path(
     put, path = "/v1/users/{id}/follow", tag = "users",
-    responses((status = 204, description = "You follow the user"))
+    responses((status = 204, description = "You follow the user, or have asked to"))
 )]
 pub(super) async fn follow_user(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
-    let user = call.id("id", UserId)?;
-    call.write_and_respond(caller, Follow { user }).await
+    call.write_about_user(|user| Follow { user }).await
 }
 
-/// Unfollow a user
+/// Unfollow a user, or withdraw your request
 #[utoipa::path(
     delete, path = "/v1/users/{id}/follow", tag = "users",
     responses((status = 204, description = "You do not follow the user"))
 )]
 pub(super) async fn unfollow_user(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
-    let user = call.id("id", UserId)?;
-    call.write_and_respond(caller, Unfollow { user }).await
+    call.write_about_user(|user| Unfollow { user }).await
 }

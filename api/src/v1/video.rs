@@ -1,29 +1,37 @@
 //! Videos and likes.
+use std::collections::BTreeMap;
+
 use axum::extract::{Request, State};
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::StatusCode;
 use model::command::Reply;
-use model::error::Fault;
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
 use model::job::{self, JobId, Task};
 use model::media::{ChooseCover, Status};
+use model::page::Page;
+use model::privacy::{Sharing, UpdateVideo};
 use model::video::{self, EditVideo, VideoItem};
+use model::visibility::{self, Context, Labels, VideoRef, VideoState};
 use raft::interface::Written;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::openapi::path::{Parameter, ParameterIn};
+use utoipa::{IntoParams, ToSchema};
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::part::PartHead;
 use crate::service::call::Call;
+use crate::service::media_access::MediaUrls;
 use crate::service::session::{Caller, Reader};
-use crate::service::video::{UploadForm, checked_title, publish};
+use crate::service::video::{UploadForm, checked_title, new_link, publish, with_link};
 use crate::v1::V1;
 use crate::v1::call::{V1Call, created, not_utf8, ok};
+use crate::v1::openapi::parameter;
 use crate::v1::paging::{Paging, page};
-use crate::v1::scalar::{Id, Time};
+use crate::v1::privacy::AUDIENCES;
+use crate::v1::scalar::{Id, Names, Time};
 use crate::v1::source::{Source, sources};
 use crate::v1::user::{User, follows_viewer};
 
@@ -47,8 +55,14 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     height: Option<u64>,
-    /// Known values: `processing`, `ready`, `failed`. Lists show a video to other users only if it is `ready`.
+    /// Known values: `processing`, `ready`, `failed`, `held` (for review), `taken_down`. Lists show a video to other
+    /// users only if it is `ready`.
     status: &'static str,
+    /// Known values: `public`, `unlisted` (users with its `share_url`), `followers`, `private`.
+    audience: &'static str,
+    comments_enabled: bool,
+    /// Known values: `sensitive`, `ai_generated`.
+    labels: Vec<&'static str>,
     /// From 0 to 100. Only while `processing`, and not in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -58,12 +72,13 @@ pub(super) struct Video {
     #[schema(nullable = false)]
     failure_reason: Option<String>,
     /// The best file that plays everywhere, or the original if there is none yet. It supports range requests.
-    /// This URL may change; earlier ones keep working.
+    /// This URL may change; earlier ones keep working. If guests cannot see the video, its media URLs are signed for
+    /// the viewer and expire after one to two hours.
     play_url: String,
     /// The original, followed by the renditions, the largest first.
     sources: Vec<Source>,
     cover_url: String,
-    /// The public page of this video.
+    /// The page of this video. That of an unlisted video ends in its `key`.
     share_url: String,
     like_count: u64,
     /// Includes replies.
@@ -90,6 +105,15 @@ struct NewVideo {
     /// One line.
     #[schema(min_length = 1, max_length = 100)]
     title: String,
+    /// Default: your `default_audience`. This and the following fields require the feature `privacy`.
+    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
+    audience: Option<String>,
+    #[schema(nullable = false)]
+    comments_enabled: Option<bool>,
+    #[schema(nullable = false)]
+    sensitive: Option<bool>,
+    #[schema(nullable = false)]
+    ai_generated: Option<bool>,
 }
 
 /// Changes to a video. An absent member stays unchanged.
@@ -98,6 +122,27 @@ struct NewVideo {
 struct VideoUpdate {
     #[schema(nullable = false, min_length = 1, max_length = 100)]
     title: Option<String>,
+    /// A video gets a new `key` each time it becomes unlisted. This and the next members require the feature `privacy`.
+    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
+    audience: Option<String>,
+    #[schema(nullable = false)]
+    comments_enabled: Option<bool>,
+    /// `true` adds this label. Only a moderator can remove one, so `false` changes nothing.
+    #[schema(nullable = false)]
+    sensitive: Option<bool>,
+    /// Like `sensitive`.
+    #[schema(nullable = false)]
+    ai_generated: Option<bool>,
+}
+
+/// Describes the query parameter that [`V1Call::video`] reads.
+pub(super) struct Link;
+
+impl IntoParams for Link {
+    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
+        let key = "For an unlisted video: the `key` in its `share_url`.";
+        vec![parameter(ParameterIn::Query, "key", Some(key))]
+    }
 }
 
 /// The frame to use as a video's cover.
@@ -110,9 +155,16 @@ struct CoverChoice {
 
 impl Video {
     /// `follows_you` is about the author, and `None` if there is no viewer.
-    pub(super) fn new(call: &Call, item: VideoItem, follows_you: Option<bool>) -> Self {
+    pub(super) fn new(
+        call: &Call,
+        urls: &MediaUrls,
+        item: VideoItem,
+        follows_you: Option<bool>,
+    ) -> Self {
         let original = item.media.as_ref().map(|media| media.original);
         let (status, failure_reason) = match item.status() {
+            _ if item.access.state == VideoState::TakenDown => ("taken_down", None),
+            Status::Ready if item.access.state == VideoState::Held => ("held", None),
             Status::Ready => ("ready", None),
             Status::Processing => ("processing", None),
             Status::Failed(why) => ("failed", Some(why.clone())),
@@ -126,11 +178,14 @@ impl Video {
             status,
             progress_percent: None,
             failure_reason,
-            play_url: url::blob(call.base(), "video", item.id, item.playable()),
-            sources: sources(call, &item),
+            audience: AUDIENCES.name(item.access.audience),
+            comments_enabled: !item.access.comments_off,
+            labels: label_names(item.access.labels),
+            play_url: urls.url("video", &item, item.playable()),
+            sources: sources(urls, &item),
+            cover_url: urls.url("cover", &item, &item.cover),
+            share_url: url::video_page(call.site(), &item),
             title: item.title,
-            cover_url: url::blob(call.base(), "cover", item.id, &item.cover),
-            share_url: url::video_page(call.site(), item.id),
             like_count: item.favorite_count,
             comment_count: item.comment_count,
             author: User::new(call, item.author, follows_you),
@@ -138,7 +193,14 @@ impl Video {
         }
     }
 
-    fn of(call: &Call, reader: &Reader, item: VideoItem) -> Result<Self, Fault> {
+    /// Converts a video that was read for the viewer of `reader`.
+    pub(super) fn of(call: &Call, reader: &Reader, item: VideoItem) -> Result<Self, ApiError> {
+        let urls = MediaUrls::of(
+            call,
+            &reader.view,
+            reader.viewer(),
+            std::slice::from_ref(&item),
+        )?;
         let follows_you = follows_viewer(reader, &[item.author.id], |id| *id)?
             .next()
             .flatten();
@@ -160,7 +222,7 @@ impl Video {
         }
         Ok(Self {
             progress_percent,
-            ..Self::new(call, item, follows_you)
+            ..Self::new(call, &urls, item, follows_you)
         })
     }
 
@@ -173,8 +235,14 @@ impl Video {
     ) -> Result<Self, ApiError> {
         let reader = call.read_on(caller, written).await?;
         let item = video::item(&reader.view, Some(caller.user), id)?.ok_or(Code::VideoNotFound)?;
-        Ok(Self::of(call, &reader, item)?)
+        Self::of(call, &reader, item)
     }
+}
+
+pub(super) fn label_names(labels: Labels) -> Vec<&'static str> {
+    let sensitive = labels.is_sensitive.then_some("sensitive");
+    let generated = labels.is_ai_generated.then_some("ai_generated");
+    sensitive.into_iter().chain(generated).collect()
 }
 
 /// Returns whether lists show a video to `viewer`.
@@ -186,41 +254,68 @@ pub(super) fn is_listed(item: &VideoItem, viewer: Option<UserId>) -> bool {
 pub(super) fn respond(
     call: &Call,
     reader: &Reader,
-    mut items: Vec<VideoItem>,
-    next_cursor: Option<String>,
+    paging: &Paging<'_>,
+    Page { mut items, next }: Page<VideoItem>,
 ) -> HandlerResult {
+    let next_cursor = paging.cursor(reader, next);
+    let urls = MediaUrls::of(call, &reader.view, reader.viewer(), &items)?;
     items.retain(|item| is_listed(item, reader.viewer()));
     let marks = follows_viewer(reader, &items, |item| item.author.id)?;
     let items = items.into_iter().zip(marks);
     let items = items
-        .map(|(item, mark)| Video::new(call, item, mark))
+        .map(|(item, mark)| Video::new(call, &urls, item, mark))
         .collect();
     Ok(ok(&VideoPage { items, next_cursor }))
 }
 
 struct Form {
     call: Call,
-    title: Option<Bytes>,
+    texts: BTreeMap<String, Bytes>,
+}
+
+impl Form {
+    fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
+        let text = self.texts.get(name).map(|bytes| str::from_utf8(bytes));
+        text.transpose().map_err(|_| not_utf8(name))
+    }
+
+    fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
+        let text = self.text(name)?.map(str::to_ascii_lowercase);
+        Names(&[("true", true), ("false", false)]).parse(name, text.as_deref())
+    }
 }
 
 impl UploadForm for Form {
     const FILE: &'static str = "file";
     const TEXTS: &'static [&'static str] = &["title"];
+    const OPTIONAL: &'static [&'static str] =
+        &["audience", "comments_enabled", "sensitive", "ai_generated"];
 
     fn call(&self) -> &Call {
         &self.call
     }
 
     fn add(&mut self, head: PartHead, value: Bytes) {
-        self.title = Some(head.encoding.decode(value));
+        let value = head.encoding.decode(value);
+        self.texts.insert(head.name, value);
     }
 
     fn title(&self) -> Result<&str, ApiError> {
-        let title = self
-            .title
-            .as_ref()
-            .ok_or_else(|| ApiError::missing("title"))?;
-        str::from_utf8(title).map_err(|_| not_utf8("title"))
+        self.text("title")?
+            .ok_or_else(|| ApiError::missing("title"))
+    }
+
+    fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
+        let sharing = Sharing {
+            audience: AUDIENCES.parse("audience", self.text("audience")?)?,
+            comments_off: self.flag("comments_enabled")?.map(|is_on| !is_on),
+            link: 0,
+        };
+        let labels = Labels {
+            is_sensitive: self.flag("sensitive")? == Some(true),
+            is_ai_generated: self.flag("ai_generated")? == Some(true),
+        };
+        Ok((sharing, labels))
     }
 }
 
@@ -236,7 +331,10 @@ pub(super) async fn upload_video(State(api): State<V1>, request: Request) -> Han
         if call.credential.is_missing() {
             return Err(Code::TokenMissing.into());
         }
-        Ok(Form { call, title: None })
+        Ok(Form {
+            call,
+            texts: BTreeMap::new(),
+        })
     });
     let (Form { call, .. }, caller, written) = published.await?;
     let Reply::Published { video, .. } = written.reply else {
@@ -249,11 +347,11 @@ pub(super) async fn upload_video(State(api): State<V1>, request: Request) -> Han
 
 /// Get a video
 #[utoipa::path(
-    get, path = "/v1/videos/{id}", tag = "videos",
+    get, path = "/v1/videos/{id}", tag = "videos", params(Link),
     responses((status = 200, description = "The video", body = Video))
 )]
 pub(super) async fn get_video(call: V1Call) -> HandlerResult {
-    let id = call.id("id", VideoId)?;
+    let id = call.video()?;
     let found = call.find(Code::VideoNotFound, |view, viewer| {
         video::item(view, viewer, id)
     });
@@ -271,13 +369,33 @@ pub(super) async fn get_video(call: V1Call) -> HandlerResult {
 pub(super) async fn update_video(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let video = call.id("id", VideoId)?;
-    let VideoUpdate { title } = call.json()?;
-    let title = title
-        .map(|title| checked_title(&call.app, &title))
-        .transpose()?;
-    let written = call
-        .write(Some(caller.token), EditVideo { video, title }.into())
-        .await?;
+    let update: VideoUpdate = call.json()?;
+    let title = update.title.map(|title| checked_title(&call.app, &title));
+    let edit = EditVideo {
+        video,
+        title: title.transpose()?,
+    };
+    let mut sharing = Sharing {
+        audience: AUDIENCES.parse("audience", update.audience.as_deref())?,
+        comments_off: update.comments_enabled.map(|is_on| !is_on),
+        link: 0,
+    };
+    let labels = Labels {
+        is_sensitive: update.sensitive == Some(true),
+        is_ai_generated: update.ai_generated == Some(true),
+    };
+    let operation = if (sharing, labels) == Default::default() {
+        edit.into()
+    } else {
+        sharing.link = new_link(&call.app);
+        UpdateVideo {
+            edit,
+            sharing,
+            labels,
+        }
+        .into()
+    };
+    let written = call.write(Some(caller.token), operation).await?;
     Ok(ok(&Video::written(&call, caller, &written, video).await?))
 }
 
@@ -293,7 +411,9 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let video = call.id("id", VideoId)?;
     let CoverChoice { time_ms } = call.json()?;
-    let found = call.find(Code::VideoNotFound, |view, _| video::record(view, video));
+    let found = call.find(Code::VideoNotFound, |view, viewer| {
+        visibility::video(view, viewer, video, Context::Direct)
+    });
     if let Some(media) = found.await?.1.media
         && time_ms > media.original.duration_ms
     {
@@ -307,24 +427,26 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
 
 /// Like a video
 #[utoipa::path(
-    put, path = "/v1/videos/{id}/like", tag = "videos",
+    put, path = "/v1/videos/{id}/like", tag = "videos", params(Link),
     responses((status = 204, description = "You like the video"))
 )]
 pub(super) async fn like_video(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let video = call.id("id", VideoId)?;
-    call.write_and_respond(caller, Like { video }).await
+    let VideoRef { id: video, link } = call.video()?;
+    call.write_and_respond(caller, with_link(link, Like { video }))
+        .await
 }
 
 /// Remove your like from a video
 #[utoipa::path(
-    delete, path = "/v1/videos/{id}/like", tag = "videos",
+    delete, path = "/v1/videos/{id}/like", tag = "videos", params(Link),
     responses((status = 204, description = "You do not like the video"))
 )]
 pub(super) async fn unlike_video(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let video = call.id("id", VideoId)?;
-    call.write_and_respond(caller, Unlike { video }).await
+    let VideoRef { id: video, link } = call.video()?;
+    call.write_and_respond(caller, with_link(link, Unlike { video }))
+        .await
 }
 
 /// List a user's videos
@@ -336,10 +458,8 @@ pub(super) async fn list_user_videos(call: V1Call) -> HandlerResult {
     let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
     let reader = paging.read().await?;
     let after = paging.after.map(VideoId);
-    let mut items = video::published_by(&reader.view, reader.viewer(), id, after, paging.fetch())?
-        .ok_or(Code::UserNotFound)?;
-    let next_cursor = paging.cursor(&reader, paging.trim(&mut items).map(|last| last.id.0));
-    respond(&call, &reader, items, next_cursor)
+    let page = video::published_by(&reader.view, reader.viewer(), id, after, paging.limit)?;
+    respond(&call, &reader, &paging, page.ok_or(Code::UserNotFound)?)
 }
 
 /// List the videos that a user likes
@@ -350,13 +470,12 @@ pub(super) async fn list_user_videos(call: V1Call) -> HandlerResult {
 pub(super) async fn list_user_likes(call: V1Call) -> HandlerResult {
     let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
     let reader = paging.read().await?;
-    let view = &reader.view;
-    let mut items =
-        favorite::liked_before(view, reader.viewer(), id, paging.after, paging.fetch())?
-            .ok_or(Code::UserNotFound)?;
-    let last = paging
-        .trim(&mut items)
-        .map(|last| favorite::place(view, id, last.id));
-    let next_cursor = paging.cursor(&reader, last.transpose()?.flatten());
-    respond(&call, &reader, items, next_cursor)
+    let page = favorite::liked_by(
+        &reader.view,
+        reader.viewer(),
+        id,
+        paging.after,
+        paging.limit,
+    )?;
+    respond(&call, &reader, &paging, page.ok_or(Code::UserNotFound)?)
 }

@@ -41,7 +41,7 @@ async fn a_video_is_sent_whole_or_in_parts() {
         ("content-length", size.to_string().as_str()),
         ("content-type", "video/mp4"),
         ("accept-ranges", "bytes"),
-        ("cache-control", "public, max-age=31536000, immutable"),
+        ("cache-control", "public, max-age=3600"),
         ("x-content-type-options", "nosniff"),
         ("content-encoding", ""),
         ("x-yin-node", "1"),

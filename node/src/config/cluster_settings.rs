@@ -75,7 +75,7 @@ const fn breaker_rule(
 }
 
 /// All of them, by name.
-pub(crate) static SETTINGS: [SettingRow; 53] = [
+pub(crate) static SETTINGS: [SettingRow; 54] = [
     api_option(
         "api.cdn_url",
         SettingKind::Text { bytes_max: 1_000 },
@@ -195,6 +195,12 @@ pub(crate) static SETTINGS: [SettingRow; 53] = [
         number(1, 100_000),
         "lists",
         "Maximum number of lists with more than 100 elements that one node sends concurrently.",
+    ),
+    api_option(
+        "api.media_stale_s_max",
+        number(60, 604_800),
+        "s",
+        "How long a node that is cut off from the leader keeps serving public videos and images.",
     ),
     api_option(
         "api.overload_wait_ms",

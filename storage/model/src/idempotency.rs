@@ -97,9 +97,12 @@ fn fingerprint(operation: &Operation) -> u64 {
             ..
         }) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
         Operation::SetAvatar(SetAvatar { image: Some(it) }) => postcard::to_stdvec(&it.sha256),
-        Operation::UpdateVideo(it) => {
-            postcard::to_stdvec(&(&it.edit, it.sharing.audience, it.sharing.comments_off))
-        }
+        Operation::UpdateVideo(it) => postcard::to_stdvec(&(
+            &it.edit,
+            it.sharing.audience,
+            it.sharing.comments_off,
+            it.labels,
+        )),
         other => postcard::to_stdvec(other),
     };
     slot::fnv1a(&sent.expect("our commands are plain data, which postcard always encodes"))

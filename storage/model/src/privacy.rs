@@ -32,6 +32,8 @@ pub struct ShareVideo {
 pub struct UpdateVideo {
     pub edit: EditVideo,
     pub sharing: Sharing,
+    /// Labels to add. Only a moderator can remove one.
+    pub labels: Labels,
 }
 
 /// Runs `operation` for a viewer who came by the link of an unlisted video.
@@ -80,7 +82,9 @@ impl UpdateVideo {
         let id = self.edit.video;
         self.edit.apply(at)?;
         let mut record = video::own(at, id)?;
-        let access = self.sharing.applied_to(record.access);
+        let mut access = self.sharing.applied_to(record.access);
+        access.labels.is_sensitive |= self.labels.is_sensitive;
+        access.labels.is_ai_generated |= self.labels.is_ai_generated;
         video::set_access(at, id, &mut record, access)?;
         Ok(Reply::Done)
     }

@@ -3,6 +3,7 @@
 mod accounts;
 mod cluster;
 mod media;
+mod privacy;
 mod social;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,11 +13,13 @@ use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::idempotency::{IdempotencyKey, Idempotent};
 use model::media::PublishVideo;
+use model::privacy::{ShareVideo, Sharing};
 use model::slot;
 use model::time::Timestamp;
 use model::token::TokenHash;
 use model::user::{Login, Register, fold_name};
 use model::verify::Report;
+use model::visibility::{Access, Standing};
 
 pub(super) use social::set;
 
@@ -31,6 +34,7 @@ pub(super) struct User {
     pub(super) name: String,
     password: String,
     pub(super) account: accounts::Account,
+    pub(super) standing: Standing,
 }
 
 #[derive(Debug)]
@@ -43,6 +47,7 @@ pub(super) struct Video {
     /// The current one is the last.
     pub(super) covers: Vec<String>,
     pub(super) media: Option<model::media::Media>,
+    pub(super) access: Access,
 }
 
 #[derive(Debug)]
@@ -104,6 +109,9 @@ pub(super) struct Oracle {
     messages: Vec<Message>,
     likes: Vec<(UserId, VideoId)>,
     follows: Vec<(UserId, UserId)>,
+    pub(super) ties: privacy::Ties,
+    /// The link of the running command.
+    link: Option<u64>,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
     processing: media::Processing,
@@ -212,14 +220,17 @@ impl Oracle {
             Operation::EditVideo(it) => self.edit_video(actor?, it),
             Operation::MarkRead(it) => self.mark_read(actor?, it),
             Operation::DeleteComment(it) => self.delete_comment(actor?, it),
-            Operation::Follow(it) => self.follow(actor?, it.user, true),
-            Operation::Unfollow(it) => self.follow(actor?, it.user, false),
+            Operation::Follow(it) => self.follow(actor?, it.user),
+            Operation::Unfollow(it) => {
+                actor.and_then(|me| self.unfollow(me, it.user, (me, it.user)))
+            }
             Operation::SendMessage(it) => self.send(actor?, it, stamp),
             Operation::RetireBlob(it) => Ok(self.retire(&it.key)),
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
+                .or_else(|| self.act_on_privacy(command, now, request_time))
                 .unwrap_or_else(|| self.act_on_account(other, command.actor, actor, now)),
         }
     }
@@ -286,6 +297,7 @@ impl Oracle {
             name: it.name.clone(),
             password: it.password_hash.clone(),
             account: accounts::Account::default(),
+            standing: Standing::default(),
         });
         self.grant(id, it.token, now);
         Ok(Reply::Registered { user: id })
@@ -342,10 +354,6 @@ impl Oracle {
         self.level
     }
 
-    fn has_user(&self, user: UserId) -> bool {
-        self.users.iter().any(|it| it.id == user)
-    }
-
     pub(super) fn users(&self) -> &[User] {
         &self.users
     }
@@ -370,12 +378,28 @@ impl Oracle {
 
 /// Has the client sent the same? Each upload of a video gets new names and a new cover.
 fn is_same(one: &Operation, other: &Operation) -> bool {
+    let upload = |operation: &Operation| match operation {
+        Operation::Publish(it)
+        | Operation::PublishVideo(PublishVideo { publish: it, .. })
+        | Operation::ShareVideo(ShareVideo {
+            video: PublishVideo { publish: it, .. },
+            ..
+        }) => Some((it.title.clone(), it.video.sha256)),
+        _ => None,
+    };
     match (one, other) {
-        (
-            Operation::Publish(one) | Operation::PublishVideo(PublishVideo { publish: one, .. }),
-            Operation::Publish(other)
-            | Operation::PublishVideo(PublishVideo { publish: other, .. }),
-        ) => one.title == other.title && one.video.sha256 == other.video.sha256,
+        _ if upload(one).is_some() => upload(one) == upload(other),
+        (Operation::UpdateVideo(one), Operation::UpdateVideo(other)) => {
+            let link = other.sharing.link;
+            (
+                &one.edit,
+                Sharing {
+                    link,
+                    ..one.sharing
+                },
+                one.labels,
+            ) == (&other.edit, other.sharing, other.labels)
+        }
         (Operation::SetAvatar(one), Operation::SetAvatar(other)) => {
             one.image.as_ref().map(|it| it.sha256) == other.image.as_ref().map(|it| it.sha256)
         }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use harness::rng::Rng;
+use model::block::Barrier;
 use model::id::{MessageId, UserId, VideoId};
 use model::memory::Memory;
 use model::message::{self, Part};
@@ -32,10 +33,14 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(),
         user: other,
         limit,
     };
+    if !oracle.finds(viewer, other) {
+        return query.missing(other, VideoId(2));
+    }
     match rng.below(12) {
         0 => query.profile(),
         1 => query.follows(rng),
-        2 => query.friends(if rng.in_thousand(700) { other } else { me }),
+        2 if viewer.is_some() && rng.in_thousand(300) => query.friends(me),
+        2 => query.friends(other),
         3 => query.liked(rng),
         4 => query.feed(rng),
         5 => query.published(rng),
@@ -44,7 +49,8 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(),
         8 => query.account(rng),
         9 => query.threads(rng),
         10 => query.conversations(rng),
-        _ => query.messages(rng, me),
+        _ if oracle.finds(Some(me), other) && oracle.finds(Some(me), me) => query.messages(rng, me),
+        _ => Ok(()),
     }
 }
 
@@ -61,13 +67,17 @@ type Checked = Result<(), Broken>;
 
 /// Maps the items of a list that must exist.
 fn listed<T, U>(
-    list: Result<Option<Vec<T>>, Fault>,
+    list: Result<Option<impl IntoIterator<Item = T>>, Fault>,
     map: impl FnMut(T) -> U,
 ) -> Result<Vec<U>, Broken> {
     let list = list
         .map_err(faulty)?
         .ok_or_else(|| ("lists", "a list is missing".to_owned()))?;
     Ok(list.into_iter().map(map).collect())
+}
+
+fn has(edges: &[(UserId, UserId)], from: Option<UserId>, to: Option<UserId>) -> bool {
+    from.zip(to).is_some_and(|edge| edges.contains(&edge))
 }
 
 fn count<T>(all: &[T], is_one: impl Fn(&T) -> bool) -> u64 {
@@ -90,6 +100,7 @@ impl Query<'_> {
         );
         let is_own = |video| videos.iter().any(|it| it.id == video && it.author == id);
         let user = self.oracle.users().iter().find(|user| user.id == id)?;
+        let ties = &self.oracle.ties;
         Some(Profile {
             id,
             name: user.name.clone(),
@@ -100,8 +111,17 @@ impl Query<'_> {
             follower_count: count(follows, |it| it.1 == id),
             is_follow: self.viewer.is_some_and(|me| follows.contains(&(me, id))),
             total_favorited: count(likes, |it| is_own(it.1)),
-            work_count: count(videos, |it| it.author == id),
+            work_count: count(videos, |it| it.author == id && it.access.is_published()),
             favorite_count: count(likes, |it| it.0 == id),
+            standing: user.standing,
+            barrier: Barrier {
+                blocks: has(&ties.blocks, self.viewer, Some(id)),
+                mutes: has(&ties.mutes, self.viewer, Some(id)),
+                is_blocked: has(&ties.blocks, Some(id), self.viewer),
+                is_muted: has(&ties.mutes, Some(id), self.viewer),
+            },
+            is_requested: user.standing.privacy.is_private
+                && has(&ties.requests, self.viewer, Some(id)),
         })
     }
 
@@ -115,18 +135,28 @@ impl Query<'_> {
 
     /// No object has an id below 1024.
     fn unknown(&self) -> Checked {
+        let nobody = user::account(self.view, "nobody");
+        same("accounts", &nobody.map(|it| it.is_none()), &Ok(true))?;
+        let videos = self.oracle.videos().iter().map(|it| it.id);
+        let mut hidden = videos.filter(|id| self.oracle.open(self.viewer, *id).is_err());
+        self.missing(UserId(1), hidden.next_back().unwrap_or(VideoId(2)))
+    }
+
+    /// Checks a user and a video that are hidden or do not exist.
+    fn missing(&self, user: UserId, video: VideoId) -> Checked {
         let Self { view, viewer, .. } = *self;
+        same("profiles", &user::profile(view, viewer, user), &Ok(None))?;
         same(
-            "profiles",
-            &user::profile(view, viewer, UserId(1)),
+            "published",
+            &video::published_by(view, viewer, user, None, 1),
             &Ok(None),
         )?;
         same(
-            "accounts",
-            &user::account(view, "nobody").map(|it| it.is_none()),
-            &Ok(true),
+            "comments",
+            &comment::of_video(view, viewer, video, None, 1),
+            &Ok(None),
         )?;
-        same("videos", &video::item(view, viewer, VideoId(2)), &Ok(None))
+        same("videos", &video::item(view, viewer, video), &Ok(None))
     }
 
     fn follows(&self, rng: &mut Rng) -> Checked {
@@ -137,18 +167,39 @@ impl Query<'_> {
             limit,
             ..
         } = *self;
-        let edges = || self.oracle.follows().iter().rev();
+        let lists = |other| self.oracle.lists(viewer, other);
+        let edges = || {
+            let all = self.oracle.follows().iter().rev();
+            all.filter(|it| self.oracle.is_inside(viewer, user) && lists(it.0) && lists(it.1))
+        };
+        let place = |edge: Option<(UserId, UserId)>| {
+            edge.map_or(Ok(None), |it| {
+                relation::place(view, it.0, it.1).map_err(faulty)
+            })
+        };
         let known: Vec<_> = edges().filter(|it| it.0 == user).map(|it| it.1).collect();
         let after = cursor(rng, &known);
         let seen = listed(
-            relation::following(view, viewer, user, after, limit),
+            relation::following(
+                view,
+                viewer,
+                user,
+                place(after.map(|it| (user, it)))?,
+                limit,
+            ),
             |it| it.id,
         )?;
         same("following", &seen, &page(&known, after, limit))?;
         let known: Vec<_> = edges().filter(|it| it.1 == user).map(|it| it.0).collect();
         let after = cursor(rng, &known);
         let seen = listed(
-            relation::followers(view, viewer, user, after, limit),
+            relation::followers(
+                view,
+                viewer,
+                user,
+                place(after.map(|it| (it, user)))?,
+                limit,
+            ),
             |it| it.id,
         )?;
         same("followers", &seen, &page(&known, after, limit))
@@ -164,6 +215,8 @@ impl Query<'_> {
                 .filter(|_| viewer == user)
         };
         let mut friends = self.oracle.friends(user);
+        let is_open = self.oracle.is_inside(Some(viewer), user);
+        friends.retain(|it| is_open && self.oracle.lists(Some(viewer), *it));
         // The sort is stable: friends without messages keep the order of their friendship.
         friends.sort_by_key(|friend| Reverse(last(*friend).map(|it| it.id)));
         let known = friends
@@ -186,12 +239,27 @@ impl Query<'_> {
             limit,
             ..
         } = *self;
-        let edges = self.oracle.likes().iter().rev();
+        let oracle = self.oracle;
+        let is_open = oracle.is_inside(viewer, user)
+            && (viewer == Some(user) || !oracle.standing(user).privacy.hides_likes);
+        let shows = |id| {
+            oracle
+                .videos()
+                .iter()
+                .any(|it| it.id == id && oracle.shows(viewer, it))
+        };
+        let edges = oracle
+            .likes()
+            .iter()
+            .rev()
+            .filter(|it| is_open && shows(it.1));
         let known: Vec<_> = edges.filter(|it| it.0 == user).map(|it| it.1).collect();
         let after = cursor(rng, &known);
-        let seen = listed(favorite::liked_by(view, viewer, user, after, limit), |it| {
-            it.id
-        })?;
+        let place = after.map_or(Ok(None), |it| favorite::place(view, user, it));
+        let seen = listed(
+            favorite::liked_by(view, viewer, user, place.map_err(faulty)?, limit),
+            |it| it.id,
+        )?;
         same("likes", &seen, &page(&known, after, limit))
     }
 
@@ -207,7 +275,13 @@ impl Query<'_> {
         same("feed", &feed::newest(view), &Ok(times.last().copied()))?;
         let bound = cursor(rng, &times);
         let shown = feed::before(view, viewer, bound, limit).map_err(faulty)?;
-        let newest = oracle.videos().iter().rev();
+        let hidden = viewer.map(|me| oracle.standing(me).privacy.hidden_labels);
+        let newest = oracle.videos().iter().rev().filter(|it| {
+            oracle.shows(None, it)
+                && oracle.shows(viewer, it)
+                && !has(&oracle.ties.mutes, viewer, Some(it.author))
+                && !it.access.labels.intersects(hidden.unwrap_or_default())
+        });
         let known = newest.filter(|it| bound.is_none_or(|bound| it.published < bound));
         let known = known.take(limit).map(|it| {
             let likes = count(oracle.likes(), |like| like.1 == it.id);
@@ -264,7 +338,7 @@ impl Query<'_> {
         } = *self;
         let newest = self.oracle.videos().iter().rev();
         let known: Vec<_> = newest
-            .filter(|it| it.author == user)
+            .filter(|it| it.author == user && self.oracle.shows(viewer, it))
             .map(|it| it.id)
             .collect();
         let after = cursor(rng, &known);
@@ -279,12 +353,16 @@ impl Query<'_> {
         let Some(&(video, last)) = rng.choose(self.oracle.comments_ever()) else {
             return Ok(());
         };
+        if self.oracle.open(self.viewer, video).is_err() {
+            return self.missing(UserId(1), video);
+        }
         let after = rng.in_thousand(800).then_some(last);
         let seen = comment::of_video(self.view, self.viewer, video, after, self.limit);
         let seen = listed(seen, |it| (it.id, it.author.id, it.text))?;
         let newest = self.oracle.comments().iter().rev();
         let known = newest
             .filter(|it| it.video == video && after.is_none_or(|after| it.id < after))
+            .filter(|it| self.oracle.lists(self.viewer, it.author))
             .take(self.limit)
             .map(|it| (it.id, it.author, it.text.clone()));
         same("comments", &seen, &known.collect())
@@ -336,6 +414,13 @@ impl Query<'_> {
         else {
             return Ok(());
         };
+        let mut thread = all.iter().filter(|it| it.video == video);
+        // The other queries check hidden comments and videos.
+        if self.oracle.open(viewer, video).is_err()
+            || !thread.all(|it| self.oracle.lists(viewer, it.author))
+        {
+            return Ok(());
+        }
         let after = rng.in_thousand(700).then_some(id);
         let top = all
             .iter()
@@ -377,6 +462,7 @@ impl Query<'_> {
             ))
         });
         let mut known: Vec<_> = known.collect();
+        known.retain(|it| self.oracle.lists(Some(self.user), it.1));
         known.sort_by_key(|it| Reverse(it.0));
         let after = cursor(rng, &known);
         let seen = conversation::of_user(self.view, self.user, after.map(|it| it.0), self.limit);

@@ -1,6 +1,7 @@
 //! Chooses the next command: any operation, mostly about the same few objects, sometimes an earlier
 //! request again. Clocks jump and disagree.
 mod media;
+mod privacy;
 
 use harness::rng::Rng;
 use model::account::{
@@ -88,19 +89,22 @@ impl Steps {
             return again;
         }
         let actor = self.actor(rng, oracle);
+        let me = actor
+            .and_then(|token| oracle.user_of(token))
+            .unwrap_or(UserId(1));
         // Below their level, new commands are only rejected, so a few are enough.
-        let mut operation = if rng.in_thousand(if oracle.level() >= level::ACCOUNTS {
-            350
-        } else {
-            10
-        }) {
-            let me = actor.and_then(|token| oracle.user_of(token));
-            self.level_7_operation(rng, oracle, me.unwrap_or(UserId(1)))
-        } else if rng.in_thousand(if oracle.level() >= level::RENDITIONS {
-            350
-        } else {
-            5
-        }) {
+        let is_next = |rng: &mut Rng, level, in_thousand| {
+            rng.in_thousand(if oracle.level() >= level {
+                in_thousand
+            } else {
+                5
+            })
+        };
+        let mut operation = if is_next(rng, level::COMMUNITY, 150) {
+            self.privacy_operation(rng, oracle, me)
+        } else if is_next(rng, level::ACCOUNTS, 350) {
+            self.level_7_operation(rng, oracle, me)
+        } else if is_next(rng, level::RENDITIONS, 350) {
             self.media_operation(rng, oracle)
         } else {
             self.operation(rng, oracle)

@@ -130,6 +130,9 @@ fn any_profile() -> impl Strategy<Value = Profile> {
             total_favorited: counts.2,
             work_count: counts.3,
             favorite_count: counts.4,
+            standing: Default::default(),
+            barrier: Default::default(),
+            is_requested: false,
         },
     )
 }
@@ -164,12 +167,14 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
             comment_count: counts.1,
             is_favorite: counts.2,
             media: None,
+            access: Default::default(),
         })
 }
 
 fn written(item: &impl Shape) -> Vec<u8> {
     let context = RenderContext {
         base: BaseUrl::parse(BASE).unwrap(),
+        media: MediaUrls::public(BaseUrl::parse(BASE).unwrap()),
         zone: TimeZone::UTC,
     };
     let mut json = Json::default();

@@ -139,6 +139,7 @@ impl RunningNode {
             }),
         ];
         jobs.extend(self.media_jobs(config, http_api));
+        jobs.push(jobs::freshness::job(replica()));
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());

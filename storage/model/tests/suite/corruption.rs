@@ -70,6 +70,7 @@ fn world() -> World {
     world.run("", Operation::Import(Import { records }));
     add_level_7_data(&mut world, videos[5]);
     add_level_8_data(&mut world, users[2], videos[5]);
+    crate::privacy::add_data(&mut world, users[1], videos[1]);
     world
 }
 
@@ -204,11 +205,12 @@ fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
 
 /// Kinds that the recount has nothing to compare with: facts that are stored only once, and what is
 /// remembered for an hour.
-const ALONE: [&str; 16] = [
+const ALONE: &[&str] = &[
     "Backups",
     "BlobHolds",
     "BucketKnown",
     "FavoriteEnded",
+    "FeedRevision",
     "FeedTraffic",
     "FollowEnded",
     "FormerFile",
@@ -224,7 +226,7 @@ const ALONE: [&str; 16] = [
 ];
 
 /// Kinds that may be absent, and whose first number is stored only once.
-const OPTIONAL: [&str; 3] = ["RecoveryOf", "SessionStart", "UnreadFrom"];
+const OPTIONAL: &[&str] = &["RecoveryOf", "SessionStart", "UnreadFrom"];
 
 fn found(memory: &Memory, change: (Vec<u8>, Option<Vec<u8>>)) -> Option<Report> {
     let mut damaged = memory.clone();
@@ -240,7 +242,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let world = world();
     let report = world.recount();
     let expected = Report {
-        users: 5,
+        users: 6,
         videos: 7,
         comments: 20,
         follows: 6,
@@ -491,6 +493,7 @@ fn user_named(memory: &Memory, name: &str) -> UserId {
 fn first_video(memory: &Memory) -> VideoId {
     model::feed::before(memory, None, None, 100)
         .unwrap()
+        .items
         .pop()
         .unwrap()
         .id

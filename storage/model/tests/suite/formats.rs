@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::samples;
 use crate::world::World;
+use model::visibility::Access;
 
 /// Frozen: the logs of running clusters use it. Append variants, change none.
 #[test]
@@ -101,6 +102,7 @@ fn records_are_encoded_as_ever() {
     backups(&mut out);
     level_7(&mut out);
     level_8(&mut out);
+    crate::privacy::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -186,6 +188,7 @@ fn level_8(out: &mut String) {
             status: media::Status::Failed("f".to_owned()),
             renditions: vec![samples::rendition("r")],
         }),
+        access: Access::default(),
     };
     line(out, "Video", &video);
     let lease = job::Lease {
@@ -315,6 +318,7 @@ fn things(out: &mut String) {
         cover: samples::blob("c", "image/jpeg"),
         published: Timestamp(9),
         media: None,
+        access: Access::default(),
     };
     line(out, "Video", &video);
     line(
@@ -352,7 +356,11 @@ fn things(out: &mut String) {
     line(out, "Message", &message);
 }
 
-fn line<R: Record + PartialEq + std::fmt::Debug>(out: &mut String, name: &str, record: &R) {
+pub(crate) fn line<R: Record + PartialEq + std::fmt::Debug>(
+    out: &mut String,
+    name: &str,
+    record: &R,
+) {
     let bytes = record.encode();
     assert_eq!(&R::decode(&bytes).unwrap(), record);
     R::decode(&[&bytes[..], &[0]].concat()).unwrap_err();

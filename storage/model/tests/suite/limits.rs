@@ -70,7 +70,7 @@ fn threads_are_limited_and_pages_skip_them_in_bounded_steps() {
     };
     let first = page(None);
     assert!(first.items.is_empty() && first.next.is_some());
-    let second = page(first.next);
+    let second = page(first.next.map(model::id::CommentId));
     assert_eq!((second.items.len(), second.next), (3, None));
 
     world.run(

@@ -12,6 +12,7 @@ mod limits;
 mod marks;
 mod names;
 mod overlay;
+mod privacy;
 mod refounding;
 mod samples;
 mod scripts;

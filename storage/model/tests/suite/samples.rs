@@ -180,6 +180,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(account_operations());
     operations.extend(social_operations());
     operations.extend(media_operations());
+    operations.extend(crate::privacy::operations());
     operations
 }
 
@@ -538,7 +539,7 @@ pub(crate) fn replies() -> Vec<Reply> {
 
 /// One of each, in the order of variants.
 pub(crate) fn rejections() -> Vec<Rejection> {
-    vec![
+    let mut all = vec![
         Rejection::InvalidToken,
         Rejection::NameTaken,
         Rejection::UserNotFound,
@@ -563,7 +564,9 @@ pub(crate) fn rejections() -> Vec<Rejection> {
         Rejection::SessionNotFound,
         Rejection::ThreadFull,
         Rejection::JobTaken,
-    ]
+    ];
+    all.extend(crate::privacy::REJECTIONS);
+    all
 }
 
 pub(crate) fn command(operation: Operation) -> Command {

@@ -19,8 +19,8 @@ use model::key;
 
 use crate::samples;
 
-mod line;
-mod media;
+pub(crate) mod line;
+pub(crate) mod media;
 mod player;
 
 use line::Line;

@@ -64,5 +64,6 @@ fn video() -> Video {
         cover: blob("cover"),
         published: Timestamp(1_795_000_000_000),
         media: None,
+        access: Default::default(),
     }
 }

@@ -59,7 +59,7 @@ impl Oracle {
                 };
             }
             Operation::EditProfile(it) => {
-                let own = &mut self.user(actor?)?.account;
+                let own = &mut self.user(self.active(actor?)?)?.account;
                 own.display_name = it
                     .display_name
                     .as_ref()
@@ -67,7 +67,9 @@ impl Oracle {
                     .clone();
                 own.bio = it.bio.as_ref().unwrap_or(&own.bio).clone();
             }
-            Operation::SetAvatar(it) => self.set_avatar(actor?, it.image.as_ref(), now)?,
+            Operation::SetAvatar(it) => {
+                self.set_avatar(self.active(actor?)?, it.image.as_ref(), now)?
+            }
             Operation::ChangePassword(it) => {
                 let user = actor?;
                 self.verified(user, &it.verified_hash)?

@@ -37,9 +37,7 @@ impl Oracle {
             Operation::SettleJobs(_) => return Some(self.settle(time)),
             Operation::RecordCleaning(it) => self.record_cleaning(it, now),
             Operation::ChooseCover(it) => actor.and_then(|actor| {
-                if self.video(it.video)?.author != actor {
-                    return Err(Rejection::NotTheAuthor);
-                }
+                self.owns(actor, it.video)?;
                 self.enqueue(Task::Cover, it.video)
             }),
             Operation::AnnounceTranscoder(it) => {

@@ -8,11 +8,13 @@ use model::message::SendMessage;
 use model::slot;
 use model::time::Timestamp;
 use model::video::{EditVideo, Publish};
+use model::visibility::{Access, MessagesFrom};
 
 use super::{Comment, Expected, Message, Oracle, Video, numbered};
 
 impl Oracle {
     pub(super) fn publish(&mut self, author: UserId, it: &Publish, stamp: Timestamp) -> Expected {
+        let audience = self.standing(self.active(author)?).privacy.default_audience;
         let keys = [&it.video.key, &it.cover.key];
         let is_gone = |key: &&String| self.used.contains(*key) || self.retired.contains(*key);
         if keys.iter().any(is_gone) {
@@ -30,27 +32,33 @@ impl Oracle {
             file: it.video.key.clone(),
             covers: vec![it.cover.key.clone()],
             media: None,
+            access: Access {
+                audience,
+                ..Access::default()
+            },
         });
         Ok(Reply::Published { video, published })
     }
 
-    fn has_video(&self, video: VideoId) -> Result<(), Rejection> {
-        let is_there = self.videos.iter().any(|it| it.id == video);
-        is_there.then_some(()).ok_or(Rejection::VideoNotFound)
+    fn check_commenter(&self, user: UserId, video: VideoId) -> Result<(), Rejection> {
+        let is_on = !self.usable(user, video)?.access.comments_off;
+        is_on.then_some(()).ok_or(Rejection::CommentsOff)
     }
 
     pub(super) fn like(&mut self, user: UserId, video: VideoId, is_on: bool) -> Expected {
-        self.has_video(video)?;
+        if is_on {
+            self.usable(user, video)?;
+        } else if !self.likes.contains(&(user, video)) {
+            self.open(Some(user), video)?;
+        }
         set(&mut self.likes, (user, video), is_on);
         Ok(Reply::Done)
     }
 
     pub(super) fn edit_video(&mut self, actor: UserId, it: &EditVideo) -> Expected {
+        self.owns(actor, it.video)?;
         let video = self.videos.iter_mut().find(|video| video.id == it.video);
         let video = video.ok_or(Rejection::VideoNotFound)?;
-        if video.author != actor {
-            return Err(Rejection::NotTheAuthor);
-        }
         video.title = it.title.as_ref().unwrap_or(&video.title).clone();
         Ok(Reply::Done)
     }
@@ -63,7 +71,7 @@ impl Oracle {
         reply_to: Option<CommentId>,
         created: Timestamp,
     ) -> Result<PostedComment, Rejection> {
-        self.has_video(video)?;
+        self.check_commenter(author, video)?;
         let id = CommentId(numbered(self.ever.len() + 1, slot::of_id(video.0)));
         self.ever.push((video, id));
         let text = text.to_owned();
@@ -89,7 +97,7 @@ impl Oracle {
         it: &AddReply,
         stamp: Timestamp,
     ) -> Expected {
-        self.has_video(it.video)?;
+        self.check_commenter(author, it.video)?;
         let is_target = |comment: &&Comment| comment.id == it.reply_to && comment.video == it.video;
         let target = self
             .comments
@@ -97,12 +105,19 @@ impl Oracle {
             .find(is_target)
             .ok_or(Rejection::CommentNotFound)?;
         let reply_to = target.reply_to.unwrap_or(target.id);
+        let mut both = self
+            .comments
+            .iter()
+            .filter(|it| [target.id, reply_to].contains(&it.id));
+        if both.any(|it| !self.lists(Some(author), it.author)) {
+            return Err(Rejection::CommentNotFound);
+        }
         let comment = self.add_comment(author, it.video, &it.text, Some(reply_to), stamp)?;
         Ok(Reply::Replied { comment, reply_to })
     }
 
     pub(super) fn mark_read(&mut self, user: UserId, it: &MarkRead) -> Expected {
-        if !self.has_user(it.peer) {
+        if !self.finds(Some(user), it.peer) {
             return Err(Rejection::UserNotFound);
         }
         for message in &mut self.messages {
@@ -116,10 +131,15 @@ impl Oracle {
         let is_it = |comment: &Comment| comment.id == it.comment && comment.video == it.video;
         let place = self.comments.iter().position(is_it);
         let place = place.ok_or(Rejection::CommentNotFound)?;
-        let video = self.videos.iter().find(|video| video.id == it.video);
-        let is_authors = video.is_some_and(|video| video.author == actor);
-        if self.comments[place].author != actor && !is_authors {
-            return Err(Rejection::NotTheAuthor);
+        let (author, video) = (
+            self.comments[place].author,
+            self.open(Some(actor), it.video),
+        );
+        if author != actor && !video.as_ref().is_ok_and(|video| video.author == actor) {
+            return Err(match video.is_ok() && self.lists(Some(actor), author) {
+                true => Rejection::NotTheAuthor,
+                false => Rejection::CommentNotFound,
+            });
         }
         self.comments.remove(place);
         self.comments
@@ -127,24 +147,46 @@ impl Oracle {
         Ok(Reply::Done)
     }
 
-    pub(super) fn follow(&mut self, actor: UserId, user: UserId, is_on: bool) -> Expected {
-        if actor == user {
+    pub(super) fn follow(&mut self, actor: UserId, user: UserId) -> Expected {
+        if self.active(actor)? == user {
             return Err(Rejection::CannotFollowSelf);
         }
-        if !self.has_user(user) {
+        self.reach(actor, user)?;
+        let is_allowed = self.is_inside(Some(actor), user);
+        set(&mut self.follows, (actor, user), is_allowed);
+        set(&mut self.ties.requests, (actor, user), !is_allowed);
+        Ok(Reply::Done)
+    }
+
+    /// Removes the follow or request `edge` between `actor` and `other`.
+    pub(super) fn unfollow(
+        &mut self,
+        actor: UserId,
+        other: UserId,
+        edge: (UserId, UserId),
+    ) -> Expected {
+        if actor == other {
+            return Err(Rejection::CannotFollowSelf);
+        }
+        let exists = self.follows.contains(&edge) || self.ties.requests.contains(&edge);
+        if !exists && !self.finds(Some(actor), other) {
             return Err(Rejection::UserNotFound);
         }
-        set(&mut self.follows, (actor, user), is_on);
+        set(&mut self.follows, edge, false);
+        set(&mut self.ties.requests, edge, false);
         Ok(Reply::Done)
     }
 
     pub(super) fn send(&mut self, from: UserId, it: &SendMessage, stamp: Timestamp) -> Expected {
         let to = it.to;
-        if from == to {
+        if self.active(from)? == to {
             return Err(Rejection::CannotMessageSelf);
         }
-        if !self.has_user(to) {
-            return Err(Rejection::UserNotFound);
+        self.reach(from, to)?;
+        match self.standing(to).privacy.messages_from {
+            MessagesFrom::Everyone => {}
+            MessagesFrom::Following if self.follows.contains(&(to, from)) => {}
+            _ => return Err(Rejection::MessagesRestricted),
         }
         let only = self.settings.get("chat.friends_only");
         if only.is_some_and(|only| only == "true") && !self.are_friends(from, to) {

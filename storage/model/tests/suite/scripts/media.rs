@@ -88,7 +88,7 @@ pub(super) fn operation(
     })
 }
 
-fn publish_video(args: &Args, properties: Properties) -> PublishVideo {
+pub(crate) fn publish_video(args: &Args, properties: Properties) -> PublishVideo {
     let title = args.word(0).to_owned();
     let publish = Publish {
         video: blob(&format!("{title}.mp4"), "video/mp4"),

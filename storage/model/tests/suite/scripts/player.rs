@@ -231,6 +231,10 @@ impl Player {
                 key: idempotency_key(args.word(0)),
                 operation: Box::new(self.operation(args.word(1), &args.after(2))),
             }),
+            "with_link" => Operation::WithLink(model::privacy::WithLink {
+                link: args.word(0).parse().expect("a number"),
+                operation: Box::new(self.operation(args.word(1), &args.after(2))),
+            }),
             "import" => Operation::Import(Import {
                 records: vec![old_record(args)],
             }),
@@ -342,6 +346,7 @@ impl Player {
                 let record = video::record(&self.world.memory, video).unwrap();
                 let author = record.map_or(UserId(999), |it| it.author);
                 super::media::operation(word, args, video, author)
+                    .or_else(|| crate::privacy::operation(word, args, self.user(name), video))
                     .unwrap_or_else(|| self.cluster_operation(word, args))
             }
         }
@@ -406,6 +411,7 @@ impl Player {
         let user = || self.user(args.word(0));
         let after_video = args.option("after").map(|name| self.video(name));
         let after_user = args.option("after").map(|name| self.user(name));
+        let place = |follower, followee| relation::place(view, follower, followee).unwrap();
         match word {
             "profile" => list(
                 user::profile(view, viewer, user())
@@ -424,7 +430,14 @@ impl Player {
                 item_line,
             ),
             "liked" => list(
-                favorite::liked_by(view, viewer, user(), after_video, limit).unwrap(),
+                favorite::liked_by(
+                    view,
+                    viewer,
+                    user(),
+                    after_video.and_then(|it| favorite::place(view, user(), it).unwrap()),
+                    limit,
+                )
+                .unwrap(),
                 item_line,
             ),
             "feed" => {
@@ -433,25 +446,27 @@ impl Player {
                 let items = feed::before(view, viewer, bound, limit).unwrap();
                 format!("newest {newest:?}\n") + &list(Some(items), item_line)
             }
-            "comments" => {
-                let after = args.option("after").map(|name| self.comment(name));
-                let of = self.video(args.word(0));
-                list(
-                    comment::of_video(view, viewer, of, after, limit).unwrap(),
-                    |it| {
-                        format!(
-                            "{:?} {:?} by {} at {}",
-                            it.id, it.text, it.author.name, it.created.0
-                        )
-                    },
-                )
-            }
+            "comments" => self.comments(args, viewer, limit),
             "following" => list(
-                relation::following(view, viewer, user(), after_user, limit).unwrap(),
+                relation::following(
+                    view,
+                    viewer,
+                    user(),
+                    after_user.and_then(|it| place(user(), it)),
+                    limit,
+                )
+                .unwrap(),
                 profile,
             ),
             "followers" => list(
-                relation::followers(view, viewer, user(), after_user, limit).unwrap(),
+                relation::followers(
+                    view,
+                    viewer,
+                    user(),
+                    after_user.and_then(|it| place(it, user())),
+                    limit,
+                )
+                .unwrap(),
                 profile,
             ),
             "friends" => {
@@ -482,6 +497,18 @@ impl Player {
             "traffic" => self.traffic(args),
             other => panic!("there is no query `{other}`"),
         }
+    }
+
+    fn comments(&self, args: &Args, viewer: Option<UserId>, limit: usize) -> String {
+        let after = args.option("after").map(|name| self.comment(name));
+        let video = self.video(args.word(0));
+        let page = comment::of_video(&self.world.memory, viewer, video, after, limit);
+        list(page.unwrap(), |it| {
+            format!(
+                "{:?} {:?} by {} at {}",
+                it.id, it.text, it.author.name, it.created.0
+            )
+        })
     }
 
     fn chat(&self, args: &Args, limit: usize) -> String {
@@ -618,7 +645,10 @@ fn nth<T: Copy>(all: &[T], name: &str) -> Option<T> {
     all.get(number.checked_sub(1)?).copied()
 }
 
-fn list<T>(items: Option<Vec<T>>, line: impl Fn(&T) -> String) -> String {
+fn list<T>(
+    items: Option<impl std::ops::Deref<Target = [T]>>,
+    line: impl Fn(&T) -> String,
+) -> String {
     match items {
         None => "there is none".to_owned(),
         Some(items) if items.is_empty() => "nothing".to_owned(),

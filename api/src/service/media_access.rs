@@ -1,0 +1,149 @@
+//! Access to videos and covers that guests may not see.
+//!
+//! A `<video>` element sends no token, so the URLs of such files are signed: `?viewer=…&expires=…&signature=…`.
+//! The signature only proves who the viewer is, and that the viewer had the video's current link. The visibility
+//! rule is applied to that viewer on every request, so a URL stops working as soon as its viewer loses access.
+use model::id::{UserId, VideoId};
+use model::record;
+use model::time::Timestamp;
+use model::video::{self, BlobRef, VideoItem};
+use model::view::View;
+use model::visibility::{self, Context, VideoRef};
+
+use crate::delivery::url;
+use crate::http::base_url::BaseUrl;
+use crate::http::error::ApiError;
+use crate::service::call::Call;
+use crate::service::signing::SigningKey;
+
+const PURPOSE: &str = "media";
+/// A URL expires at the end of the next period. It does not change within a period, so browsers can cache its file.
+const PERIOD_S: u64 = 60 * 60;
+
+/// Makes the URLs of videos and covers for one viewer.
+#[derive(Clone)]
+pub(crate) struct MediaUrls {
+    base: BaseUrl,
+    signer: Option<Box<Signer>>,
+}
+
+#[derive(Clone)]
+struct Signer {
+    key: SigningKey,
+    /// Never a CDN.
+    site: BaseUrl,
+    viewer: Option<UserId>,
+    expires_s: u64,
+}
+
+/// The query of a signed URL, not yet verified.
+pub(crate) struct Grant<'a> {
+    viewer: Option<UserId>,
+    expires_s: u64,
+    signature: &'a str,
+}
+
+impl MediaUrls {
+    /// For public videos only: the URL of any other would not work.
+    pub(crate) fn public(base: BaseUrl) -> Self {
+        Self { base, signer: None }
+    }
+
+    /// For any video that was read for `viewer`.
+    pub(crate) fn signing(
+        call: &Call,
+        view: &impl View,
+        viewer: Option<UserId>,
+    ) -> Result<Self, ApiError> {
+        let now_s = call.app.parts.clock.now().0 / 1_000;
+        let signer = Signer {
+            key: SigningKey::of(view, PURPOSE)?,
+            site: call.site().clone(),
+            viewer,
+            expires_s: (now_s / PERIOD_S + 2) * PERIOD_S,
+        };
+        Ok(Self {
+            base: call.base().clone(),
+            signer: Some(Box::new(signer)),
+        })
+    }
+
+    /// For `items`, which were read for `viewer`. It derives the key only if one of them needs it.
+    pub(crate) fn of(
+        call: &Call,
+        view: &impl View,
+        viewer: Option<UserId>,
+        items: &[VideoItem],
+    ) -> Result<Self, ApiError> {
+        if items.iter().all(VideoItem::has_public_media) {
+            return Ok(Self::public(call.base().clone()));
+        }
+        Self::signing(call, view, viewer)
+    }
+
+    /// Appends the URL of a file of `item`; see [`url::write`].
+    pub(crate) fn write(&self, kind: &str, item: &VideoItem, file: &BlobRef, out: &mut Vec<u8>) {
+        let Some(signer) = self.signer.as_ref().filter(|_| !item.has_public_media()) else {
+            return url::write(&self.base, kind, item.id, file, out);
+        };
+        url::write(&signer.site, kind, item.id, file, out);
+        let (viewer, expires) = (signer.viewer.map_or(0, |it| it.0), signer.expires_s);
+        let signed = message(item.id, item.access.link, signer.viewer, expires);
+        let signature = signer.key.sign(signed.as_flattened());
+        out.extend(format!("?viewer={viewer}&expires={expires}&signature={signature}").bytes());
+    }
+
+    /// Like [`Self::write`], as a string.
+    pub(crate) fn url(&self, kind: &str, item: &VideoItem, file: &BlobRef) -> String {
+        let mut url = Vec::with_capacity(self.base.as_str().len() + 48);
+        self.write(kind, item, file, &mut url);
+        String::from_utf8(url).expect("a URL is UTF-8")
+    }
+}
+
+impl<'a> Grant<'a> {
+    /// Returns `None` if `query` has no signature, or it has expired at `now`.
+    pub(crate) fn parse(query: &'a str, now: Timestamp) -> Option<Self> {
+        let value = |name| {
+            let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+            pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
+        };
+        let grant = Self {
+            viewer: Some(UserId(value("viewer")?.parse().ok()?)).filter(|it| it.0 != 0),
+            expires_s: value("expires")?.parse().ok()?,
+            signature: value("signature")?,
+        };
+        (grant.expires_s > now.0 / 1_000).then_some(grant)
+    }
+
+    /// Returns the record of a video if the signature is valid and its viewer may fetch the video's files.
+    pub(crate) fn video(
+        &self,
+        view: &impl View,
+        id: VideoId,
+    ) -> Result<Option<record::Video>, ApiError> {
+        let link = video::record(view, id)?.map(|record| record.access.link);
+        let signed = message(id, link.unwrap_or(0), self.viewer, self.expires_s);
+        if !SigningKey::of(view, PURPOSE)?.verify(signed.as_flattened(), self.signature) {
+            return Ok(None);
+        }
+        let video = VideoRef { id, link };
+        Ok(visibility::video(view, self.viewer, video, Context::Media)?)
+    }
+}
+
+fn message(video: VideoId, link: u64, viewer: Option<UserId>, expires_s: u64) -> [[u8; 8]; 4] {
+    [video.0, link, viewer.map_or(0, |it| it.0), expires_s].map(u64::to_be_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_grant_expires() {
+        let query = "viewer=7&expires=100&signature=s";
+        assert!(Grant::parse(query, Timestamp(99_999)).is_some());
+        assert!(Grant::parse(query, Timestamp(100_000)).is_none());
+    }
+}

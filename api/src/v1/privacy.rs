@@ -1,0 +1,222 @@
+//! Privacy settings, blocks, mutes and follow requests.
+use model::block::{self, Barrier, SetBlock, SetMute};
+use model::privacy::SetPrivacy;
+use model::relation::{self, AcceptFollower, RemoveFollower};
+use model::visibility::{self, Audience, MessagesFrom};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::http::error::HandlerResult;
+use crate::v1::call::{V1Call, ok};
+use crate::v1::paging::Paging;
+use crate::v1::scalar::Names;
+use crate::v1::user::{UserPage, respond};
+
+pub(super) const AUDIENCES: Names<Audience> = Names(&[
+    ("public", Audience::Public),
+    ("unlisted", Audience::Unlisted),
+    ("followers", Audience::Followers),
+    ("private", Audience::Private),
+]);
+const SENDERS: Names<MessagesFrom> = Names(&[
+    ("everyone", MessagesFrom::Everyone),
+    ("following", MessagesFrom::Following),
+    ("nobody", MessagesFrom::Nobody),
+]);
+
+/// Your privacy settings.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Privacy {
+    /// Follows need your approval, and only followers see your videos and lists.
+    private: bool,
+    /// Only you see the list of videos that you like.
+    hide_likes: bool,
+    /// Who may send you messages. Known values: `everyone`, `following` (users that you follow), `nobody`.
+    messages_from: &'static str,
+    /// The audience of uploads that name none, including all uploads through the Douyin API.
+    default_audience: &'static str,
+    /// Your feeds omit videos with the label `sensitive`.
+    hide_sensitive: bool,
+    /// Your feeds omit videos with the label `ai_generated`.
+    hide_ai_generated: bool,
+}
+
+/// Changes to your privacy settings. An absent member stays unchanged.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PrivacyUpdate {
+    #[schema(nullable = false)]
+    private: Option<bool>,
+    #[schema(nullable = false)]
+    hide_likes: Option<bool>,
+    #[schema(nullable = false, pattern = "^(everyone|following|nobody)$")]
+    messages_from: Option<String>,
+    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
+    default_audience: Option<String>,
+    #[schema(nullable = false)]
+    hide_sensitive: Option<bool>,
+    #[schema(nullable = false)]
+    hide_ai_generated: Option<bool>,
+}
+
+impl From<visibility::Privacy> for Privacy {
+    fn from(privacy: visibility::Privacy) -> Self {
+        Self {
+            private: privacy.is_private,
+            hide_likes: privacy.hides_likes,
+            messages_from: SENDERS.name(privacy.messages_from),
+            default_audience: AUDIENCES.name(privacy.default_audience),
+            hide_sensitive: privacy.hidden_labels.is_sensitive,
+            hide_ai_generated: privacy.hidden_labels.is_ai_generated,
+        }
+    }
+}
+
+/// Change your privacy settings
+///
+/// Requires the feature `privacy`, as do the other operations with this tag.
+#[utoipa::path(
+    patch, path = "/v1/me/privacy", tag = "privacy", request_body = PrivacyUpdate,
+    responses((status = 200, description = "Your settings", body = Privacy))
+)]
+pub(super) async fn update_privacy(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let update: PrivacyUpdate = call.json()?;
+    let change = SetPrivacy {
+        is_private: update.private,
+        hides_likes: update.hide_likes,
+        messages_from: SENDERS.parse("messages_from", update.messages_from.as_deref())?,
+        default_audience: AUDIENCES
+            .parse("default_audience", update.default_audience.as_deref())?,
+        hides_sensitive: update.hide_sensitive,
+        hides_ai_generated: update.hide_ai_generated,
+    };
+    let written = call.write(Some(caller.token), change.into()).await?;
+    let view = call.read_on(caller, &written).await?.view;
+    let standing = visibility::standing(&view, caller.user)?;
+    Ok(ok(&Privacy::from(standing.privacy)))
+}
+
+/// Block a user
+///
+/// Ends your follows in both directions. You no longer see each other's videos and comments, and cannot like,
+/// comment, follow or send messages. To that user, your account looks as if it did not exist.
+#[utoipa::path(
+    put, path = "/v1/users/{id}/block", tag = "privacy",
+    responses((status = 204, description = "You block the user"))
+)]
+pub(super) async fn block_user(call: V1Call) -> HandlerResult {
+    call.write_about_user(|user| SetBlock { user, is_on: true })
+        .await
+}
+
+/// Unblock a user
+#[utoipa::path(
+    delete, path = "/v1/users/{id}/block", tag = "privacy",
+    responses((status = 204, description = "You do not block the user"))
+)]
+pub(super) async fn unblock_user(call: V1Call) -> HandlerResult {
+    call.write_about_user(|user| SetBlock { user, is_on: false })
+        .await
+}
+
+/// Mute a user
+///
+/// Your feeds omit that user's videos. The user is not told.
+#[utoipa::path(
+    put, path = "/v1/users/{id}/mute", tag = "privacy",
+    responses((status = 204, description = "You mute the user"))
+)]
+pub(super) async fn mute_user(call: V1Call) -> HandlerResult {
+    call.write_about_user(|user| SetMute { user, is_on: true })
+        .await
+}
+
+/// Unmute a user
+#[utoipa::path(
+    delete, path = "/v1/users/{id}/mute", tag = "privacy",
+    responses((status = 204, description = "You do not mute the user"))
+)]
+pub(super) async fn unmute_user(call: V1Call) -> HandlerResult {
+    call.write_about_user(|user| SetMute { user, is_on: false })
+        .await
+}
+
+/// List the users that you block
+#[utoipa::path(
+    get, path = "/v1/me/blocks", tag = "privacy", params(Paging),
+    responses((status = 200, description = "Oldest account first", body = UserPage))
+)]
+pub(super) async fn list_blocks(call: V1Call) -> HandlerResult {
+    list_barriers(&call, |barrier| barrier.blocks).await
+}
+
+/// List the users that you mute
+#[utoipa::path(
+    get, path = "/v1/me/mutes", tag = "privacy", params(Paging),
+    responses((status = 200, description = "Oldest account first", body = UserPage))
+)]
+pub(super) async fn list_mutes(call: V1Call) -> HandlerResult {
+    list_barriers(&call, |barrier| barrier.mutes).await
+}
+
+async fn list_barriers(call: &V1Call, is_wanted: fn(Barrier) -> bool) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let paging = Paging::of(call)?;
+    let reader = paging.catch_up(reader).await?;
+    let page = block::list(
+        &reader.view,
+        caller.user,
+        is_wanted,
+        paging.after,
+        paging.limit,
+    )?;
+    respond(call, &reader, paging.cursor(&reader, page.next), page.items)
+}
+
+/// List the users that have asked to follow you
+#[utoipa::path(
+    get, path = "/v1/me/follow-requests", tag = "privacy", params(Paging),
+    responses((status = 200, description = "Oldest account first", body = UserPage))
+)]
+pub(super) async fn list_follow_requests(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let paging = Paging::of(&call)?;
+    let reader = paging.catch_up(reader).await?;
+    let page = relation::requests(&reader.view, caller.user, paging.after, paging.limit)?;
+    respond(
+        &call,
+        &reader,
+        paging.cursor(&reader, page.next),
+        page.items,
+    )
+}
+
+/// Accept a follow request
+#[utoipa::path(
+    put, path = "/v1/me/follow-requests/{id}", tag = "privacy",
+    responses((status = 204, description = "The user follows you"))
+)]
+pub(super) async fn accept_follow_request(call: V1Call) -> HandlerResult {
+    call.write_about_user(|user| AcceptFollower { user }).await
+}
+
+/// Decline a follow request
+#[utoipa::path(
+    delete, path = "/v1/me/follow-requests/{id}", tag = "privacy",
+    responses((status = 204, description = "The user neither follows you nor asks to"))
+)]
+pub(super) async fn decline_follow_request(call: V1Call) -> HandlerResult {
+    call.write_about_user(|user| RemoveFollower { user }).await
+}
+
+/// Remove a follower
+///
+/// The user can follow you again, unless your account is private or you block them.
+#[utoipa::path(
+    delete, path = "/v1/me/followers/{id}", tag = "privacy",
+    responses((status = 204, description = "The user does not follow you"))
+)]
+pub(super) async fn remove_follower(call: V1Call) -> HandlerResult {
+    call.write_about_user(|user| RemoveFollower { user }).await
+}

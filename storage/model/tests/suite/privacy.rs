@@ -1,0 +1,199 @@
+//! Samples, script syntax and stored data of audiences, privacy settings, blocks and follow requests.
+use model::block::{Barrier, SetBlock, SetMute};
+use model::command::Operation;
+use model::error::Rejection;
+use model::favorite::Like;
+use model::id::{UserId, VideoId};
+use model::privacy::{SetPrivacy, ShareVideo, Sharing, UpdateVideo, WithLink};
+use model::record;
+use model::relation::{AcceptFollower, Follow, RemoveFollower};
+use model::time::Timestamp;
+use model::video::EditVideo;
+use model::visibility::{
+    Access, Audience, Labels, MessagesFrom, Privacy, Role, Standing, UserState, VideoState,
+};
+
+use crate::formats::line;
+use crate::samples::{self, blob};
+use crate::scripts::line::Args;
+use crate::world::World;
+
+const SENSITIVE: Labels = Labels {
+    is_sensitive: true,
+    is_ai_generated: false,
+};
+
+pub(crate) const REJECTIONS: [Rejection; 5] = [
+    Rejection::Suspended,
+    Rejection::Blocked,
+    Rejection::CommentsOff,
+    Rejection::MessagesRestricted,
+    Rejection::CannotBlockSelf,
+];
+
+pub(crate) fn operations() -> Vec<Operation> {
+    let (user, video, link) = (UserId(1025), VideoId(2049), 300);
+    let sharing = Sharing {
+        audience: Some(Audience::Unlisted),
+        comments_off: Some(true),
+        link,
+    };
+    let edit = EditVideo { video, title: None };
+    let operation = Box::new(Like { video }.into());
+    let privacy = SetPrivacy {
+        is_private: Some(true),
+        hides_likes: Some(false),
+        messages_from: Some(MessagesFrom::Nobody),
+        default_audience: Some(Audience::Private),
+        hides_sensitive: None,
+        hides_ai_generated: Some(true),
+    };
+    let (video, labels) = (samples::publish_video(), SENSITIVE);
+    vec![
+        ShareVideo {
+            video,
+            sharing,
+            labels,
+        }
+        .into(),
+        UpdateVideo {
+            edit,
+            sharing,
+            labels,
+        }
+        .into(),
+        WithLink { link, operation }.into(),
+        privacy.into(),
+        SetBlock { user, is_on: true }.into(),
+        SetMute { user, is_on: true }.into(),
+        AcceptFollower { user }.into(),
+        RemoveFollower { user }.into(),
+    ]
+}
+
+pub(crate) fn records(out: &mut String) {
+    let standing = Standing {
+        state: UserState::Suspended,
+        role: Role::Admin,
+        privacy: Privacy {
+            is_private: true,
+            hides_likes: false,
+            messages_from: MessagesFrom::Nobody,
+            default_audience: Audience::Private,
+            hidden_labels: SENSITIVE,
+        },
+    };
+    let user = record::User::new("Al".to_owned(), Timestamp(9));
+    line(out, "User", &record::User { standing, ..user });
+    let video = record::Video {
+        author: UserId(1025),
+        title: "t".to_owned(),
+        video: blob("v", "video/mp4"),
+        cover: blob("c", "image/jpeg"),
+        published: Timestamp(9),
+        media: None,
+        access: Access {
+            audience: Audience::Unlisted,
+            state: VideoState::TakenDown,
+            link: 300,
+            comments_off: false,
+            labels: SENSITIVE,
+        },
+    };
+    line(out, "Video", &video);
+    let barrier = Barrier {
+        blocks: true,
+        is_muted: true,
+        ..Barrier::default()
+    };
+    line(out, "Barrier", &barrier);
+}
+
+/// Makes `video` of alice private, and leaves a mute and a follow request.
+pub(crate) fn add_data(world: &mut World, bob: UserId, video: VideoId) {
+    let sharing = Sharing {
+        audience: Some(Audience::Private),
+        ..Sharing::default()
+    };
+    let edit = EditVideo { video, title: None };
+    world.run(
+        "alice",
+        UpdateVideo {
+            edit,
+            sharing,
+            labels: Labels::default(),
+        }
+        .into(),
+    );
+    world.run(
+        "alice",
+        SetMute {
+            user: bob,
+            is_on: true,
+        }
+        .into(),
+    );
+    let private = SetPrivacy {
+        is_private: Some(true),
+        ..SetPrivacy::default()
+    };
+    let user = world.register("hermit");
+    world.run("hermit", private.into());
+    world.run("bob", Follow { user }.into());
+}
+
+/// `user` and `video` are those that the first word names.
+pub(crate) fn operation(
+    word: &str,
+    args: &Args,
+    user: UserId,
+    video: VideoId,
+) -> Option<Operation> {
+    let flag = |name| args.option(name).map(|value| value == "yes");
+    let audience = args.option("audience").map(|name| match name {
+        "unlisted" => Audience::Unlisted,
+        "followers" => Audience::Followers,
+        "private" => Audience::Private,
+        _ => Audience::Public,
+    });
+    let sharing = Sharing {
+        audience,
+        comments_off: flag("comments_off"),
+        link: args.number("link").unwrap_or(0),
+    };
+    let is_on = flag("on").unwrap_or(true);
+    Some(match word {
+        "share_video" => ShareVideo {
+            video: crate::scripts::media::publish_video(
+                args,
+                samples::properties(model::media::Need::Nothing),
+            ),
+            sharing,
+            labels: flag("sensitive").map_or(Labels::default(), |_| SENSITIVE),
+        }
+        .into(),
+        "update_video" => {
+            let edit = EditVideo { video, title: None };
+            UpdateVideo {
+                edit,
+                sharing,
+                labels: Labels::default(),
+            }
+            .into()
+        }
+        "set_privacy" => SetPrivacy {
+            is_private: flag("private"),
+            hides_likes: flag("hides_likes"),
+            messages_from: args.option("messages").map(|_| MessagesFrom::Following),
+            default_audience: audience,
+            hides_sensitive: flag("hides_sensitive"),
+            hides_ai_generated: None,
+        }
+        .into(),
+        "set_block" => SetBlock { user, is_on }.into(),
+        "set_mute" => SetMute { user, is_on }.into(),
+        "accept_follower" => AcceptFollower { user }.into(),
+        "remove_follower" => RemoveFollower { user }.into(),
+        _ => return None,
+    })
+}

@@ -1,0 +1,236 @@
+//! The oracle's rules for audiences, privacy settings, blocks and follow requests.
+use model::command::{Command, Operation, Reply};
+use model::error::Rejection;
+use model::id::{UserId, VideoId};
+use model::privacy::{SetPrivacy, Sharing};
+use model::visibility::{Access, Audience, Labels, Role, Standing, UserState, VideoState};
+
+use super::{Expected, Oracle, Video, set};
+
+/// Each pair is from the user who acted to the other one.
+#[derive(Debug, Default)]
+pub(in super::super) struct Ties {
+    pub(in super::super) blocks: Vec<(UserId, UserId)>,
+    pub(in super::super) mutes: Vec<(UserId, UserId)>,
+    pub(in super::super) requests: Vec<(UserId, UserId)>,
+}
+
+impl Oracle {
+    /// Returns `None` for other operations.
+    pub(super) fn act_on_privacy(
+        &mut self,
+        command: &Command,
+        now: u64,
+        time: u64,
+    ) -> Option<Expected> {
+        let actor = self.actor(command.actor, now);
+        let run = |oracle: &mut Self, operation: Operation| {
+            oracle.act(
+                &Command {
+                    operation,
+                    ..command.clone()
+                },
+                now,
+                time,
+            )
+        };
+        let done = match &command.operation {
+            Operation::ShareVideo(it) => {
+                let reply = run(self, it.video.clone().into());
+                if let (Ok(_), Some(video)) = (&reply, self.videos.last_mut()) {
+                    share(&mut video.access, it.sharing, it.labels);
+                }
+                return Some(reply);
+            }
+            Operation::UpdateVideo(it) => run(self, it.edit.clone().into()).map(|_| {
+                let edited = self
+                    .videos
+                    .iter_mut()
+                    .filter(|video| video.id == it.edit.video);
+                edited.for_each(|video| share(&mut video.access, it.sharing, it.labels));
+            }),
+            Operation::WithLink(it) => {
+                self.link = Some(it.link);
+                let reply = run(self, Operation::clone(&it.operation));
+                self.link = None;
+                return Some(reply);
+            }
+            Operation::SetPrivacy(it) => actor.map(|me| self.set_privacy(me, it)),
+            Operation::SetBlock(it) => actor.and_then(|me| {
+                self.check_barrier(me, it.user)?;
+                set(&mut self.ties.blocks, (me, it.user), it.is_on);
+                for edge in [(me, it.user), (it.user, me)]
+                    .into_iter()
+                    .filter(|_| it.is_on)
+                {
+                    set(&mut self.follows, edge, false);
+                    set(&mut self.ties.requests, edge, false);
+                }
+                Ok(())
+            }),
+            Operation::SetMute(it) => actor.and_then(|me| {
+                self.check_barrier(me, it.user)?;
+                set(&mut self.ties.mutes, (me, it.user), it.is_on);
+                Ok(())
+            }),
+            Operation::AcceptFollower(it) => actor.and_then(|me| {
+                self.reach(self.active(me)?, it.user)?;
+                let edge = (it.user, me);
+                if !self.ties.requests.contains(&edge) && !self.follows.contains(&edge) {
+                    return Err(Rejection::UserNotFound);
+                }
+                set(&mut self.ties.requests, edge, false);
+                set(&mut self.follows, edge, true);
+                Ok(())
+            }),
+            Operation::RemoveFollower(it) => {
+                return Some(actor.and_then(|me| self.unfollow(me, it.user, (it.user, me))));
+            }
+            _ => return None,
+        };
+        Some(done.map(|()| Reply::Done))
+    }
+
+    fn set_privacy(&mut self, me: UserId, it: &SetPrivacy) {
+        for user in self.users.iter_mut().filter(|user| user.id == me) {
+            let old = &mut user.standing.privacy;
+            old.is_private = it.is_private.unwrap_or(old.is_private);
+            old.hides_likes = it.hides_likes.unwrap_or(old.hides_likes);
+            old.messages_from = it.messages_from.unwrap_or(old.messages_from);
+            old.default_audience = it.default_audience.unwrap_or(old.default_audience);
+            let old = &mut old.hidden_labels;
+            old.is_sensitive = it.hides_sensitive.unwrap_or(old.is_sensitive);
+            old.is_ai_generated = it.hides_ai_generated.unwrap_or(old.is_ai_generated);
+        }
+    }
+
+    fn check_barrier(&self, me: UserId, other: UserId) -> Result<(), Rejection> {
+        if me == other {
+            return Err(Rejection::CannotBlockSelf);
+        }
+        let is_there = self.standing(other).state != UserState::Deleted;
+        is_there.then_some(()).ok_or(Rejection::UserNotFound)
+    }
+
+    /// A user that never existed counts as deleted.
+    pub(in super::super) fn standing(&self, user: UserId) -> Standing {
+        let missing = Standing {
+            state: UserState::Deleted,
+            ..Standing::default()
+        };
+        self.users
+            .iter()
+            .find(|it| it.id == user)
+            .map_or(missing, |it| it.standing)
+    }
+
+    pub(super) fn active(&self, user: UserId) -> Result<UserId, Rejection> {
+        let is_active = self.standing(user).state == UserState::Active;
+        is_active.then_some(user).ok_or(Rejection::Suspended)
+    }
+
+    fn moderates(&self, viewer: Option<UserId>) -> bool {
+        viewer.is_some_and(|me| self.standing(me).role != Role::User && self.active(me).is_ok())
+    }
+
+    /// Checks that `me` may follow or message `user`.
+    pub(super) fn reach(&self, me: UserId, user: UserId) -> Result<(), Rejection> {
+        if me != user && (self.active(user).is_err() || self.ties.blocks.contains(&(user, me))) {
+            return Err(Rejection::UserNotFound);
+        }
+        if self.ties.blocks.contains(&(me, user)) {
+            return Err(Rejection::Blocked);
+        }
+        Ok(())
+    }
+
+    /// Returns whether `viewer` finds `user` by id.
+    pub(in super::super) fn finds(&self, viewer: Option<UserId>, user: UserId) -> bool {
+        let is_blocked = viewer.is_some_and(|me| self.ties.blocks.contains(&(user, me)));
+        self.standing(user).state != UserState::Deleted
+            && (viewer == Some(user)
+                || self.moderates(viewer)
+                || self.active(user).is_ok() && !is_blocked)
+    }
+
+    /// Returns whether lists show `user` to `viewer`.
+    pub(in super::super) fn lists(&self, viewer: Option<UserId>, user: UserId) -> bool {
+        self.standing(user).state != UserState::Deleted
+            && viewer.map_or(self.active(user).is_ok(), |me| self.reach(me, user).is_ok())
+    }
+
+    /// Returns whether `viewer` sees what `user` shows only to followers if the account is private.
+    pub(in super::super) fn is_inside(&self, viewer: Option<UserId>, user: UserId) -> bool {
+        let follows = viewer.is_some_and(|me| me == user || self.follows.contains(&(me, user)));
+        self.lists(viewer, user) && (follows || !self.standing(user).privacy.is_private)
+    }
+
+    /// Returns whether lists show `video` to `viewer`.
+    pub(in super::super) fn shows(&self, viewer: Option<UserId>, video: &Video) -> bool {
+        let Access {
+            audience,
+            state,
+            link,
+            ..
+        } = video.access;
+        let is_own = viewer == Some(video.author);
+        let is_invited = match audience {
+            Audience::Public => self.is_inside(viewer, video.author),
+            Audience::Followers => {
+                viewer.is_some_and(|me| self.follows.contains(&(me, video.author)))
+            }
+            Audience::Unlisted => {
+                (link != 0 && self.link == Some(link))
+                    || viewer.is_some_and(|me| self.likes.contains(&(me, video.id)))
+            }
+            Audience::Private => false,
+        };
+        state != VideoState::Deleted
+            && self.lists(viewer, video.author)
+            && (is_own || state == VideoState::Live && is_invited)
+    }
+
+    /// Returns the video if `viewer` finds it by id.
+    pub(in super::super) fn open(
+        &self,
+        viewer: Option<UserId>,
+        id: VideoId,
+    ) -> Result<&Video, Rejection> {
+        let found = self
+            .videos
+            .iter()
+            .find(|video| video.id == id)
+            .filter(|video| {
+                let states = (video.access.state, self.standing(video.author).state);
+                let is_there = states.0 != VideoState::Deleted && states.1 != UserState::Deleted;
+                let is_moderated = states != (VideoState::Live, UserState::Active);
+                self.shows(viewer, video) || is_there && is_moderated && self.moderates(viewer)
+            });
+        found.ok_or(Rejection::VideoNotFound)
+    }
+
+    /// Returns the video if `me` may like it.
+    pub(super) fn usable(&self, me: UserId, id: VideoId) -> Result<&Video, Rejection> {
+        let video = self.open(Some(self.active(me)?), id)?;
+        let is_usable = self.shows(Some(me), video) && video.access.state != VideoState::TakenDown;
+        is_usable.then_some(video).ok_or(Rejection::VideoNotFound)
+    }
+
+    /// Checks that `me` may edit the video.
+    pub(super) fn owns(&self, me: UserId, id: VideoId) -> Result<(), Rejection> {
+        let is_own = self.open(Some(self.active(me)?), id)?.author == me;
+        is_own.then_some(()).ok_or(Rejection::NotTheAuthor)
+    }
+}
+
+fn share(access: &mut Access, sharing: Sharing, labels: Labels) {
+    access.labels.is_sensitive |= labels.is_sensitive;
+    access.labels.is_ai_generated |= labels.is_ai_generated;
+    access.audience = sharing.audience.unwrap_or(access.audience);
+    access.comments_off = sharing.comments_off.unwrap_or(access.comments_off);
+    if access.audience != Audience::Unlisted {
+        access.link = 0;
+    } else if access.link == 0 {
+        access.link = sharing.link;
+    }
+}

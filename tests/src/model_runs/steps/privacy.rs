@@ -1,0 +1,111 @@
+//! Chooses commands about audiences, privacy settings, blocks and follow requests.
+use harness::rng::Rng;
+use model::block::{SetBlock, SetMute};
+use model::command::Operation;
+use model::comment::AddComment;
+use model::favorite::Like;
+use model::id::UserId;
+use model::media::{Need, Properties, PublishVideo};
+use model::privacy::{SetPrivacy, ShareVideo, Sharing, UpdateVideo, WithLink};
+use model::relation::{AcceptFollower, RemoveFollower};
+use model::video::EditVideo;
+use model::visibility::{Audience, Labels, MessagesFrom};
+
+use super::{Oracle, Steps, user, video};
+
+impl Steps {
+    /// `me` is the actor. There are so few links that they often match.
+    pub(super) fn privacy_operation(
+        &mut self,
+        rng: &mut Rng,
+        oracle: &Oracle,
+        me: UserId,
+    ) -> Operation {
+        let (user, video, link) = (user(rng, oracle), video(rng, oracle), rng.below(3));
+        let flag = |rng: &mut Rng| [None, Some(false), Some(true)][rng.index(3)];
+        let audiences = [
+            Audience::Public,
+            Audience::Unlisted,
+            Audience::Followers,
+            Audience::Private,
+        ];
+        let audience = audiences.get(rng.index(6)).copied();
+        let sharing = Sharing {
+            audience,
+            comments_off: flag(rng),
+            link,
+        };
+        let is_on = rng.in_thousand(400);
+        let labels = Labels {
+            is_sensitive: rng.in_thousand(200),
+            is_ai_generated: rng.in_thousand(200),
+        };
+        match rng.below(12) {
+            0..2 => {
+                let (width, height, duration_ms, need) = (16, 9, 1, Need::Nothing);
+                let video = PublishVideo {
+                    publish: self.publish(rng),
+                    properties: Properties {
+                        width,
+                        height,
+                        duration_ms,
+                        need,
+                    },
+                    needs_cover: false,
+                };
+                ShareVideo {
+                    video,
+                    sharing,
+                    labels,
+                }
+                .into()
+            }
+            2..4 => {
+                let own = oracle
+                    .videos()
+                    .iter()
+                    .rev()
+                    .find(|it| it.author == me && !is_on);
+                let edit = EditVideo {
+                    video: own.map_or(video, |it| it.id),
+                    title: None,
+                };
+                UpdateVideo {
+                    edit,
+                    sharing,
+                    labels,
+                }
+                .into()
+            }
+            4..6 => {
+                let text = format!("{}", rng.below(1000));
+                let operation = Box::new(if is_on {
+                    AddComment { video, text }.into()
+                } else {
+                    Like { video }.into()
+                });
+                WithLink { link, operation }.into()
+            }
+            6 => {
+                let senders = [
+                    MessagesFrom::Everyone,
+                    MessagesFrom::Following,
+                    MessagesFrom::Nobody,
+                ];
+                SetPrivacy {
+                    is_private: flag(rng),
+                    hides_likes: flag(rng),
+                    messages_from: senders.get(rng.index(5)).copied(),
+                    default_audience: audience.filter(|_| is_on),
+                    hides_sensitive: flag(rng),
+                    hides_ai_generated: flag(rng),
+                }
+                .into()
+            }
+            7 => SetBlock { user, is_on }.into(),
+            8 => SetMute { user, is_on }.into(),
+            9..11 => AcceptFollower { user }.into(),
+            _ => RemoveFollower { user }.into(),
+        }
+    }
+}
