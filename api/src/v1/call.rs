@@ -12,6 +12,8 @@ use model::visibility::VideoRef;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use storage::state::SharedView;
+use utoipa::IntoParams;
+use utoipa::openapi::path::{Parameter, ParameterIn};
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
@@ -20,6 +22,7 @@ use crate::http::response::json;
 use crate::service::call::Call;
 use crate::service::session::{Caller, Reader};
 use crate::v1::V1;
+use crate::v1::openapi::parameter;
 use crate::v1::scalar::parse_id;
 
 /// The maximum length of the client's own text in an error message.
@@ -146,6 +149,16 @@ impl V1Call {
         let caller = self.authenticate_writer().await?;
         let operation = operation(self.id("id", UserId)?).into();
         self.write_and_respond(caller, operation).await
+    }
+}
+
+/// Describes the query parameter that [`V1Call::video`] reads.
+pub(super) struct Link;
+
+impl IntoParams for Link {
+    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
+        let key = "For an unlisted video: the `key` in its `share_url`.";
+        vec![parameter(ParameterIn::Query, "key", Some(key))]
     }
 }
 

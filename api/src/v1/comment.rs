@@ -9,11 +9,10 @@ use crate::service;
 use crate::service::call::Call;
 use crate::service::session::Reader;
 use crate::service::text::Input;
-use crate::v1::call::{V1Call, created, ok};
+use crate::v1::call::{Link, V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, Time, parse_id};
 use crate::v1::user::{User, follows_viewer};
-use crate::v1::video::Link;
 
 /// A comment on a video, or a reply to one.
 #[derive(Serialize, ToSchema)]

@@ -16,8 +16,7 @@ use model::video::{self, EditVideo, VideoItem};
 use model::visibility::{self, Context, Labels, VideoRef, VideoState};
 use raft::interface::Written;
 use serde::{Deserialize, Serialize};
-use utoipa::openapi::path::{Parameter, ParameterIn};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
@@ -27,8 +26,7 @@ use crate::service::media_access::MediaUrls;
 use crate::service::session::{Caller, Reader};
 use crate::service::video::{UploadForm, checked_title, new_link, publish, with_link};
 use crate::v1::V1;
-use crate::v1::call::{V1Call, created, not_utf8, ok};
-use crate::v1::openapi::parameter;
+use crate::v1::call::{Link, V1Call, created, not_utf8, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::privacy::AUDIENCES;
 use crate::v1::scalar::{Id, Names, Time};
@@ -133,16 +131,6 @@ struct VideoUpdate {
     /// Like `sensitive`.
     #[schema(nullable = false)]
     ai_generated: Option<bool>,
-}
-
-/// Describes the query parameter that [`V1Call::video`] reads.
-pub(super) struct Link;
-
-impl IntoParams for Link {
-    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        let key = "For an unlisted video: the `key` in its `share_url`.";
-        vec![parameter(ParameterIn::Query, "key", Some(key))]
-    }
 }
 
 /// The frame to use as a video's cover.
