@@ -262,7 +262,10 @@ pub(crate) fn store(
     Ok(())
 }
 
-fn verified_actor(at: &Transaction<'_, impl View>, verified_hash: &str) -> Result<UserId, Error> {
+pub(crate) fn verified_actor(
+    at: &Transaction<'_, impl View>,
+    verified_hash: &str,
+) -> Result<UserId, Error> {
     let (_, user) = at.token()?;
     if of(&at.db, user)?.password_hash != verified_hash {
         return Err(Rejection::PasswordChanged.into());

@@ -141,6 +141,10 @@ commands! {
     relation::RemoveFollower since COMMUNITY,
 
     // Deletion.
+    deletion::DeleteVideo since COMMUNITY,
+    deletion::DeleteAccount since COMMUNITY,
+    deletion::ForceDelete since COMMUNITY,
+    purge::Purge since COMMUNITY,
 
     // Erasure.
 

@@ -11,6 +11,7 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::key::{self, Newest};
+use crate::level;
 use crate::page::Page;
 use crate::read::Read;
 use crate::record;
@@ -234,6 +235,10 @@ fn post(
         reply_count: 0,
     };
     at.db.put(&comment_key(video, id), &record);
+    if at.totals.level >= level::COMMUNITY {
+        let comment = id;
+        at.db.put(&key::CommentBy { author, comment }, &video);
+    }
     at.emit(Event::CommentAdded { video, comment: id });
     at.count_video(video, |counts| up(&mut counts.comment_count))?;
     Ok(PostedComment {
@@ -245,12 +250,69 @@ fn post(
     })
 }
 
+/// Returns the authors of a comment and of each of its replies; none if it does not exist.
+pub(crate) fn authors(
+    view: &impl View,
+    video: VideoId,
+    id: CommentId,
+) -> Result<Vec<UserId>, Fault> {
+    let found = with_replies(view, video, id)?;
+    Ok(found.iter().map(|(_, comment)| comment.author).collect())
+}
+
+/// Deletes a comment and its replies. Returns false if it does not exist.
+pub(crate) fn delete(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    id: CommentId,
+) -> Result<bool, Fault> {
+    let found = with_replies(&at.db, video, id)?;
+    if let [(_, only)] = &found[..]
+        && let Some(parent) = only.reply_to
+    {
+        let mut record = referenced(&at.db, video, parent)?;
+        down(&mut record.reply_count)?;
+        at.db.put(&comment_key(video, parent), &record);
+    }
+    for (id, record) in &found {
+        remove(at, video, *id, record)?;
+    }
+    Ok(!found.is_empty())
+}
+
+/// Returns the replies to a comment, followed by the comment; nothing if it does not exist.
+fn with_replies(
+    view: &impl View,
+    video: VideoId,
+    id: CommentId,
+) -> Result<Vec<(CommentId, record::Comment)>, Fault> {
+    let mut found = Vec::new();
+    if let Some(comment) = view.read(&comment_key(video, id))? {
+        if comment.reply_count > 0 {
+            for entry in view.list::<key::ReplyTo>((video, id), None) {
+                let reply = entry?.0.reply;
+                found.push((reply, referenced(view, video, reply)?));
+            }
+        }
+        found.push((id, comment));
+    }
+    Ok(found)
+}
+
 fn remove(
     at: &mut Transaction<'_, impl View>,
     video: VideoId,
     comment: CommentId,
+    record: &record::Comment,
 ) -> Result<(), Fault> {
     at.db.delete(&comment_key(video, comment));
+    if let Some(parent) = record.reply_to {
+        at.db.delete(&reply_key(video, parent, comment));
+    }
+    if at.totals.level >= level::COMMUNITY {
+        let author = record.author;
+        at.db.delete(&key::CommentBy { author, comment });
+    }
     at.emit(Event::CommentDeleted { video, comment });
     at.count_video(video, |counts| down(&mut counts.comment_count))
 }
@@ -306,20 +368,7 @@ impl DeleteComment {
             }
         }
 
-        if let Some(id) = record.reply_to {
-            let mut parent = referenced(&at.db, video, id)?;
-            down(&mut parent.reply_count)?;
-            at.db.put(&comment_key(video, id), &parent);
-            at.db.delete(&reply_key(video, id, comment));
-        }
-        if record.reply_count > 0 {
-            let replies = at.db.list::<key::ReplyTo>((video, comment), None);
-            for (entry, ()) in replies.collect::<Result<Vec<_>, _>>()? {
-                at.db.delete(&entry);
-                remove(at, video, entry.reply)?;
-            }
-        }
-        remove(at, video, comment)?;
+        delete(at, video, comment)?;
         Ok(Reply::Done)
     }
 }

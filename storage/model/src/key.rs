@@ -19,6 +19,7 @@ use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::{IdempotencyKey, KeyedReply};
 use crate::job::{Job, Task, Transcoders};
 use crate::profile::AvatarId;
+use crate::purge::{Part, Pending};
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
     SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
@@ -320,6 +321,12 @@ keys! {
     0x61 Imported { noun: u64, old: u64 } => u64;
 
     // Deletion.
+    /// An unfinished purge.
+    0x70 QueuedPurge { part: Part, owner: UserId, video: VideoId } => Pending;
+    /// A user's comments and replies, oldest first; from level 9 on.
+    0x71 CommentBy { author: UserId, comment: CommentId } => VideoId;
+    /// The name of a deleted account: the first 8 bytes of the SHA-256 of its folded form.
+    0x72 BarredName { hash: u64 } => ();
 
     // Erasure.
 
@@ -400,15 +407,22 @@ impl KeyPart for Newest<u64> {
     }
 }
 
-impl KeyPart for Task {
-    fn write(&self, out: &mut KeyBytes) {
-        (*self as u64).write(out);
-    }
-    fn read(rest: &mut &[u8]) -> Option<Self> {
-        let number = usize::try_from(u64::read(rest)?).ok()?;
-        Self::ALL.get(number).copied()
-    }
+/// Implements [`KeyPart`] for enums by the variant's index in their `ALL`.
+macro_rules! numbered {
+    ($($name:ident)*) => {$(
+        impl KeyPart for $name {
+            fn write(&self, out: &mut KeyBytes) {
+                (*self as u64).write(out);
+            }
+            fn read(rest: &mut &[u8]) -> Option<Self> {
+                let number = usize::try_from(u64::read(rest)?).ok()?;
+                Self::ALL.get(number).copied()
+            }
+        }
+    )*};
 }
+
+numbered! { Part Task }
 
 impl KeyPart for TokenHash {
     fn write(&self, out: &mut KeyBytes) {

@@ -16,6 +16,7 @@ use crate::event::Event;
 use crate::idempotency::Idempotent;
 use crate::key;
 use crate::privacy::WithLink;
+use crate::purge::{self, PurgeId};
 use crate::read::Read;
 use crate::record::SettingChange;
 use crate::replaced::{BEFORE_UPGRADE, Holds};
@@ -154,6 +155,9 @@ impl RaiseLevel {
 
         if at.totals.level < RENDITIONS && self.to >= RENDITIONS && at.totals.users > 0 {
             upgrade_to_renditions(at)?;
+        }
+        if at.totals.level < COMMUNITY && self.to >= COMMUNITY && at.totals.comments > 0 {
+            purge::enqueue(at, PurgeId::COMMENT_INDEX)?;
         }
         at.totals.level = at.totals.level.max(self.to);
         Ok(Reply::Done)

@@ -14,7 +14,7 @@ use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction};
 use crate::video::{self, BlobRef, Publish};
 use crate::view::View;
-use crate::visibility::Labels;
+use crate::visibility::{Labels, VideoState};
 use crate::{bucket, key, record, replaced};
 
 /// The number of hash bytes in a file's [`tag`].
@@ -122,9 +122,16 @@ impl record::Video {
         std::iter::once(&self.video).chain(renditions.map(|it| &it.file))
     }
 
-    /// Returns every blob that the video references.
+    /// Returns every blob that the video references. A stub references none.
     pub fn blobs(&self) -> impl Iterator<Item = &BlobRef> {
-        self.sources().chain([&self.cover])
+        let all = self.sources().chain([&self.cover]);
+        all.filter(|blob| !blob.key.is_empty())
+    }
+
+    /// Returns whether the video awaits a [`RecordCleaning`].
+    #[must_use]
+    pub fn needs_cleaning(&self) -> bool {
+        self.media.is_none() && self.access.state != VideoState::Deleted
     }
 }
 
@@ -208,7 +215,11 @@ impl RecordCleaning {
             properties,
         } = self;
         let key = key::VideoById { video };
-        let mut record = at.db.read(&key)?.ok_or(Rejection::VideoNotFound)?;
+        let record = at
+            .db
+            .read(&key)?
+            .filter(|it| it.access.state != VideoState::Deleted);
+        let mut record = record.ok_or(Rejection::VideoNotFound)?;
         if record.media.is_some() {
             return Err(Rejection::JobTaken.into());
         }

@@ -109,14 +109,22 @@ fn release_avatars(
     let avatars = at.db.list::<key::AvatarOf>(user, None).take(RELEASED_MAX);
     for (key, image) in avatars.collect::<Result<Vec<_>, _>>()? {
         if Some(key.tag) != current {
-            at.db.delete(&key);
-            at.db.delete(&key::UsedAvatar {
-                key: image.key.clone(),
-            });
-            replaced::add(at, image.key);
+            release_avatar(at, &key, image);
         }
     }
     Ok(())
+}
+
+pub(crate) fn release_avatar(
+    at: &mut Transaction<'_, impl View>,
+    key: &key::AvatarOf,
+    image: BlobRef,
+) {
+    at.db.delete(key);
+    at.db.delete(&key::UsedAvatar {
+        key: image.key.clone(),
+    });
+    replaced::add(at, image.key);
 }
 
 fn actor_record(at: &Transaction<'_, impl View>) -> Result<(UserId, record::User), Error> {

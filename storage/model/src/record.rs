@@ -98,6 +98,7 @@ records! {
     Barrier,
 
     // Deletion.
+    crate::purge::Pending,
 
     // Erasure.
 

@@ -7,6 +7,7 @@ use crate::account::{self, CodeHash, Recovery};
 use crate::block::Barrier;
 use crate::cluster;
 use crate::command::Reply;
+use crate::deletion;
 use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::UserId;
@@ -303,7 +304,7 @@ pub(crate) fn import(
     password_hash: String,
     registered: Timestamp,
 ) -> Result<UserId, Error> {
-    if user_named(&at.db, &name, at.totals.level)?.is_some() {
+    if is_taken(at, &name)? {
         return Err(Rejection::NameTaken.into());
     }
 
@@ -329,7 +330,7 @@ impl Register {
         let folded = fold_at(at.totals.level, &self.name);
         let slot = slot::of_name(&folded);
         let by_name = key::UserByName { folded };
-        if user_named(&at.db, &self.name, at.totals.level)?.is_some() {
+        if is_taken(at, &self.name)? {
             return Err(Rejection::NameTaken.into());
         }
         token::check_unused(at, self.token)?;
@@ -434,6 +435,13 @@ pub(crate) fn stored_forms(name: &str, level: u32) -> Vec<String> {
     let mut forms: Vec<String> = levels.map(|level| fold_at(level, name)).collect();
     forms.dedup();
     forms
+}
+
+/// Returns whether an account has this name, or had it until it was deleted.
+fn is_taken(at: &Transaction<'_, impl View>, name: &str) -> Result<bool, Fault> {
+    let level = at.totals.level;
+    Ok(user_named(&at.db, name, level)?.is_some()
+        || (level >= level::COMMUNITY && at.db.has(&deletion::barred_name(name))?))
 }
 
 /// Finds a user by a name in any spelling that looks alike at a feature level.

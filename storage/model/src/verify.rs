@@ -6,6 +6,7 @@
 mod accounts;
 mod conversations;
 mod cursor;
+mod deletion;
 mod imports;
 mod media;
 mod privacy;
@@ -77,6 +78,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     accounts::recount(&mut audit)?;
     media::recount(&mut audit)?;
     privacy::recount(&mut audit)?;
+    deletion::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;

@@ -23,7 +23,7 @@ use crate::view::View;
 use crate::visibility::{self, Access, Context, Labels, VideoRef, VideoState, Viewpoint};
 
 /// A file in the bucket, stored before any command names it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobRef {
     /// The key in the bucket, made by the entry node and written once.
     pub key: String,

@@ -3,7 +3,7 @@ use std::iter::Peekable;
 
 use super::{Audit, NOTHING};
 use crate::error::Fault;
-use crate::key::{self, Key};
+use crate::key::{self, Key, KeyPart};
 use crate::read::Read;
 use crate::view::View;
 
@@ -17,7 +17,16 @@ pub(super) struct Cursor<'v, K: Key, O> {
 
 impl<'v, K: Key + 'v, O: Ord> Cursor<'v, K, O> {
     pub(super) fn new(view: &'v impl View, owner: fn(&K) -> O) -> Self {
-        let entries: Entries<'v, K> = Box::new(view.list((), None));
+        Self::within(view, (), owner)
+    }
+
+    /// Like [`Cursor::new`], for the keys that begin with `parts`.
+    pub(super) fn within(
+        view: &'v impl View,
+        parts: impl KeyPart + 'v,
+        owner: fn(&K) -> O,
+    ) -> Self {
+        let entries: Entries<'v, K> = Box::new(view.list(parts, None));
         Self {
             entries: entries.peekable(),
             owner,

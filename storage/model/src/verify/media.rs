@@ -6,6 +6,7 @@ use crate::key::{self, Key};
 use crate::media::Status;
 use crate::read::Read;
 use crate::view::View;
+use crate::visibility::VideoState;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
@@ -30,6 +31,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             let pending = record.media.as_ref().filter(|it| it.renditions.is_empty());
             let status = pending.map(|it| &it.status);
             record.author == author
+                && record.access.state != VideoState::Deleted
                 && match task {
                     Task::Transcode => status == Some(&Status::Processing),
                     Task::Backfill => status == Some(&Status::Ready),

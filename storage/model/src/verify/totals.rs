@@ -48,7 +48,7 @@ fn compare<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         seen.videos = seen.videos.max(stored.videos);
         seen.messages = seen.messages.max(stored.messages);
     }
-    // These objects are never deleted, so each total is the number of objects.
+    // Deleted objects of these kinds stay as stubs, so each total is the number of objects.
     audit.compare(
         || "total number of users".to_owned(),
         &stored.users,

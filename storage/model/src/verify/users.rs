@@ -5,10 +5,12 @@ use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::level::LATEST;
+use crate::purge::Part;
 use crate::read::Read;
 use crate::record::{Account, Token, User, UserCounts};
 use crate::user::stored_forms;
 use crate::view::View;
+use crate::visibility::{UserState, VideoState};
 
 /// How many videos of one author are read together.
 const VIDEOS_MAX: usize = 512;
@@ -19,7 +21,12 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         let (key, record): (key::UserById, User) = entry?;
         audit.report.users += 1;
         audit.seen.users += 1;
-        check_name_index(audit, &key, stored_forms(&record.name, LATEST))?;
+        let is_deleted = record.standing.state == UserState::Deleted;
+        if is_deleted {
+            super::deletion::user(audit, key.user, &record)?;
+        } else {
+            check_name_index(audit, &key, stored_forms(&record.name, LATEST))?;
+        }
         if let Some(tag) = record.avatar {
             let avatar = key::AvatarOf {
                 user: key.user,
@@ -27,7 +34,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
             };
             audit.expect_that(&key, &avatar, "the current avatar", |_| true)?;
         }
-        lists.account(audit, key.user)?;
+        lists.account(audit, key.user, is_deleted)?;
         lists.counts(audit, key.user)?;
         lists.friends(audit, key.user)?;
         lists.inbox(audit, key.user)?;
@@ -47,6 +54,8 @@ struct Lists<'v> {
     friends: Cursor<'v, key::Friend, UserId>,
     favorites: Cursor<'v, key::FavoriteBy, UserId>,
     published: Cursor<'v, key::PublishedBy, UserId>,
+    /// The likes of a deleted video count for its author until they are purged.
+    purged: Cursor<'v, key::QueuedPurge, UserId>,
     inbox: Cursor<'v, key::Inbox, UserId>,
 }
 
@@ -61,11 +70,17 @@ impl<'v> Lists<'v> {
             friends: Cursor::new(view, |key| key.user),
             favorites: Cursor::new(view, |key| key.user),
             published: Cursor::new(view, |key| key.author),
+            purged: Cursor::within(view, Part::Video, |key| key.owner),
             inbox: Cursor::new(view, |key| key.user),
         }
     }
 
-    fn account<V: View>(&mut self, audit: &mut Audit<'v, V>, user: UserId) -> Result<(), Fault> {
+    fn account<V: View>(
+        &mut self,
+        audit: &mut Audit<'v, V>,
+        user: UserId,
+        is_deleted: bool,
+    ) -> Result<(), Fault> {
         let mut account: Option<Account> = None;
         self.accounts.of(&user, audit, |_, _, value| {
             account = Some(value);
@@ -85,7 +100,7 @@ impl<'v> Lists<'v> {
         audit.compare(
             || format!("user {user} account tokens"),
             &stored,
-            &Some(sessions),
+            &(!is_deleted).then_some(sessions),
         );
         Ok(())
     }
@@ -126,8 +141,11 @@ impl<'v> Lists<'v> {
             }
             let record = key::VideoById { video };
             audit.expect_that(&listed, &record, "a video of this author", move |record| {
-                record.author == user
+                record.author == user && record.access.state != VideoState::Deleted
             })
+        })?;
+        self.purged.of(&user, audit, |audit, purge, _| {
+            count_works(audit, &[purge.video], &mut recounted)
         })?;
         count_works(audit, &works, &mut recounted)?;
         compare_counts(audit, user, &stored, &recounted);
@@ -181,6 +199,7 @@ impl<'v> Lists<'v> {
         self.friends.finish(audit)?;
         self.favorites.finish(audit)?;
         self.published.finish(audit)?;
+        self.purged.finish(audit)?;
         self.inbox.finish(audit)
     }
 }
@@ -267,7 +286,8 @@ fn names<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let folded = key.folded.clone();
         let record = key::UserById { user };
         audit.expect_that(&key, &record, "a user of this name", move |record| {
-            stored_forms(&record.name, LATEST).contains(&folded)
+            record.standing.state != UserState::Deleted
+                && stored_forms(&record.name, LATEST).contains(&folded)
         })?;
     }
     Ok(())

@@ -10,12 +10,14 @@ use crate::read::Read;
 use crate::record::{Video, VideoCounts};
 use crate::view::View;
 use crate::visibility::VideoState;
+use crate::{level, purge};
 
 pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault> {
     let view = audit.view;
     let mut counts = Cursor::new(view, |key: &key::VideoCount| key.video);
     let mut likes = Cursor::new(view, |key: &key::Favorite| key.video);
     let mut comments = Cursor::new(view, |key: &key::CommentOn| key.video);
+    let is_indexed = audit.totals.level >= level::COMMUNITY && purge::are_comments_indexed(view)?;
     for entry in view.list((), None) {
         let (key, record): (key::VideoById, Video) = entry?;
         let id = key.video;
@@ -41,6 +43,13 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
             let count = comment.comment.0.0 >> SLOT_BITS;
             audit.seen.comments = audit.seen.comments.max(count);
             threads::comment(audit, &comment, &record)?;
+            if is_indexed {
+                let index = key::CommentBy {
+                    author: record.author,
+                    comment: comment.comment.0,
+                };
+                audit.expect(&comment, &index, id)?;
+            }
             let author = key::UserById {
                 user: record.author,
             };
@@ -73,7 +82,10 @@ fn one_video<'v, V: View>(
         let published = Newest(published);
         audit.expect(key, &key::Feed { published }, video)?;
     }
-    if record.access.state != VideoState::Deleted {
+    let is_deleted = record.access.state == VideoState::Deleted;
+    if is_deleted {
+        super::deletion::video(audit, video, &record)?;
+    } else {
         let video = Newest(video);
         audit.expect(key, &key::PublishedBy { author, video }, ())?;
     }
@@ -83,7 +95,7 @@ fn one_video<'v, V: View>(
     }
     if record
         .media
-        .is_some_and(|media| media.status == Status::Processing)
+        .is_some_and(|media| media.status == Status::Processing && !is_deleted)
     {
         let task = Task::Transcode;
         let job = key::QueuedJob {

@@ -1,0 +1,226 @@
+//! The queue of purges, which remove the data of [deleted](crate::deletion) videos and accounts.
+//!
+//! The leader proposes one [`Purge`] step after another. A step visits a bounded number of keys, leaves all
+//! counters and indexes consistent, and stores its position, so any later leader can continue. A purge waits
+//! while its owner is under legal hold, and skips the comments of other users who are.
+mod stages;
+
+use serde::{Deserialize, Serialize};
+
+use crate::command::Reply;
+use crate::error::{Fault, Rejection};
+use crate::id::{UserId, VideoId};
+use crate::key::{self, Key as _};
+use crate::read::Read;
+use crate::time::Timestamp;
+use crate::transaction::{RuleResult, Transaction};
+use crate::view::View;
+
+/// The maximum number of keys that one step visits, regardless of the command's limit. A step that ends with a
+/// top-level comment also removes its replies, of which there are at most [`crate::comment::REPLIES_MAX`].
+pub const PURGE_MAX: u32 = 1_000;
+
+/// What a purge does. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Part {
+    /// Removes a video's title, files, likes and comments.
+    Video,
+    /// Removes a user's profile, likes, follows and message texts, and deletes the user's videos.
+    Account,
+    /// Removes a user's comments. Waits for [`Part::CommentIndex`].
+    Comments,
+    /// Follows [`Part::Account`], and scans the kinds of keys that cannot be found by user. One scan serves
+    /// many accounts.
+    References,
+    /// Removes nothing: adds the comments from before [`crate::level::COMMUNITY`] to the index by author.
+    CommentIndex,
+}
+
+/// Identifies a purge. `owner` and `video` are zero where they do not apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PurgeId {
+    pub part: Part,
+    pub owner: UserId,
+    pub video: VideoId,
+}
+
+/// An unfinished purge.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pending {
+    /// The log time of the deletion.
+    pub queued: Timestamp,
+    /// The number of comment ids assigned until then. [`Part::Comments`] keeps later comments.
+    pub comments: u64,
+    pub position: Position,
+    /// A user under legal hold whose comment was skipped. The purge starts again when that hold ends.
+    pub skipped: Option<UserId>,
+}
+
+/// Where the next step begins. Without it, each step would read the tombstones of all earlier ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    pub stage: u8,
+    /// The encoded key from which the stage continues; empty at its start.
+    pub from: Vec<u8>,
+    /// Within a conversation, the number of messages that have been visited.
+    pub messages: u64,
+}
+
+/// Does one step of a purge, of at most `limit` keys, which is clamped to 1 to [`PURGE_MAX`].
+/// Rejected with `JobTaken` if the purge is finished or has to wait.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Purge {
+    pub id: PurgeId,
+    pub limit: u32,
+}
+
+impl Part {
+    pub const ALL: [Self; 5] = [
+        Self::Video,
+        Self::Account,
+        Self::Comments,
+        Self::References,
+        Self::CommentIndex,
+    ];
+
+    /// Returns the name that operators see.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Video => "video",
+            Self::Account => "account",
+            Self::Comments => "comments",
+            Self::References => "references",
+            Self::CommentIndex => "comment-index",
+        }
+    }
+}
+
+impl PurgeId {
+    pub const COMMENT_INDEX: Self = Self::of_user(Part::CommentIndex, UserId(0));
+
+    #[must_use]
+    pub const fn of_user(part: Part, owner: UserId) -> Self {
+        let video = VideoId(0);
+        Self { part, owner, video }
+    }
+
+    #[must_use]
+    pub const fn of_video(owner: UserId, video: VideoId) -> Self {
+        let part = Part::Video;
+        Self { part, owner, video }
+    }
+
+    pub(crate) fn key(self) -> key::QueuedPurge {
+        let Self { part, owner, video } = self;
+        key::QueuedPurge { part, owner, video }
+    }
+}
+
+/// Returns the unfinished purges of one part, from the owner `from` on.
+pub fn list(
+    view: &impl View,
+    part: Part,
+    from: UserId,
+) -> impl Iterator<Item = Result<(PurgeId, Pending), Fault>> {
+    let listed = view.list_from(part, key::QueuedPurge::prefix((part, from)));
+    listed.map(|entry| {
+        let (key::QueuedPurge { part, owner, video }, pending) = entry?;
+        Ok((PurgeId { part, owner, video }, pending))
+    })
+}
+
+/// Returns all unfinished purges, except the indexing of comments.
+pub fn pending(view: &impl View) -> impl Iterator<Item = Result<(PurgeId, Pending), Fault>> {
+    let parts = Part::ALL.into_iter().filter(|it| *it != Part::CommentIndex);
+    parts.flat_map(|part| list(view, part, UserId(0)))
+}
+
+/// Returns the log time of the oldest deletion whose purge is unfinished, including those that wait for a legal
+/// hold. Reads the whole queue.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn oldest(view: &impl View) -> Result<Option<Timestamp>, Fault> {
+    pending(view).try_fold(None, |oldest: Option<Timestamp>, entry| {
+        let queued = entry?.1.queued;
+        Ok(Some(oldest.map_or(queued, |oldest| oldest.min(queued))))
+    })
+}
+
+/// Returns the user for whose legal hold a purge waits, if any.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn hold(view: &impl View, id: PurgeId, pending: &Pending) -> Result<Option<UserId>, Fault> {
+    let has_ended = pending.position == Position::default();
+    let users = std::iter::once(id.owner).chain(pending.skipped.filter(|_| has_ended));
+    first_held(view, users)
+}
+
+/// Returns whether [`key::CommentBy`] is complete, provided that the cluster has its feature level.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn are_comments_indexed(view: &impl View) -> Result<bool, Fault> {
+    Ok(!view.has(&PurgeId::COMMENT_INDEX.key())?)
+}
+
+/// Returns a purge that does not have to wait. The search begins at the owner `from`, and wraps around.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn next(view: &impl View, part: Part, from: UserId) -> Result<Option<PurgeId>, Fault> {
+    for entry in [from, UserId(0)]
+        .into_iter()
+        .flat_map(|from| list(view, part, from))
+    {
+        let (id, pending) = entry?;
+        if is_ready(view, id, &pending)? {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
+}
+
+fn is_ready(view: &impl View, id: PurgeId, pending: &Pending) -> Result<bool, Fault> {
+    let has_index = id.part != Part::Comments || are_comments_indexed(view)?;
+    Ok(has_index && hold(view, id, pending)?.is_none())
+}
+
+fn first_held(
+    view: &impl View,
+    users: impl IntoIterator<Item = UserId>,
+) -> Result<Option<UserId>, Fault> {
+    for user in users {
+        if view.has(&key::LegalHold { user })? {
+            return Ok(Some(user));
+        }
+    }
+    Ok(None)
+}
+
+/// Queues a purge. An unfinished one starts again, and keeps its age.
+pub(crate) fn enqueue(at: &mut Transaction<'_, impl View>, id: PurgeId) -> Result<(), Fault> {
+    let pending = Pending {
+        queued: at.db.read(&id.key())?.map_or(at.now, |it| it.queued),
+        comments: at.totals.comments,
+        position: Position::default(),
+        skipped: None,
+    };
+    at.db.put(&id.key(), &pending);
+    Ok(())
+}
+
+impl Purge {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let pending = at.db.read(&self.id.key())?.ok_or(Rejection::JobTaken)?;
+        if !is_ready(&at.db, self.id, &pending)? {
+            return Err(Rejection::JobTaken.into());
+        }
+
+        let limit = self.limit.clamp(1, PURGE_MAX) as usize;
+        stages::run(at, self.id, pending, limit)?;
+        Ok(Reply::Done)
+    }
+}
