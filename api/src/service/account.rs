@@ -7,6 +7,7 @@ use model::account::{
     SetRecoveryCodes, VerifyEmail,
 };
 use model::command::Reply;
+use model::deletion::DeleteAccount;
 use model::id::UserId;
 use model::level;
 use model::time::Timestamp;
@@ -58,6 +59,19 @@ pub(crate) async fn replace_recovery_codes(
     };
     call.write(Some(caller.token), set.into()).await?;
     Ok(new)
+}
+
+/// Deletes the caller's account.
+pub(crate) async fn delete(
+    call: &Call,
+    caller: Caller,
+    password: Input<'_>,
+) -> Result<(), ApiError> {
+    let verified_hash = confirm_password(call, caller, password).await?;
+    let delete = DeleteAccount { verified_hash };
+    call.write(Some(caller.token), delete.into()).await?;
+    tracing::info!(target: "audit", user = caller.user.0, "an account was deleted");
+    Ok(())
 }
 
 /// Mails a verification code to a new address. An empty address removes the present one.

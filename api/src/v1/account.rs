@@ -132,6 +132,22 @@ pub(super) async fn create_recovery_codes(call: V1Call) -> HandlerResult {
     Ok(created(&RecoveryCodes { recovery_codes }))
 }
 
+/// Delete your account
+///
+/// Ends all sessions and hides the account immediately. Its videos, comments, likes, follows and message texts
+/// are then removed in the background. This cannot be undone, and the name cannot be registered again. Requires
+/// the feature `deletion`.
+#[utoipa::path(
+    post, path = "/v1/me/deletion", tag = "accounts", request_body = PasswordConfirmation,
+    responses((status = 202, description = "The account is deleted"))
+)]
+pub(super) async fn delete_account(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let PasswordConfirmation { password } = call.json()?;
+    account::delete(&call, caller, Input::new("password", &password)).await?;
+    Ok(StatusCode::ACCEPTED.into_response())
+}
+
 /// Set or remove your email address
 ///
 /// Mails a code to the new address, which is `pending_email` until it is verified. Requires the feature `email`.

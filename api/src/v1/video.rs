@@ -4,6 +4,7 @@ use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::StatusCode;
 use model::command::Reply;
+use model::deletion::DeleteVideo;
 use model::error::Fault;
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
@@ -279,6 +280,20 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         .write(Some(caller.token), EditVideo { video, title }.into())
         .await?;
     Ok(ok(&Video::written(&call, caller, &written, video).await?))
+}
+
+/// Delete one of your videos
+///
+/// The video disappears immediately, with its likes and comments. This cannot be undone. Requires the feature
+/// `deletion`.
+#[utoipa::path(
+    delete, path = "/v1/videos/{id}", tag = "videos",
+    responses((status = 204, description = "The video is deleted"))
+)]
+pub(super) async fn delete_video(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let video = call.id("id", VideoId)?;
+    call.write_and_respond(caller, DeleteVideo { video }).await
 }
 
 /// Choose the cover of one of your videos

@@ -2,6 +2,7 @@
 mod accounts;
 mod conventions;
 mod cursors;
+mod deletion;
 mod renditions;
 mod stories;
 

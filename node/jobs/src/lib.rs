@@ -1,7 +1,8 @@
 //! Background jobs: the [`Job`] trait, the [`Runner`] that schedules jobs and tracks their status, and the
-//! jobs that both the node and the simulator run ([`sweeps`], [`media`]).
+//! jobs that both the node and the simulator run ([`sweeps`], [`media`], [`purge`]).
 mod job;
 pub mod media;
+pub mod purge;
 mod runner;
 mod status;
 pub mod sweeps;

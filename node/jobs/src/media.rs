@@ -122,10 +122,10 @@ impl MediaJobs {
         Ok(self.replica.read(Consistency::Local, TIMEOUT).await?)
     }
 
-    /// Returns `None` if the job belongs to another worker, or is finished.
+    /// Returns `None` if the job belongs to another worker or is finished, or if its video was deleted.
     async fn propose(&self, operation: impl Into<Operation>) -> Result<Option<Reply>> {
         match self.replica.propose(operation.into(), TIMEOUT).await? {
-            Reply::Rejected(Rejection::JobTaken) => Ok(None),
+            Reply::Rejected(Rejection::JobTaken | Rejection::VideoNotFound) => Ok(None),
             Reply::Rejected(rejection) => bail!(rejection),
             reply => Ok(Some(reply)),
         }
@@ -303,7 +303,7 @@ impl Job for CleanVideos {
         let view = self.shared.read().await?.view;
         let mut last = None;
         for entry in video::records(&view, self.after).take(SCANNED_MAX) {
-            if last.insert(entry?).1.media.is_none() {
+            if last.insert(entry?).1.needs_cleaning() {
                 break;
             }
         }
@@ -315,7 +315,7 @@ impl Job for CleanVideos {
             return Ok(Progress::Done);
         };
         let mut progress = Progress::More;
-        if record.media.is_none() {
+        if record.needs_cleaning() {
             match self.shared.processor.clean(&record).await {
                 Ok((cleaned, properties)) => {
                     let cleaning = RecordCleaning {

@@ -19,6 +19,7 @@ use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
+use crate::admin::deletion::{self, Purges};
 use crate::admin::server::{ReadyNode, failure, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,6 +40,9 @@ pub(crate) struct Backlog {
     pub(crate) replaced_blobs: u64,
     /// The backup locations that keep replaced blobs in the bucket.
     pub(crate) holds: Vec<Hold>,
+    /// The unfinished purges of deleted videos and accounts.
+    #[serde(default)]
+    pub(crate) purges: Vec<Purges>,
 }
 
 /// The unfinished jobs of one task.
@@ -149,7 +153,7 @@ fn count(view: &SharedView) -> Result<Backlog, Fault> {
     let (mut uncleaned_videos, mut uncleaned_ids) = (0, Vec::new());
     for entry in video::records(view, VideoId(0)) {
         let (id, record) = entry?;
-        if record.media.is_none() {
+        if record.needs_cleaning() {
             uncleaned_videos += 1;
             uncleaned_ids.extend((uncleaned_videos <= 10).then_some(id.0));
         }
@@ -163,6 +167,7 @@ fn count(view: &SharedView) -> Result<Backlog, Fault> {
         queues: queues.collect::<Result<_, _>>()?,
         uncleaned_videos,
         uncleaned_ids,
+        purges: deletion::purges(view)?,
         replaced_blobs: replaced.sum::<Result<_, _>>()?,
         holds: holds
             .map(|((location, _), oldest)| Hold {

@@ -8,6 +8,7 @@ pub(crate) mod blobs;
 pub(crate) mod checkup;
 pub(crate) mod clocks;
 pub(crate) mod config_changes;
+pub(crate) mod deletion;
 pub(crate) mod drain;
 pub(crate) mod gauges;
 pub(crate) mod health;

@@ -314,6 +314,8 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/backups", get(backups::list))
         .route("/token", get(tokens::list).post(tokens::make))
         .route("/user/reset-code", post(users::issue_reset_code))
+        .route("/user/delete", post(super::deletion::delete_user))
+        .route("/video/delete", post(super::deletion::delete_video))
         .route("/token/withdraw", post(tokens::withdraw))
         .route("/transfer", post(transfer::transfer))
         .route("/drain", post(drain::begin))

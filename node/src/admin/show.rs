@@ -66,6 +66,8 @@ pub(crate) enum FoundRecord {
 pub(crate) struct StoredUser {
     pub(crate) id: u64,
     pub(crate) name: String,
+    #[serde(default)]
+    pub(crate) state: String,
     pub(crate) registered_ms: u64,
     pub(crate) follow_count: u64,
     pub(crate) follower_count: u64,
@@ -82,6 +84,8 @@ pub(crate) struct StoredVideo {
     pub(crate) id: u64,
     pub(crate) author: u64,
     pub(crate) title: String,
+    #[serde(default)]
+    pub(crate) state: String,
     pub(crate) published_ms: u64,
     pub(crate) favorite_count: u64,
     pub(crate) comment_count: u64,
@@ -182,6 +186,7 @@ fn stored_user(view: &impl View, user: UserId) -> Result<StoredUser, NotShown> {
     Ok(StoredUser {
         id: user.0,
         name: record.name,
+        state: format!("{:?}", record.standing.state),
         registered_ms: record.registered.0,
         follow_count: counts.follow_count,
         follower_count: counts.follower_count,
@@ -205,6 +210,7 @@ fn stored_video(view: &impl View, video: VideoId) -> Result<StoredVideo, NotShow
         id: video.0,
         author: record.author.0,
         title: record.title,
+        state: format!("{:?}", record.access.state),
         published_ms: record.published.0,
         favorite_count: counts.favorite_count,
         comment_count: counts.comment_count,

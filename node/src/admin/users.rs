@@ -8,11 +8,13 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use model::account::{CODE_LIFETIME_MS, IssueResetCode};
 use model::error::Rejection;
+use model::id::UserId;
 use model::level;
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
+use storage::state::SharedView;
 
-use crate::admin::server::{ReadyNode, failure, unavailable};
+use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
 
 const WITHIN: Duration = Duration::from_secs(10);
 
@@ -30,22 +32,8 @@ pub(crate) async fn issue_reset_code(
     ReadyNode(admin): ReadyNode,
     Json(name): Json<String>,
 ) -> Result<Json<ResetCode>, Response> {
-    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
-    let view = reading.map_err(unavailable)?.view;
-    let needed = level::ACCOUNTS;
-    if level::of(&view).map_err(unavailable)? < needed {
-        return Err(failure(
-            StatusCode::CONFLICT,
-            Rejection::LevelTooLow { needed },
-        ));
-    }
     let name = name.trim();
-    let Some(user) = model::user::named(&view, name).map_err(unavailable)? else {
-        let why = format!(
-            "no user is named {name:?}: give the name used to log in, not the display name"
-        );
-        return Err(failure(StatusCode::NOT_FOUND, why));
-    };
+    let user = named(&admin, name, level::ACCOUNTS).await?;
     let code = codes::generate(&SystemRandom);
     let issue = IssueResetCode {
         user,
@@ -61,4 +49,31 @@ pub(crate) async fn issue_reset_code(
         code,
         expires_in_s: CODE_LIFETIME_MS / 1_000,
     }))
+}
+
+/// Returns the current state, if the cluster has the feature level `needed`.
+pub(crate) async fn view_at(admin: &AdminContext, needed: u32) -> Result<SharedView, Response> {
+    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
+    let view = reading.map_err(unavailable)?.view;
+    if level::of(&view).map_err(unavailable)? < needed {
+        let why = Rejection::LevelTooLow { needed };
+        return Err(failure(StatusCode::CONFLICT, why));
+    }
+    Ok(view)
+}
+
+/// Returns the user with this name, if the cluster has the feature level `needed`.
+pub(crate) async fn named(
+    admin: &AdminContext,
+    name: &str,
+    needed: u32,
+) -> Result<UserId, Response> {
+    let view = view_at(admin, needed).await?;
+    let Some(user) = model::user::named(&view, name).map_err(unavailable)? else {
+        let why = format!(
+            "no user is named {name:?}: give the name used to log in, not the display name"
+        );
+        return Err(failure(StatusCode::NOT_FOUND, why));
+    };
+    Ok(user)
 }

@@ -12,7 +12,7 @@ use crate::cli::output::{self, Output, table};
 pub(crate) struct JobsArgs {
     #[command(flatten)]
     admin: AdminArgs,
-    /// Shows only the cluster's media jobs. JSON output includes them only with this flag.
+    /// Shows only the cluster's media jobs and purges. JSON output includes them only with this flag.
     #[arg(long)]
     backlog: bool,
 }
@@ -65,6 +65,15 @@ fn backlog_text(backlog: &Backlog) -> String {
             hold.location
         ),
     }));
+    lines.extend(backlog.purges.iter().map(|it| {
+        format!(
+            "unfinished purges ({}): {}, of which {} wait for a legal hold; the oldest is {} s old",
+            it.part, it.unfinished, it.held, it.oldest_age_s
+        )
+    }));
+    if backlog.purges.is_empty() {
+        lines.push("all deleted videos and accounts are purged".to_owned());
+    }
     lines.join("\n")
 }
 

@@ -32,6 +32,7 @@ mod traffic;
 mod transfer;
 mod user;
 mod verify;
+mod video;
 
 use std::process::ExitCode;
 
@@ -63,6 +64,9 @@ pub(crate) enum CliCommand {
     /// Manages the accounts of users.
     #[command(subcommand)]
     User(user::UserCommand),
+    /// Manages videos.
+    #[command(subcommand)]
+    Video(video::VideoCommand),
     /// Shows the state of this node and the cluster. Exits with 3 if there is a warning.
     Status(status::StatusArgs),
     /// Lists the members as this node sees them.
@@ -148,6 +152,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         }
         CliCommand::Token(flags) => token::run(&flags).await?,
         CliCommand::User(command) => user::run(&command).await?,
+        CliCommand::Video(command) => video::run(&command).await?,
         CliCommand::Tokens(flags) => tokens::run(&flags).await?,
         CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
         CliCommand::Members(flags) => members::run(&flags).await?,

@@ -99,6 +99,7 @@ fn text(shown: &ShowResponse) -> String {
         FoundRecord::User(user) => table([
             ["user".to_owned(), user.id.to_string()],
             ["name".to_owned(), user.name.clone()],
+            ["state".to_owned(), user.state.clone()],
             [
                 "registered".to_owned(),
                 calendar_time(user.registered_ms).to_string(),
@@ -116,6 +117,7 @@ fn text(shown: &ShowResponse) -> String {
         FoundRecord::Video(video) => table([
             ["video".to_owned(), video.id.to_string()],
             ["title".to_owned(), video.title.clone()],
+            ["state".to_owned(), video.state.clone()],
             ["author".to_owned(), format!("user {}", video.author)],
             [
                 "published".to_owned(),

@@ -2,6 +2,7 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 
+use crate::admin::deletion::Deleted;
 use crate::admin::users::ResetCode;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output;
@@ -11,11 +12,14 @@ pub(crate) enum UserCommand {
     /// Prints a single-use code with which a user chooses a new password. It is valid for 24 hours, and replaces
     /// earlier reset codes. The old password and all sessions remain valid until the code is used.
     /// Using it also removes the recovery codes and the email address.
-    ResetPassword(ResetPasswordArgs),
+    ResetPassword(UserArgs),
+    /// Deletes an account with its videos, comments, likes, follows and message texts. This cannot be undone, and
+    /// the name cannot be registered again.
+    Delete(UserArgs),
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct ResetPasswordArgs {
+pub(crate) struct UserArgs {
     #[command(flatten)]
     admin: AdminArgs,
     /// The name with which the user logs in.
@@ -25,7 +29,16 @@ pub(crate) struct ResetPasswordArgs {
 /// # Errors
 /// When there is no such user, or the cluster is unavailable.
 pub(crate) async fn run(command: &UserCommand) -> Result<()> {
-    let UserCommand::ResetPassword(flags) = command;
+    match command {
+        UserCommand::ResetPassword(flags) => reset_password(flags).await,
+        UserCommand::Delete(UserArgs { admin, name }) => {
+            let deleted: Deleted = client::post(&admin.data, "/user/delete", name).await?;
+            output::print(admin, &deleted, |it| it.text("user"))
+        }
+    }
+}
+
+async fn reset_password(flags: &UserArgs) -> Result<()> {
     let reset: ResetCode = client::post(&flags.admin.data, "/user/reset-code", &flags.name).await?;
     output::print(&flags.admin, &reset, |reset| reset.code.clone())?;
     // Not on standard output, so that a script gets only the code.

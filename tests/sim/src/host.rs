@@ -13,6 +13,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use jobs::media::MediaJobs;
+use jobs::purge::Purger;
 use jobs::sweeps::{BlobSweep, BucketStatus, ExpirySweep};
 use jobs::{Job, Runner};
 use media::worker::CoverWorker;
@@ -293,7 +294,7 @@ impl Boot {
         Ok(Running { replica, front })
     }
 
-    /// Starts the production sweeps and media jobs, with short intervals. They end with the runtime.
+    /// Starts the production sweeps, purges and media jobs, with short intervals. They end with the runtime.
     fn spawn_jobs(&self, replica: &Replica) {
         let purpose = format!("jobs {} {}", self.id, self.life);
         let random = Arc::new(Seeded::new(self.ground.seed, &purpose));
@@ -315,6 +316,8 @@ impl Boot {
                 interval: Duration::from_millis(200),
                 limit: 50,
             }),
+            // So few keys per step that faults and other commands interrupt purges.
+            Box::new(Purger::new(replica.clone(), Duration::from_millis(250), 5)),
             Box::new(BlobSweep {
                 sweeper: Sweeper {
                     cluster: CLUSTER.to_owned(),

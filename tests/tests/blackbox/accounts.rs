@@ -14,7 +14,7 @@ use tests::cluster::Cluster;
 use crate::backups::{files_below, run, start};
 
 /// Sends `route`, such as `GET /me`, to `/v1`. Asserts the status, and returns the body.
-async fn call(node: &Node, token: &str, route: &str, body: Value, status: u16) -> Value {
+pub(crate) async fn call(node: &Node, token: &str, route: &str, body: Value, status: u16) -> Value {
     let (method, path) = route.split_once(' ').expect("a method and a path");
     let mut request = node
         .client()

@@ -23,6 +23,7 @@ mod credentials;
 mod crowd;
 mod crowd_cost;
 mod damage;
+mod deletion;
 mod edge;
 mod failover;
 mod flips;

@@ -18,7 +18,7 @@ const JOBS: usize = 20;
 /// Lets a sweep delete a replaced file at once, unless a backup holds it.
 const NO_GRACE: &str = "orphan_age_s = 0\n";
 
-async fn ask(node: &Node, command: &[&str]) -> Result<Value, String> {
+pub(crate) async fn ask(node: &Node, command: &[&str]) -> Result<Value, String> {
     let printed =
         run(&[command, &["--output", "json", "--data", path(&node.data)]].concat()).await?;
     Ok(serde_json::from_str(&printed).expect("JSON"))
@@ -62,7 +62,7 @@ async fn feed(node: &Node) -> Vec<Value> {
         .clone()
 }
 
-async fn download(url: &Value) -> Vec<u8> {
+pub(crate) async fn download(url: &Value) -> Vec<u8> {
     let response = reqwest::get(url.as_str().expect("a URL")).await;
     let response = response.and_then(reqwest::Response::error_for_status);
     response
@@ -73,7 +73,7 @@ async fn download(url: &Value) -> Vec<u8> {
         .to_vec()
 }
 
-fn contains(file: &[u8], text: &str) -> bool {
+pub(crate) fn contains(file: &[u8], text: &str) -> bool {
     file.windows(text.len())
         .any(|window| window == text.as_bytes())
 }
@@ -83,7 +83,7 @@ pub(crate) async fn publish(node: &Node, author: &Login, file: Vec<u8>) {
     assert_eq!(body["status_code"], 0, "{body}");
 }
 
-async fn assert_nothing_is_missing(node: &Node) -> Value {
+pub(crate) async fn assert_nothing_is_missing(node: &Node) -> Value {
     let report = ask(node, &["verify", "--blobs"])
         .await
         .expect("no blob is missing");
@@ -92,7 +92,7 @@ async fn assert_nothing_is_missing(node: &Node) -> Value {
 }
 
 /// Restarts the only node, which then sweeps the bucket. Returns how many replaced files are left.
-async fn sweep(cluster: &mut Cluster) -> Value {
+pub(crate) async fn sweep(cluster: &mut Cluster) -> Value {
     cluster.stop(0).await;
     let file = cluster.dir.path().join("yin.toml");
     let config = std::fs::read_to_string(&file)
@@ -118,7 +118,7 @@ async fn sweep(cluster: &mut Cluster) -> Value {
 }
 
 /// Restores the latest backup in `location` beside the cluster, and checks its files.
-async fn restore(cluster: &Cluster, location: &str) {
+pub(crate) async fn restore(cluster: &Cluster, location: &str) {
     let data = cluster.dir.path().join("restored");
     run(&["restore", "--from", location, "--data", path(&data)])
         .await

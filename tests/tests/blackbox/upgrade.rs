@@ -19,7 +19,7 @@ fn old_yin() -> PathBuf {
     old.expect("set YIN_OLD=$(tests/scripts/old-yin.sh)").into()
 }
 
-async fn restart(cluster: &mut Cluster, n: usize, program: Option<PathBuf>) {
+pub(crate) async fn restart(cluster: &mut Cluster, n: usize, program: Option<PathBuf>) {
     let process = cluster.nodes[n].process.take().expect("it runs");
     let ended = process.terminate(PATIENCE).await.expect("it stops");
     assert!(ended.success(), "{ended}");

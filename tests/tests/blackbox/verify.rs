@@ -34,10 +34,14 @@ fn owner(data: &Path) -> DirectoryOwner {
     }
 }
 
+pub(crate) fn open_state(data: &Path) -> RocksState {
+    RocksState::open(&data.join("state"), &owner(data), Options::default())
+        .expect("the node is stopped")
+}
+
 /// Adds one to the stored number of likes of a video, and changes nothing else.
 fn damage(data: &Path, video: VideoId) {
-    let state = RocksState::open(&data.join("state"), &owner(data), Options::default())
-        .expect("the node is stopped");
+    let state = open_state(data);
     let reading = state.read().expect("readable");
     let key = VideoCount { video };
     let counts = reading.view.read(&key).expect("readable").expect("counted");

@@ -7,6 +7,7 @@ use api::Https;
 use api::seam::SystemRandom;
 use jobs::Job;
 use jobs::media::MediaJobs;
+use jobs::purge::Purger;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
 use raft::leader_placement::LeaderPlacement;
@@ -128,6 +129,7 @@ impl RunningNode {
                 interval: Duration::from_secs(30),
                 limit: 1_000,
             }),
+            Box::new(Purger::new(replica(), Duration::from_secs(1), 200)),
             self.bucket.sweep_job(self.sweeper.clone()),
             ReportTraffic::job(me, replica(), feeds()),
             report::track_hour(me, replica(), self.clock.clone(), feeds()),

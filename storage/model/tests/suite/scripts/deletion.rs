@@ -1,0 +1,31 @@
+//! The script syntax of deletions and purges.
+use model::command::Operation;
+use model::deletion::{DeleteAccount, DeleteVideo, ForceDelete};
+use model::id::{UserId, VideoId};
+use model::purge::{Part, Purge, PurgeId};
+
+use super::line::Args;
+
+/// The first word names `user` or `video`; `author` is that video's.
+pub(super) fn operation(word: &str, args: &Args, user: UserId, video: VideoId, author: UserId) -> Option<Operation> {
+    let part = Part::ALL.into_iter().find(|it| args.option("part") == Some(it.name()));
+    Some(match (word, part) {
+        ("delete_video", _) => DeleteVideo { video }.into(),
+        ("delete_account", _) => {
+            let verified_hash = args.option("hash").unwrap_or("$old").to_owned();
+            DeleteAccount { verified_hash }.into()
+        }
+        ("force_delete", Some(Part::Video)) => ForceDelete::Video(video).into(),
+        ("force_delete", _) => ForceDelete::Account(user).into(),
+        ("purge", Some(part)) => {
+            let id = match part {
+                Part::Video => PurgeId::of_video(author, video),
+                Part::CommentIndex => PurgeId::COMMENT_INDEX,
+                _ => PurgeId::of_user(part, user),
+            };
+            let limit = args.number("limit").unwrap_or(100).try_into().unwrap();
+            Purge { id, limit }.into()
+        }
+        _ => return None,
+    })
+}
