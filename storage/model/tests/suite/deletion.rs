@@ -94,6 +94,10 @@ impl Town {
                 town.run(name, operation);
             }
         }
+        for (name, user) in [("gone", carol), ("dora", gone)] {
+            town.run(name, Follow { user });
+            town.run(name, Unfollow { user });
+        }
         for name in ["gone", "dora"] {
             town.run(name, SetPrivacy { is_private: Some(true), ..SetPrivacy::default() });
         }
