@@ -11,6 +11,7 @@ use model::idempotency::Idempotent;
 use model::import::{Import, OldComment, OldMessage, OldRecord, OldUser};
 use model::job::{ClaimJob, JobId, Task};
 use model::key::{self, Key};
+use model::level;
 use model::media::{ChooseCover, Need, RecordCleaning};
 use model::message::SendMessage;
 use model::overlay::Changes;
@@ -21,7 +22,6 @@ use model::record::Record as _;
 use model::relation::{Follow, Unfollow};
 use model::time::Timestamp;
 use model::video::EditVideo;
-use model::level;
 
 use crate::samples::{blob, properties};
 use crate::world::{World, idempotency_key};
@@ -43,7 +43,11 @@ pub(crate) fn pending() -> Pending {
     Pending {
         queued: Timestamp(9),
         comments: 300,
-        position: Position { stage: 4, from: vec![0x52], messages: 7 },
+        position: Position {
+            stage: 4,
+            from: vec![0x52],
+            messages: 7,
+        },
         skipped: Some(UserId(1025)),
     }
 }
@@ -60,10 +64,20 @@ struct Town {
 impl Town {
     fn new() -> Self {
         let mut world = World::at(1000);
-        let [gone, bob, carol, dora] = ["gone", "bob", "carol", "dora"].map(|it| world.register(it));
-        let (video, bobs) = (world.publish("gone", "gone-1"), world.publish("bob", "bob-1"));
+        let [gone, bob, carol, dora] =
+            ["gone", "bob", "carol", "dora"].map(|it| world.register(it));
+        let (video, bobs) = (
+            world.publish("gone", "gone-1"),
+            world.publish("bob", "bob-1"),
+        );
         let second = world.publish("gone", "gone-2");
-        let mut town = Self { world, gone, video, bob, bobs };
+        let mut town = Self {
+            world,
+            gone,
+            video,
+            bob,
+            bobs,
+        };
         let first = town.comment("gone", bobs, None);
         town.comment("bob", video, None);
         town.run("", level::raise(level::ACCOUNTS));
@@ -72,15 +86,36 @@ impl Town {
             image.sha256[0] = name.as_bytes()[5];
             town.run("gone", SetAvatar { image: Some(image) });
         }
-        town.run("", IssueResetCode { user: gone, code: CODE, mailed_to: None });
+        town.run(
+            "",
+            IssueResetCode {
+                user: gone,
+                code: CODE,
+                mailed_to: None,
+            },
+        );
         town.run("", level::raise(level::LATEST));
-        let (cleaned, properties) = (Some(blob("gone-clean", "video/mp4")), properties(Need::Playable));
-        town.run("", RecordCleaning { video, cleaned, properties });
+        let (cleaned, properties) = (
+            Some(blob("gone-clean", "video/mp4")),
+            properties(Need::Playable),
+        );
+        town.run(
+            "",
+            RecordCleaning {
+                video,
+                cleaned,
+                properties,
+            },
+        );
         town.comment("carol", bobs, Some(first));
         let thread = town.comment("bob", bobs, None);
         town.comment("gone", bobs, Some(thread));
         town.comment("carol", second, None);
-        for (name, user, video) in [("gone", bob, bobs), ("bob", gone, video), ("carol", gone, second)] {
+        for (name, user, video) in [
+            ("gone", bob, bobs),
+            ("bob", gone, video),
+            ("carol", gone, second),
+        ] {
             for operation in [
                 Operation::from(Follow { user }),
                 Unfollow { user }.into(),
@@ -88,8 +123,16 @@ impl Town {
                 Like { video }.into(),
                 Unlike { video }.into(),
                 Like { video }.into(),
-                SendMessage { to: user, text: name.to_owned() }.into(),
-                SendMessage { to: user, text: name.to_owned() }.into(),
+                SendMessage {
+                    to: user,
+                    text: name.to_owned(),
+                }
+                .into(),
+                SendMessage {
+                    to: user,
+                    text: name.to_owned(),
+                }
+                .into(),
             ] {
                 town.run(name, operation);
             }
@@ -99,13 +142,31 @@ impl Town {
             town.run(name, Unfollow { user });
         }
         for name in ["gone", "dora"] {
-            town.run(name, SetPrivacy { is_private: Some(true), ..SetPrivacy::default() });
+            town.run(
+                name,
+                SetPrivacy {
+                    is_private: Some(true),
+                    ..SetPrivacy::default()
+                },
+            );
         }
         town.run("dora", Follow { user: gone });
         town.run("gone", Follow { user: dora });
-        town.run("gone", SetMute { user: carol, is_on: true });
+        town.run(
+            "gone",
+            SetMute {
+                user: carol,
+                is_on: true,
+            },
+        );
         let operation = Box::new(Like { video }.into());
-        town.run("gone", Idempotent { key: idempotency_key("k"), operation });
+        town.run(
+            "gone",
+            Idempotent {
+                key: idempotency_key("k"),
+                operation,
+            },
+        );
         town
     }
 
@@ -119,7 +180,14 @@ impl Town {
     fn comment(&mut self, actor: &str, video: VideoId, parent: Option<CommentId>) -> CommentId {
         let text = actor.to_owned();
         let reply = match parent {
-            Some(reply_to) => self.run(actor, AddReply { video, reply_to, text }),
+            Some(reply_to) => self.run(
+                actor,
+                AddReply {
+                    video,
+                    reply_to,
+                    text,
+                },
+            ),
             None => self.run(actor, AddComment { video, text }),
         };
         match reply {
@@ -143,23 +211,33 @@ impl Town {
 
     /// Returns the records as text. Deduplication records and the clock are omitted.
     fn records(&self) -> Vec<String> {
-        let rows = self.world.memory.pairs().map(|it| (key::row(it.0).unwrap(), it));
+        let rows = self
+            .world
+            .memory
+            .pairs()
+            .map(|it| (key::row(it.0).unwrap(), it));
         rows.filter(|(row, _)| !["Request", "Watermarks"].contains(&row.name))
-            .map(|(row, (key, value))| key::describe(key) + " = " + &(row.describe_value)(value).unwrap())
+            .map(|(row, (key, value))| {
+                key::describe(key) + " = " + &(row.describe_value)(value).unwrap()
+            })
             .collect()
     }
 
     /// Returns the kinds of keys whose records contain `text`.
     fn kinds_with(&self, text: &str) -> Vec<String> {
         let records = self.records().into_iter().filter(|it| it.contains(text));
-        let mut kinds: Vec<_> = records.map(|it| it.split(' ').next().unwrap().to_owned()).collect();
+        let mut kinds: Vec<_> = records
+            .map(|it| it.split(' ').next().unwrap().to_owned())
+            .collect();
         kinds.dedup();
         kinds
     }
 
     fn set_hold(&mut self, user: UserId, is_on: bool) {
         let value = is_on.then(|| Timestamp(1).encode());
-        self.world.memory.commit(Changes::from([(key::LegalHold { user }.encode(), value)]));
+        self.world
+            .memory
+            .commit(Changes::from([(key::LegalHold { user }.encode(), value)]));
     }
 }
 
@@ -175,10 +253,22 @@ fn an_account_is_purged_completely_in_steps_of_any_size() {
 
         assert_eq!(town.kinds_with("gone"), ["ReplacedBlob"]);
         let kinds = town.kinds_with(&format!("{:?}", town.gone));
-        assert_eq!(kinds, ["UserById", "VideoById", "ConversationOf", "MessageIn", "Inbox"]);
+        assert_eq!(
+            kinds,
+            [
+                "UserById",
+                "VideoById",
+                "ConversationOf",
+                "MessageIn",
+                "Inbox"
+            ]
+        );
         assert_eq!(town.kinds_with(&format!("{:?}", town.video)), ["VideoById"]);
         let report = town.world.recount();
-        assert_eq!([report.comments, report.favorites, report.follows], [1, 0, 0]);
+        assert_eq!(
+            [report.comments, report.favorites, report.follows],
+            [1, 0, 0]
+        );
         assert_eq!(town.kinds_with("text: \"bob\""), ["CommentOn", "MessageIn"]);
     }
 }
@@ -186,34 +276,84 @@ fn an_account_is_purged_completely_in_steps_of_any_size() {
 #[test]
 fn commands_that_race_with_a_purge_are_rejected() {
     let mut town = Town::new();
-    let Town { gone: user, video, .. } = town;
-    town.run("gone", DeleteAccount { verified_hash: "$h".to_owned() });
+    let Town {
+        gone: user, video, ..
+    } = town;
+    town.run(
+        "gone",
+        DeleteAccount {
+            verified_hash: "$h".to_owned(),
+        },
+    );
     let text = String::new;
     town.purge(1, |town| {
         let is_video_deleted = town.kinds_with(&format!("Newest({video:?})")).is_empty();
-        let job = JobId { task: Task::Backfill, author: user, video };
+        let job = JobId {
+            task: Task::Backfill,
+            author: user,
+            video,
+        };
         let (cleaned, properties) = (None, properties(Need::Smaller));
         let media = [
-            ClaimJob { job, node: NodeId(1), lease: 1, lease_ms: 1 }.into(),
-            RecordCleaning { video, cleaned, properties }.into(),
+            ClaimJob {
+                job,
+                node: NodeId(1),
+                lease: 1,
+                lease_ms: 1,
+            }
+            .into(),
+            RecordCleaning {
+                video,
+                cleaned,
+                properties,
+            }
+            .into(),
         ];
         let racing: [Operation; 10] = [
             Like { video }.into(),
-            AddComment { video, text: text() }.into(),
-            EditVideo { video, title: Some(text()) }.into(),
+            AddComment {
+                video,
+                text: text(),
+            }
+            .into(),
+            EditVideo {
+                video,
+                title: Some(text()),
+            }
+            .into(),
             ChooseCover { video, time_ms: 0 }.into(),
             Follow { user }.into(),
             SetBlock { user, is_on: true }.into(),
-            SendMessage { to: user, text: text() }.into(),
-            IssueResetCode { user, code: CODE, mailed_to: None }.into(),
-            ResetPassword { user, code: CODE, password_hash: text() }.into(),
+            SendMessage {
+                to: user,
+                text: text(),
+            }
+            .into(),
+            IssueResetCode {
+                user,
+                code: CODE,
+                mailed_to: None,
+            }
+            .into(),
+            ResetPassword {
+                user,
+                code: CODE,
+                password_hash: text(),
+            }
+            .into(),
             ForceDelete::Account(user).into(),
         ];
-        for operation in racing.into_iter().chain(media.into_iter().filter(|_| is_video_deleted)) {
+        for operation in racing
+            .into_iter()
+            .chain(media.into_iter().filter(|_| is_video_deleted))
+        {
             for actor in ["gone", "bob"] {
                 let command = town.world.command(Some(actor), operation.clone());
                 let reply = apply(&town.world.memory, command).unwrap().reply;
-                assert!(matches!(reply, Reply::Rejected(_)), "{operation:?}: {reply:?}");
+                assert!(
+                    matches!(reply, Reply::Rejected(_)),
+                    "{operation:?}: {reply:?}"
+                );
             }
         }
     });
@@ -223,7 +363,9 @@ fn commands_that_race_with_a_purge_are_rejected() {
 fn others_may_undo_their_own_actions_at_any_step() {
     for undo_at in 0..60 {
         let (mut town, mut step) = (Town::new(), 0);
-        let Town { gone: user, video, .. } = town;
+        let Town {
+            gone: user, video, ..
+        } = town;
         town.run("", ForceDelete::Account(user));
         town.purge(1, |town| {
             if step == undo_at {
@@ -239,7 +381,13 @@ fn others_may_undo_their_own_actions_at_any_step() {
 #[test]
 fn a_legal_hold_keeps_everything_that_its_user_owns_or_wrote() {
     let mut town = Town::new();
-    let Town { gone, video, bob, bobs, .. } = town;
+    let Town {
+        gone,
+        video,
+        bob,
+        bobs,
+        ..
+    } = town;
     town.purge(1000, |_| ());
     town.set_hold(gone, true);
     town.run("gone", DeleteVideo { video });
@@ -269,14 +417,36 @@ fn an_import_adds_nothing_for_a_deleted_user() {
     let mut town = Town::new();
     let user = |old, name: &str| {
         let (name, password_hash) = (name.to_owned(), String::new());
-        OldRecord::User(OldUser { old, name, password_hash, registered: Timestamp(1) })
+        OldRecord::User(OldUser {
+            old,
+            name,
+            password_hash,
+            registered: Timestamp(1),
+        })
     };
     let (text, created) = ("left".to_owned(), Timestamp(1));
-    let message = |old, from, to| OldRecord::Message(OldMessage { old, from, to, text: text.clone(), created });
-    town.run("", Import { records: vec![user(1, "left"), user(2, "stays"), message(1, 1, 2)] });
-    let left = model::user::named(&town.world.memory, "left").unwrap().unwrap();
+    let message = |old, from, to| {
+        OldRecord::Message(OldMessage {
+            old,
+            from,
+            to,
+            text: text.clone(),
+            created,
+        })
+    };
+    town.run(
+        "",
+        Import {
+            records: vec![user(1, "left"), user(2, "stays"), message(1, 1, 2)],
+        },
+    );
+    let left = model::user::named(&town.world.memory, "left")
+        .unwrap()
+        .unwrap();
     let imported = key::Imported { noun: 2, old: 1 }.encode();
-    town.world.memory.commit(Changes::from([(imported, Some(town.bobs.0.encode()))]));
+    town.world
+        .memory
+        .commit(Changes::from([(imported, Some(town.bobs.0.encode()))]));
     town.run("", ForceDelete::Account(left));
     town.purge(3, |_| ());
 
@@ -286,10 +456,22 @@ fn an_import_adds_nothing_for_a_deleted_user() {
         user(3, "LEFT"),
         message(2, 1, 2),
         message(3, 2, 1),
-        OldRecord::Comment(OldComment { old: 1, video: 1, author: 1, text: text.clone(), created }),
+        OldRecord::Comment(OldComment {
+            old: 1,
+            video: 1,
+            author: 1,
+            text: text.clone(),
+            created,
+        }),
         OldRecord::Like { user: 1, video: 1 },
-        OldRecord::Follow { follower: 1, followee: 2 },
-        OldRecord::Follow { follower: 2, followee: 1 },
+        OldRecord::Follow {
+            follower: 1,
+            followee: 2,
+        },
+        OldRecord::Follow {
+            follower: 2,
+            followee: 1,
+        },
     ];
     town.run("", Import { records });
     assert_eq!(town.records(), before);

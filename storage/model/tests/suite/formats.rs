@@ -101,6 +101,7 @@ fn records_are_encoded_as_ever() {
     backups(&mut out);
     level_7(&mut out);
     level_8(&mut out);
+    line(&mut out, "Pending", &crate::deletion::pending());
     for row in TABLE {
         let has_line = out
             .lines()

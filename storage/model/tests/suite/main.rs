@@ -5,6 +5,7 @@
 )]
 
 mod corruption;
+mod deletion;
 mod formats;
 mod keys;
 mod laws;

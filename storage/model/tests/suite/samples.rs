@@ -180,6 +180,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(account_operations());
     operations.extend(social_operations());
     operations.extend(media_operations());
+    operations.extend(crate::deletion::operations());
     operations
 }
 

@@ -19,6 +19,7 @@ use model::key;
 
 use crate::samples;
 
+mod deletion;
 mod line;
 mod media;
 mod player;

@@ -7,8 +7,16 @@ use model::purge::{Part, Purge, PurgeId};
 use super::line::Args;
 
 /// The first word names `user` or `video`; `author` is that video's.
-pub(super) fn operation(word: &str, args: &Args, user: UserId, video: VideoId, author: UserId) -> Option<Operation> {
-    let part = Part::ALL.into_iter().find(|it| args.option("part") == Some(it.name()));
+pub(super) fn operation(
+    word: &str,
+    args: &Args,
+    user: UserId,
+    video: VideoId,
+    author: UserId,
+) -> Option<Operation> {
+    let part = Part::ALL
+        .into_iter()
+        .find(|it| args.option("part") == Some(it.name()));
     Some(match (word, part) {
         ("delete_video", _) => DeleteVideo { video }.into(),
         ("delete_account", _) => {

@@ -342,6 +342,9 @@ impl Player {
                 let record = video::record(&self.world.memory, video).unwrap();
                 let author = record.map_or(UserId(999), |it| it.author);
                 super::media::operation(word, args, video, author)
+                    .or_else(|| {
+                        super::deletion::operation(word, args, self.user(name), video, author)
+                    })
                     .unwrap_or_else(|| self.cluster_operation(word, args))
             }
         }
