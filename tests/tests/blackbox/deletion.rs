@@ -226,6 +226,25 @@ fn many_likes(data: &Path, video: u64) -> Changes {
     model::apply::apply(&db, command).expect("readable").changes
 }
 
+/// Writes [`many_likes`] directly to the states of all three nodes.
+async fn insert_likes(cluster: &mut Cluster, video: u64) {
+    cluster.verify().await;
+    for n in 0..3 {
+        cluster.stop(n).await;
+    }
+    let changes = many_likes(&cluster.nodes[0].data, video);
+    for n in 0..3 {
+        let state = open_state(&cluster.nodes[n].data);
+        let marker = state.read().expect("readable").marker;
+        state.commit(changes.clone(), marker).expect("written");
+        drop((state.make_durable().expect("durable"), state));
+    }
+    (0..3).for_each(|n| cluster.run(n));
+    for node in &cluster.nodes {
+        node.ready().await;
+    }
+}
+
 async fn stored_likes(node: &Node, video: u64) -> u64 {
     let shown = ask(node, &["show", "video", &video.to_string()]).await;
     // The read fails while there is no leader.
@@ -273,21 +292,7 @@ async fn a_video_with_100000_likes_is_deleted_under_load_and_the_purge_survives_
     for name in ["b", "c", "d", "e"] {
         fans.push(client.register(name).await);
     }
-    cluster.verify().await;
-    for n in 0..3 {
-        cluster.stop(n).await;
-    }
-    let changes = many_likes(&cluster.nodes[0].data, video);
-    for n in 0..3 {
-        let state = open_state(&cluster.nodes[n].data);
-        let marker = state.read().expect("readable").marker;
-        state.commit(changes.clone(), marker).expect("written");
-        drop((state.make_durable().expect("durable"), state));
-    }
-    (0..3).for_each(|n| cluster.run(n));
-    for node in &cluster.nodes {
-        node.ready().await;
-    }
+    insert_likes(&mut cluster, video).await;
     let leader = cluster.leader().await;
     let survivor = (leader + 1) % 3;
     let (node, route) = (&cluster.nodes[survivor], format!("/videos/{video}"));
