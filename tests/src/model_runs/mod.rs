@@ -6,6 +6,7 @@
 //! same bytes. An independent oracle must expect each reply ([`oracle`]), and queries must agree
 //! with it ([`queries`]).
 mod oracle;
+mod purges;
 mod queries;
 mod replicas;
 mod steps;
@@ -232,7 +233,12 @@ impl History {
         let is_repeat = self.oracle.remembers(&command);
         let is_keyed_repeat = self.oracle.remembers_key(&command);
         let expected = self.oracle.apply(&command);
+        let is_purge = matches!(command.operation, Operation::Purge(_)) && !is_repeat;
+        let before = is_purge.then(|| self.replicas.state().clone());
         let outcome = self.replicas.first(command.clone())?;
+        if let Some(before) = before {
+            purges::check(before, &command, self.replicas.state())?;
+        }
         check_no_effect(&command, &outcome, is_repeat, is_keyed_repeat)?;
         self.check_events(&outcome.events)?;
         let reply = outcome.reply;

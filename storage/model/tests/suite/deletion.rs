@@ -52,6 +52,13 @@ pub(crate) fn pending() -> Pending {
     }
 }
 
+/// Adds a deleted account whose purges have not begun.
+pub(crate) fn add_data(world: &mut World, video: VideoId) {
+    let (user, text) = (world.register("leaver"), "bye".to_owned());
+    world.run("leaver", AddComment { video, text }.into());
+    world.run("", ForceDelete::Account(user).into());
+}
+
 /// The user "gone" has data of every kind and level. All texts and files of that user contain the name.
 struct Town {
     world: World,
