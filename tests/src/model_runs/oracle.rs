@@ -2,6 +2,7 @@
 //! indexes or counters. It shares only types with the model, and predicts the reply to every command.
 mod accounts;
 mod cluster;
+mod deletion;
 mod media;
 mod privacy;
 mod social;
@@ -112,6 +113,7 @@ pub(super) struct Oracle {
     pub(super) ties: privacy::Ties,
     /// The link of the running command.
     link: Option<u64>,
+    pub(super) purges: BTreeSet<model::purge::PurgeId>,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
     processing: media::Processing,
@@ -231,6 +233,7 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
+                .or_else(|| self.act_on_deletion(other, &actor, now))
                 .unwrap_or_else(|| self.act_on_account(other, command.actor, actor, now)),
         }
     }
@@ -304,6 +307,7 @@ impl Oracle {
     }
 
     fn login(&mut self, it: &Login, now: u64) -> Expected {
+        self.user(it.user)?;
         let user = self.users.iter().position(|user| user.id == it.user);
         let place = user.ok_or(Rejection::UserNotFound)?;
         if self.users[place].password != it.verified_hash {

@@ -1,5 +1,6 @@
 //! Chooses the next command: any operation, mostly about the same few objects, sometimes an earlier
 //! request again. Clocks jump and disagree.
+mod deletion;
 mod media;
 mod privacy;
 
@@ -112,6 +113,9 @@ impl Steps {
         if rng.in_thousand(if self.sent.is_empty() { 400 } else { 2 }) {
             // Some histories start like a new cluster. Others upgrade with existing data.
             operation = level::raise(level::LATEST);
+        } else if oracle.level() >= level::COMMUNITY && rng.in_thousand(70) {
+            let me = actor.and_then(|token| oracle.user_of(token));
+            operation = deletion::operation(rng, oracle, me.unwrap_or(UserId(1)));
         } else if rng.in_thousand(200) {
             operation = Operation::Idempotent(Idempotent {
                 key: IdempotencyKey(u128::from(rng.below(60)).to_be_bytes()),

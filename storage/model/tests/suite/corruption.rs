@@ -71,6 +71,7 @@ fn world() -> World {
     add_level_7_data(&mut world, videos[5]);
     add_level_8_data(&mut world, users[2], videos[5]);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
+    crate::deletion::add_data(&mut world, videos[4]);
     world
 }
 
@@ -242,9 +243,9 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let world = world();
     let report = world.recount();
     let expected = Report {
-        users: 6,
+        users: 7,
         videos: 7,
-        comments: 20,
+        comments: 21,
         follows: 6,
         favorites: 18,
         messages: 12,
@@ -300,6 +301,7 @@ fn every_changed_number_is_found() {
         "Renewal",
         "KeyedReply",
         "Job",
+        "Pending",
     ];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();
@@ -370,7 +372,7 @@ fn an_import_that_leads_nowhere_is_found() {
 #[test]
 fn every_stray_key_is_found() {
     let memory = world().memory;
-    let unknown = ["Configured", "Node"];
+    let unknown = ["BarredName", "Configured", "Node"];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();
         if ALONE.contains(&row.name) || unknown.contains(&row.name) || row.parts.is_empty() {

@@ -103,6 +103,7 @@ fn records_are_encoded_as_ever() {
     level_7(&mut out);
     level_8(&mut out);
     crate::privacy::records(&mut out);
+    line(&mut out, "Pending", &crate::deletion::pending());
     for row in TABLE {
         let has_line = out
             .lines()

@@ -19,6 +19,7 @@ use model::key;
 
 use crate::samples;
 
+mod deletion;
 pub(crate) mod line;
 pub(crate) mod media;
 mod player;

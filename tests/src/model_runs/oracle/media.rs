@@ -7,13 +7,14 @@ use model::id::{NodeId, UserId, VideoId};
 use model::job::{ClaimJob, JobId, JobResult, Task};
 use model::media::{Media, Need, Properties, PublishVideo, RecordCleaning, Status};
 use model::time::Timestamp;
+use model::visibility::VideoState;
 
 use super::{Expected, MINUTE_MS, Oracle, Video};
 
 #[derive(Debug, Default)]
 pub(super) struct Processing {
     /// The leases of each job so far: id, length and expiry time.
-    jobs: BTreeMap<JobId, Vec<(u64, u64, u64)>>,
+    pub(super) jobs: BTreeMap<JobId, Vec<(u64, u64, u64)>>,
     transcoders: BTreeMap<NodeId, u64>,
     /// When each blob was replaced. These blobs also stay in `Oracle::used`.
     pub(super) replaced: BTreeMap<String, u64>,
@@ -65,8 +66,9 @@ impl Oracle {
         Some(done.map(|()| Reply::Done))
     }
 
-    fn video(&mut self, id: VideoId) -> Result<&mut Video, Rejection> {
+    pub(super) fn video(&mut self, id: VideoId) -> Result<&mut Video, Rejection> {
         let found = self.videos.iter_mut().find(|video| video.id == id);
+        let found = found.filter(|video| video.access.state != VideoState::Deleted);
         found.ok_or(Rejection::VideoNotFound)
     }
 
