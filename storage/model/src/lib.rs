@@ -15,6 +15,7 @@ pub mod cluster;
 pub mod command;
 pub mod comment;
 pub mod conversation;
+pub mod erasure;
 pub mod error;
 pub mod event;
 pub mod favorite;

@@ -102,7 +102,12 @@ pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
 /// The settings that commands or the leader's plan read from the state. They are the same on every
 /// node. Their ranges and defaults affect how the log is applied, so a new row or a changed range
 /// needs a feature level.
-pub static APPLIED: [SettingSpec; 3] = [CHAT_FRIENDS_ONLY, VOTERS, TOKEN_LIFETIME_DAYS];
+pub static APPLIED: [SettingSpec; 4] = [
+    CHAT_FRIENDS_ONLY,
+    VOTERS,
+    crate::erasure::DEADLINE,
+    TOKEN_LIFETIME_DAYS,
+];
 
 impl SettingKind {
     /// Returns the standard spelling of a value; `None` if it is not allowed.
