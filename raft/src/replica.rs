@@ -372,6 +372,17 @@ impl Replica {
         snapshot_schedule::take_now(&self.shared.core).await
     }
 
+    /// Starts to purge the log up to and including `index`, but not beyond the latest snapshot. A leader
+    /// delays this while it sends those entries to a follower.
+    ///
+    /// # Errors
+    /// [`Error::Stopped`], [`Error::Unavailable`].
+    pub async fn purge_log(&self, index: u64) -> Result<(), Error> {
+        let core = &self.shared.core;
+        let triggered = core.raft()?.trigger().purge_log(index).await;
+        triggered.map_err(|fatal| core.unavailable(fatal.to_string()))
+    }
+
     /// Stops the replica, and waits until no part of it runs any more, so that the stores may be
     /// closed. Call [`Replica::transfer_leader`] first to avoid an election.
     pub async fn stop(&self) {

@@ -22,6 +22,7 @@ mod memtable;
 pub mod options;
 pub mod rocks;
 mod rocks_view;
+mod scrub;
 mod snapshot_build;
 mod snapshot_format;
 mod snapshot_install;

@@ -5,6 +5,7 @@
 )]
 
 mod children;
+mod erasure;
 mod log_calls;
 mod log_crash;
 mod log_damage;

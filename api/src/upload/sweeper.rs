@@ -14,8 +14,11 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use model::command::{Operation, Reply, RequestId};
+use model::erasure::{self, Place, ReportErasure, Schedule};
+use model::read::Read as _;
 use model::sweep::RetireBlob;
-use model::{bucket, level, replaced, time};
+use model::time::{self, Timestamp};
+use model::{bucket, key, level, replaced};
 use raft::interface::{self, Consistency, Proposal, Reading};
 use raft::replica::Replica;
 use storage::blob::{self, Blobs};
@@ -27,6 +30,8 @@ use crate::upload::blob_key::{self, BlobKind, OLD_FOLDERS};
 
 /// The time limit of one read or write of the replica.
 const WITHIN: Duration = Duration::from_secs(10);
+/// The number of replaced blobs per read from the state.
+const REPLACED_AT_ONCE: usize = 1_000;
 
 /// Sweeps orphaned blobs.
 #[derive(Clone)]
@@ -83,14 +88,61 @@ impl Sweeper {
             while let Some(entry) = keys.next().await {
                 let (key, age_s) = entry?;
                 swept.seen += 1;
-                if Duration::from_secs(age_s) >= self.age_min && self.retire(&key).await? {
+                if self.retire(&key, Duration::from_secs(age_s)).await? {
                     self.blobs.delete(&key).await?;
                     swept.deleted += 1;
                     tracing::info!(key, age_s, "an orphaned blob was deleted");
                 }
             }
         }
+        self.report_erasure().await?;
         Ok(swept)
+    }
+
+    /// Records up to when replaced blobs are deleted, after a complete sweep.
+    async fn report_erasure(&self) -> Result<(), Error> {
+        let view = self.read(Consistency::Local).await?.view;
+        let Some(schedule) = Schedule::of(&view)? else {
+            return Ok(());
+        };
+        // Progress is recorded in steps of this size, so that most sweeps need no log entry.
+        let gain_min = schedule.step_ms() / 4;
+        let backlog_ms = schedule.backlog_ms(&view, Place::Bucket)?;
+        if backlog_ms < gain_min {
+            return Ok(());
+        }
+        let (now, mut oldest_ms, mut after) = (time::log_time(&view)?, 0, None);
+        loop {
+            let page = view.list::<key::ReplacedBlob>((), after.as_ref());
+            let page: Vec<_> = page.take(REPLACED_AT_ONCE).collect::<Result<_, _>>()?;
+            for (key::ReplacedBlob { key }, since) in &page {
+                let age_ms = now.0.saturating_sub(since.0);
+                // An operator may have deleted a blob outside of this cluster's folders.
+                if age_ms > oldest_ms && !self.retire_if_missing(key).await? {
+                    oldest_ms = age_ms;
+                }
+            }
+            after = page.last().map(|(key, _)| key.clone());
+            if after.is_none() {
+                break;
+            }
+        }
+        if backlog_ms.saturating_sub(oldest_ms) >= gain_min {
+            let report = ReportErasure {
+                place: Place::Bucket,
+                clean_before: Timestamp(schedule.now.0.saturating_sub(oldest_ms)),
+            };
+            self.write(report.into()).await?;
+        }
+        Ok(())
+    }
+
+    async fn retire_if_missing(&self, key: &str) -> Result<bool, Error> {
+        match self.blobs.size(key).await {
+            Ok(_) => Ok(false),
+            Err(blob::Error::NotFound { .. }) => self.retire(key, Duration::MAX).await,
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Returns the folders that only this cluster uses.
@@ -103,22 +155,26 @@ impl Sweeper {
             .collect()
     }
 
-    /// Returns whether the state or a backup references a blob. A recently replaced one may still be playing.
-    fn is_needed(&self, view: &SharedView, key: &str) -> Result<bool, Error> {
+    /// Returns whether the state or a backup references a blob of this `age`. A new one may belong to an
+    /// upload, and a recently replaced one may still be playing.
+    fn is_needed(&self, view: &SharedView, key: &str, age: Duration) -> Result<bool, Error> {
         if bucket::is_used(view, key)? {
             return Ok(true);
         }
         let Some(since) = replaced::since(view, key)? else {
-            return Ok(false);
+            // The deletion of a retired blob has failed before.
+            let retired = key::RetiredBlob { key: key.into() };
+            return Ok(age < self.age_min && !view.has(&retired)?);
         };
         let age = Duration::from_millis(time::log_time(view)?.0.saturating_sub(since.0));
-        Ok(age < self.age_min || replaced::is_held(view, key)?)
+        let grace = Duration::from_millis(erasure::deadline_ms(view)? / 8).min(self.age_min);
+        Ok(age < grace || replaced::is_held(view, key)?)
     }
 
     /// Retires the key, unless its blob is needed. True if the blob may be deleted.
-    async fn retire(&self, key: &str) -> Result<bool, Error> {
+    async fn retire(&self, key: &str, age: Duration) -> Result<bool, Error> {
         // Most blobs belong to a video. For those no log entry is needed.
-        if self.is_needed(&self.read(Consistency::Local).await?.view, key)? {
+        if self.is_needed(&self.read(Consistency::Local).await?.view, key, age)? {
             return Ok(false);
         }
         let key = key.to_owned();
@@ -126,6 +182,15 @@ impl Sweeper {
             .write(Operation::RetireBlob(RetireBlob { key }))
             .await?;
         Ok(matches!(reply, Reply::Swept { removed } if removed > 0))
+    }
+
+    /// Returns the longest interval between sweeps that the erasure deadline allows.
+    ///
+    /// # Errors
+    /// When this node cannot read its state.
+    pub async fn interval_max(&self) -> Result<Duration, Error> {
+        let view = self.read(Consistency::Local).await?.view;
+        Ok(Duration::from_millis(erasure::deadline_ms(&view)? / 16))
     }
 
     async fn read(&self, consistency: Consistency) -> Result<Reading, Error> {

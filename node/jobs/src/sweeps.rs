@@ -11,10 +11,13 @@ use model::level;
 use model::sweep::Sweep;
 use raft::replica::Replica;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 use crate::job::{Job, Progress, Spec};
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often the blob sweep looks for a changed erasure deadline.
+const DEADLINE_POLL: Duration = Duration::from_secs(2);
 
 /// Deletes records that have expired by cluster time, such as tokens and deduplication records.
 pub struct ExpirySweep {
@@ -58,6 +61,8 @@ pub struct BlobSweep {
     pub bucket: watch::Receiver<BucketStatus>,
     /// Whether the latest sweep found another cluster's mark.
     pub is_shared: Arc<AtomicBool>,
+    /// Whether the latest sweep was complete. Initially false.
+    pub is_complete: bool,
 }
 
 #[async_trait]
@@ -75,6 +80,7 @@ impl Job for BlobSweep {
         let usable = self.bucket.wait_for(|it| *it == BucketStatus::Usable);
         usable.await.map(drop).context("waiting for the bucket")?;
         let swept = self.sweeper.sweep().await;
+        self.is_complete = swept.is_ok();
         let is_shared = matches!(swept, Err(sweeper::Error::Shared));
         self.is_shared.store(is_shared, Ordering::Relaxed);
         match swept {
@@ -87,5 +93,21 @@ impl Job for BlobSweep {
             Ok(_) => {}
         }
         Ok(Progress::Done)
+    }
+
+    /// Starts the next sweep early if the erasure deadline is short, except after a failure.
+    async fn wait(&mut self) {
+        if !self.is_complete {
+            return std::future::pending().await;
+        }
+        let begun = Instant::now();
+        loop {
+            sleep(DEADLINE_POLL).await;
+            // A node that cannot read its state reports that in the next sweep.
+            let interval = self.sweeper.interval_max().await;
+            if interval.is_ok_and(|interval| begun.elapsed() >= interval) {
+                return;
+            }
+        }
     }
 }

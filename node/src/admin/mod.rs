@@ -9,6 +9,7 @@ pub(crate) mod checkup;
 pub(crate) mod clocks;
 pub(crate) mod config_changes;
 pub(crate) mod drain;
+pub(crate) mod erasure;
 pub(crate) mod gauges;
 pub(crate) mod health;
 pub(crate) mod imports;

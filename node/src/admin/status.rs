@@ -11,7 +11,7 @@ use transport::network::PeerId;
 
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::server::{AdminContext, AdminState, ReadyNode};
-use crate::admin::{blobs, clocks, setting_warnings};
+use crate::admin::{blobs, clocks, erasure, setting_warnings};
 use crate::data::disk_space;
 use crate::membership::observer::role_name;
 
@@ -104,6 +104,8 @@ pub(crate) async fn show(
     };
     shape.warnings = warnings_of_cluster(&shape, &members);
     shape.warnings.extend(backups.warnings);
+    let of_erasure = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;
+    shape.warnings.extend(of_erasure);
     shape.warnings.extend(clocks::warnings(&survey));
     shape.warnings.extend(warnings_of_node(&admin));
     let of_settings = if_readable(setting_warnings::warnings(&state, &admin)).await;

@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use model::backup::{BackupEvent, CompletedBackup};
+use model::erasure::{Place, Schedule};
 use model::level;
 use model::time::{self, Timestamp};
 use model::timeline::TimelineId;
@@ -25,7 +26,7 @@ use crate::backup::source::BackupSource;
 use crate::backup::store::{self, BackupStore};
 use crate::backup::stored_file::{Checksum, FILES, FileStream, StoredFile};
 use crate::backup::throttle::Throttle;
-use crate::backup::{archive, videos};
+use crate::backup::{archive, journal, videos};
 use crate::config::backup_location::BackupLocation;
 use crate::random;
 
@@ -245,6 +246,8 @@ async fn checkpoint(
         blob_lists: None,
         timeline: Some(owned.timeline.clone()),
         entry_digest: source.entry(index)?.map(|entry| archive::digest(&entry)),
+        clean_before: Schedule::of(&copied.view)?
+            .and_then(|schedule| schedule.reported(Place::Node(source.me))),
     };
     // The view ends here, so that compactions may drop old values again.
     Ok((manifest, blobs))
@@ -278,6 +281,11 @@ impl BackupWriter<'_> {
             store.discard(&format!("{BEGUN}/{begun}")).await;
         }
 
+        let journaled = journal::extend(source, &owned, true).await;
+        self.warn(
+            "a restore of an earlier backup may bring back deleted content",
+            journaled.err(),
+        );
         let archived = archive::extend(source, &mut owned, name.index, &self.throttle).await;
         self.warn(
             "point-in-time recovery is not possible between the previous backup and this one",

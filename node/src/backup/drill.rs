@@ -115,6 +115,7 @@ pub(crate) async fn run(
         access: source.access.clone(),
         videos: Videos::Verify,
         allow_incomplete: false,
+        is_exact: false,
         mib_per_s: Some(mib_per_s),
         spare_bytes: source.reserve.bytes(),
         zone: String::new(),

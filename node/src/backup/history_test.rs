@@ -345,6 +345,7 @@ impl World {
             access: BackupAccess::default(),
             videos: Videos::Skip,
             allow_incomplete: false,
+            is_exact: false,
             mib_per_s: None,
             spare_bytes: 0,
             zone: String::new(),

@@ -2,6 +2,8 @@
 //!
 //! One node, the *archiver*, archives the log every `backup.log_every_s` and makes a backup whenever one is due:
 //! by the schedule, on a new timeline, or because the archived log has a gap. If it dies, another takes over.
+mod deadline;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -268,6 +270,7 @@ impl Backups {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // No automatic work before this time, unless the settings change.
         let mut pause: Option<(BackupOptions, Instant)> = None;
+        let mut expired_at = None;
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
@@ -276,6 +279,9 @@ impl Backups {
             if let Some(order) = self.begin_ordered() {
                 self.make_one(job, &order, &self.shared.progress).await;
                 continue;
+            }
+            if let Err(error) = self.expire_backups(job, &mut expired_at).await {
+                tracing::debug!(%error, "checking whether backups have expired");
             }
             let options = job.options();
             if pause

@@ -1,6 +1,7 @@
 //! The manifest of a backup, which lists its files. It is stored as JSON after a line with its checksum.
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
+use model::time::Timestamp;
 use model::timeline::Timeline;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,8 @@ pub(crate) struct BackupManifest {
     /// The [`digest`](crate::backup::archive::digest) of the entry `index`, which links the backup to the log.
     /// `None` before feature level 6, or if the node's log did not have the entry.
     pub(crate) entry_digest: Option<u64>,
+    /// Its files contain nothing that was deleted before this request time; `None` if that is unknown.
+    pub(crate) clean_before: Option<Timestamp>,
 }
 
 impl BackupManifest {

@@ -5,6 +5,7 @@
 //! - Writing: `ownership` decides whether this cluster may write; then `create` takes a backup, `archive` copies the
 //!   log, and `retention` deletes. `tasks` combines them and records the results, `job` schedules the tasks inside
 //!   a node, and `health` reports the results.
+//! - Erasure: `expiry` deletes backups for the deadline, and `journal` stores the deletions that a restore repeats.
 //! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
 //!   combines the two. `drill` is a test restore.
 pub(crate) mod archive;
@@ -12,10 +13,12 @@ pub(crate) mod catalog;
 pub(crate) mod create;
 pub(crate) mod drill;
 pub(crate) mod encryption;
+mod expiry;
 pub(crate) mod health;
 #[cfg(test)]
 mod history_test;
 pub(crate) mod job;
+mod journal;
 pub(crate) mod listing;
 pub(crate) mod manifest;
 pub(crate) mod new_cluster;

@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use model::cluster::{self, Identity, NodeInfo};
 use model::error::Fault;
 use model::id::NodeId;
+use model::journal::{self, JournalEntry};
 use model::timeline::{self, Cause, StartTimeline};
 use model::verify::{self, Report};
 use model::{level, refounding, time};
@@ -38,6 +39,8 @@ pub(crate) const SOURCE: &str = "source";
 const READ_BYTES: usize = 8 << 20;
 /// The new log is empty, so its first file need not be large.
 const SEGMENT_BYTES: u64 = 8 << 20;
+/// The number of journal entries in one commit.
+const REPEATED_AT_ONCE: usize = 1_000;
 /// Most systems allow 1,024.
 const OPEN_FILES: u32 = 256;
 /// What lies in directories without any data. All but the first two come from a start that failed, for example that
@@ -81,6 +84,19 @@ impl Replayed {
     /// When the disk fails.
     pub(crate) fn view(&self) -> Result<SharedView> {
         Ok(self.state.read()?.view)
+    }
+
+    /// Applies journal entries to the state. Blocks.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub(crate) fn repeat(&self, entries: &[JournalEntry]) -> Result<()> {
+        for entries in entries.chunks(REPEATED_AT_ONCE) {
+            let read = self.state.read()?;
+            let changes = journal::repeat(&read.view, entries)?;
+            self.state.commit(changes, read.marker)?;
+        }
+        Ok(())
     }
 }
 
@@ -303,7 +319,7 @@ impl NewIdentity {
 }
 
 /// Applies `later` entries up to `target`. Returns the first one that was left out.
-async fn replay(
+pub(crate) async fn replay(
     state: Arc<dyn StateStore>,
     later: &LaterEntries,
     target: ReplayTarget,

@@ -9,19 +9,21 @@ use std::path::{Component, Path, PathBuf};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures_util::TryStreamExt as _;
 use model::error::Fault;
+use model::journal::JournalEntry;
 use model::level;
 use raft::quorum_recovery;
 use raft::refounding::ReplayTarget;
 use rustix::fs::{FlockOperation, flock};
 use storage::directory_owner::DirectoryOwner;
+use storage::state::StateStore as _;
 use tokio::task::block_in_place;
 
-use crate::backup::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
+use crate::backup::new_cluster::{self, LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
 use crate::backup::plan::{self, Plan, Selection};
 use crate::backup::store::{self, BackupAccess, BackupStore};
 use crate::backup::stored_file::{Checksum, StoredFile};
 use crate::backup::throttle::Throttle;
-use crate::backup::{create, videos};
+use crate::backup::{create, journal, videos};
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, array, is_there};
@@ -38,6 +40,8 @@ pub(crate) struct RestoreOrder {
     pub(crate) videos: Videos,
     /// Turns a shortfall from an error into a warning.
     pub(crate) allow_incomplete: bool,
+    /// Does not repeat the deletions and takedowns after the target.
+    pub(crate) is_exact: bool,
     /// How fast the backup is read; `None`: without a limit.
     pub(crate) mib_per_s: Option<u64>,
     /// This much has to stay free on the disk, for a node that runs there.
@@ -154,6 +158,11 @@ async fn from_backup(
     let replayed = directory
         .replay(owner, &later, ReplayTarget::Index(chain.end.index))
         .await?;
+    if !order.is_exact {
+        let (later, gap) = journal::later_than(store, &replayed.view()?).await?;
+        warnings.extend(gap.map(|why| order.tolerate(why)).transpose()?);
+        repeat(&replayed, &later, order)?;
+    }
     warnings.extend(match order.videos {
         Videos::Copy => copy_videos(&plan, &replayed, order).await?,
         _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
@@ -166,6 +175,17 @@ async fn from_backup(
         warnings,
         ..restored
     })
+}
+
+/// Applies the journal entries that are later than the restored moment.
+fn repeat(replayed: &Replayed, later: &[JournalEntry], order: &RestoreOrder) -> Result<()> {
+    if !later.is_empty() {
+        (order.tell)(&format!(
+            "applying {} later deletions and moderation decisions (--exact omits them) …",
+            later.len()
+        ));
+    }
+    block_in_place(|| replayed.repeat(later))
 }
 
 /// Copies a file of the state, and checks what was written.
@@ -296,6 +316,14 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     let later = LaterEntries::OfNode(stores.log.clone());
     let target = order.selection.target.unwrap_or(ReplayTarget::End);
     let replayed = directory.replay(identity.owner()?, &later, target).await?;
+    if !order.is_exact && replayed.left_out.is_some() {
+        // Only the log may have the later entries, so the working copy applies all of it.
+        new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
+        let first = model::journal::length(&replayed.view()?)? + 1;
+        let view = stores.state.read()?.view;
+        let entries = model::journal::entries(&view, first..=model::journal::length(&view)?)?;
+        repeat(&replayed, &entries, order)?;
+    }
     stores.close().await;
     fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;
 

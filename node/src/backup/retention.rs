@@ -1,6 +1,6 @@
 //! Deletes old backups, and the segments and files that no remaining backup needs.
 //!
-//! Age is measured by timeline and log index only, so a wrong clock deletes nothing.
+//! Backups are ordered by timeline and log index only, so a wrong clock deletes nothing.
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use model::timeline::TimelineId;
 use raft::interface::Consistency;
 
 use crate::backup::catalog::{BACKUPS, BEGUN, BackupName, Catalog};
+use crate::backup::journal;
 use crate::backup::manifest::BackupManifest;
 use crate::backup::ownership::OwnedLocation;
 use crate::backup::source::BackupSource;
@@ -31,6 +32,8 @@ pub(crate) enum Retention {
     Scheduled(usize),
     /// This many backups of any kind: `yin backup --keep`.
     Latest(usize),
+    /// All but this many of the oldest: the erasure deadline.
+    Without(usize),
 }
 
 /// Deletes what `retention` does not cover.
@@ -63,6 +66,7 @@ pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result
             store.delete(&segment.path()).await?;
         }
     }
+    journal::prune(store, start).await?;
     let mut needed = BTreeSet::new();
     for name in kept {
         let files = BackupManifest::read(store, name)
@@ -127,6 +131,9 @@ fn first_retained(owned: &OwnedLocation, retention: Retention) -> usize {
     let (count, only_scheduled) = match retention {
         Retention::Scheduled(count) => (count, true),
         Retention::Latest(count) => (count, false),
+        Retention::Without(count) => {
+            return count.min(owned.catalog.backups.len().saturating_sub(1));
+        }
     };
     // Backups of an abandoned history do not count.
     let history = owned.history().backups;
@@ -242,6 +249,9 @@ mod tests {
         store.delete(&running).await.unwrap();
         assert_eq!(pruned(&store, two).await, (vec![20, 25, 30], 3, 2));
         assert!(!unfinished.exists());
+        let without = |count| pruned(&store, Retention::Without(count));
+        assert_eq!(without(1).await, (vec![25, 30], 3, 2));
+        assert_eq!(without(2).await, (vec![30], 2, 1), "the latest stays");
         assert_eq!(pruned(&store, Retention::Latest(0)).await, (vec![30], 2, 1));
     }
 }

@@ -64,10 +64,15 @@ impl BackupSource {
         {
             return Ok((reading, true));
         }
-        Ok((
-            self.replica.read(Consistency::Local, QUORUM_WITHIN).await?,
-            false,
-        ))
+        Ok((self.read_local().await?, false))
+    }
+
+    /// Returns what this node has applied.
+    ///
+    /// # Errors
+    /// When this node cannot read its state.
+    pub(crate) async fn read_local(&self) -> Result<Reading> {
+        Ok(self.replica.read(Consistency::Local, QUORUM_WITHIN).await?)
     }
 
     /// Returns an encoded entry of this node's log; `None` if the log does not have it.

@@ -17,7 +17,7 @@ use crate::backup::ownership::{self, NotOwner, OwnedLocation};
 use crate::backup::retention::{self, Retention};
 use crate::backup::source::BackupSource;
 use crate::backup::throttle::Throttle;
-use crate::backup::{archive, plan};
+use crate::backup::{archive, journal, plan};
 use crate::config::backup_location::BackupLocation;
 use crate::config::backups::BackupOptions;
 
@@ -73,6 +73,9 @@ pub(crate) async fn archive_log(
         &Throttle::new(options.mib_per_s),
     )
     .await?;
+    journal::extend(source, &owned, false)
+        .await
+        .context("writing the journal of deletions")?;
     let history = owned.history();
     let backups = &owned.catalog.backups;
     let mut survey = Survey {

@@ -48,6 +48,10 @@ pub(crate) struct RestoreArgs {
     /// Restores up to the end of the archived log. This is the default, except with --backup.
     #[arg(long)]
     pub(crate) latest: bool,
+    /// Restores exactly the chosen moment. By default, later deletions, takedowns, suspensions and legal holds
+    /// are applied too. Use it to undo a deletion; it also brings back everything else that was deleted since.
+    #[arg(long)]
+    pub(crate) exact: bool,
     /// Restores into a temporary directory, reports the result, and deletes the directory.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -159,6 +163,7 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
         access: flags.access.read()?,
         videos,
         allow_incomplete: flags.allow_incomplete,
+        is_exact: flags.exact,
         mib_per_s: None,
         spare_bytes: if is_rehearsal { reserve } else { 0 },
         zone: flags.zone.clone(),

@@ -134,6 +134,7 @@ impl MonitoredBucket {
             interval: SWEEP_BLOBS_EVERY,
             bucket: self.status.subscribe(),
             is_shared: self.is_shared.clone(),
+            is_complete: false,
         })
     }
 

@@ -1,5 +1,6 @@
 //! `yin serve`: startup, wiring and shutdown of a node. Start reading at [`node`].
 pub(crate) mod edge;
+pub(crate) mod erasure;
 pub(crate) mod gossip_reporter;
 pub(crate) mod http_api;
 pub(crate) mod leadership;

@@ -107,6 +107,11 @@ fn describe_cluster() {
         Unit::Count,
         "Warnings about backups in yin status; the same on all nodes"
     );
+    describe_gauge!(
+        "yin_erasure_warnings",
+        Unit::Count,
+        "Warnings in yin status that deleted data may outlast the erasure deadline; the same on all nodes"
+    );
     describe_counter!(
         "yin_backup_failures_total",
         Unit::Count,

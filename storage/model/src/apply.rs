@@ -91,20 +91,23 @@ fn apply_on<'a, V: View>(
     let memory = key::Request { issued, request };
     // Repeats are rare, so the engine need not cache this read.
     if let Some(reply) = db.read_once(&memory)? {
-        return Ok((db, reply.into_client_reply()));
+        return Ok((db, reply.with_text_of(operation).into_client_reply()));
     }
     let totals = db.read(&key::Watermarks {})?.unwrap_or_default();
     if is_forgotten(issued, totals.request_time) {
         // Not remembered: request time never decreases, so every repeat is rejected here again.
         return Ok((db, Reply::Rejected(Rejection::RequestExpired)));
     }
+    let level = totals.level;
     let mut transaction = Transaction::new(db, totals, stamp, actor);
-    let (mut db, reply) = match run(&mut transaction, issued, operation) {
+    let (mut db, mut reply) = match run(&mut transaction, issued, operation) {
         Ok(reply) => (transaction.commit(events), reply),
         Err(Error::Rejected(no)) => (transaction.roll_back(), Reply::Rejected(no)),
         Err(Error::Fault(fault)) => return Err(fault),
     };
+    let text = reply.take_text(level);
     db.put(&memory, &reply);
+    reply.put_text(text);
     Ok((db, reply.into_client_reply()))
 }
 
@@ -124,5 +127,7 @@ fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }
-    operation.dispatch(at)
+    let reply = operation.dispatch(at)?;
+    crate::journal::record(at)?;
+    Ok(reply)
 }

@@ -53,12 +53,14 @@ impl Idempotent {
             if first.fingerprint != fingerprint {
                 return Err(Rejection::KeyReused.into());
             }
-            return Ok(first.reply);
+            return Ok(first.reply.with_text_of(*operation));
         }
 
         let reply = operation.dispatch(at)?;
-        let first = KeyedReply { fingerprint, reply };
+        let mut first = KeyedReply { fingerprint, reply };
+        let text = first.reply.take_text(at.totals.level);
         at.db.put(&used, &first);
+        first.reply.put_text(text);
         Ok(Reply::Keyed {
             user,
             key,
@@ -73,6 +75,39 @@ impl Reply {
         match self {
             Self::Keyed { reply, .. } => *reply,
             other => other,
+        }
+    }
+
+    /// Takes the text of a comment out of a reply that is about to be stored, so that the text is gone once
+    /// the comment is deleted. A repeated request contains it again: see [`Reply::with_text_of`].
+    pub(crate) fn take_text(&mut self, level: u32) -> Option<String> {
+        let text = self.text().filter(|_| level >= crate::level::COMMUNITY);
+        text.map(std::mem::take)
+    }
+
+    /// Undoes [`Reply::take_text`].
+    pub(crate) fn put_text(&mut self, text: Option<String>) {
+        if let (Some(place), Some(text)) = (self.text().filter(|it| it.is_empty()), text) {
+            *place = text;
+        }
+    }
+
+    /// Completes a stored reply with the text of the repeated `operation`.
+    pub(crate) fn with_text_of(mut self, operation: Operation) -> Self {
+        match operation {
+            Operation::Idempotent(it) => return self.with_text_of(*it.operation),
+            Operation::AddComment(it) => self.put_text(Some(it.text)),
+            Operation::AddReply(it) => self.put_text(Some(it.text)),
+            _ => {}
+        }
+        self
+    }
+
+    fn text(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Commented { comment } | Self::Replied { comment, .. } => Some(&mut comment.text),
+            Self::Keyed { reply, .. } => reply.text(),
+            _ => None,
         }
     }
 

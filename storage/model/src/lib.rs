@@ -24,6 +24,7 @@ pub mod id;
 pub mod idempotency;
 pub mod import;
 pub mod job;
+pub mod journal;
 pub mod key;
 pub mod level;
 pub mod marks;

@@ -5,6 +5,7 @@
 use crate::backup::BackupStatus;
 use crate::bucket::Bucket;
 use crate::cluster::{self, Identity, Node, NodeInfo};
+use crate::erasure::ErasureProgress;
 use crate::error::Fault;
 use crate::id::NodeId;
 use crate::key;
@@ -41,6 +42,10 @@ pub fn refound(
     // First, so that the parent timeline names the old cluster.
     timeline.start(&mut db, &mut totals)?;
     db.put(&key::Backups {}, &BackupStatus::default());
+    if view.has(&key::Erasure {})? {
+        let progress = ErasureProgress::starting(totals.request_time);
+        db.put(&key::Erasure {}, &progress);
+    }
     db.put(&key::Founded {}, identity);
     // Marks and claims refer to the old cluster's blobs.
     db.put(&key::BucketKnown {}, &Bucket::default());

@@ -6,6 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::LogStatus;
+use super::frame::PAYLOAD_BYTES_MAX;
 
 /// Where an entry's frame is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -218,4 +219,32 @@ impl LogIndex {
             self.cache_bytes -= entry.len();
         }
     }
+}
+
+/// Checks that the entries follow the last one of the log, without gaps.
+pub(super) fn check_follow(index: &LogIndex, entries: &[(u64, Bytes)]) -> io::Result<()> {
+    let Some((first, _)) = entries.first() else {
+        return Ok(());
+    };
+    index.check_next(*first)?;
+    let mut entries = (*first..).zip(entries);
+    match entries.find(|(next, (index, _))| next != index) {
+        None => Ok(()),
+        Some((_, (index, _))) => Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            format!("entry {index} does not follow the previous entry"),
+        )),
+    }
+}
+
+/// Checks that each payload fits in a log record.
+pub(super) fn check_payloads<'a>(payloads: impl IntoIterator<Item = &'a Bytes>) -> io::Result<()> {
+    let largest = payloads.into_iter().map(Bytes::len).max().unwrap_or(0);
+    if largest + size_of::<u64>() <= PAYLOAD_BYTES_MAX {
+        return Ok(());
+    }
+    Err(io::Error::new(
+        io::ErrorKind::InvalidInput,
+        format!("{largest} bytes exceed the size limit of a log record"),
+    ))
 }

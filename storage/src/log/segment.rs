@@ -15,8 +15,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::frame::PAYLOAD_BYTES_MAX;
-use super::index::{EntrySlot, EntrySource, Location, LogIndex};
+use super::index::{EntrySlot, EntrySource, Location, LogIndex, check_follow, check_payloads};
 use super::lock::DirectoryLock;
 use super::read::{read_entries, read_error};
 use super::recover::{self, ActiveSegment, LastIndexes, Recovered};
@@ -162,6 +161,50 @@ impl SegmentLog {
         paths.collect()
     }
 
+    /// Begins a segment in a new file, and stops reusing the files of earlier segments. Once the log is
+    /// purged beyond its present last entry, no file contains anything that was appended before this call.
+    ///
+    /// # Errors
+    /// When the log is closed or the disk fails. A failed write ends the log, so check the free space first.
+    pub async fn seal(&self) -> io::Result<()> {
+        self.write_synced(0, |_| LogRecord::Seal).await
+    }
+
+    /// Returns whether a segment from before the last [`SegmentLog::seal`] is still on the disk.
+    ///
+    /// # Errors
+    /// When the directory cannot be read.
+    pub fn has_sealed_segments(&self) -> io::Result<bool> {
+        let shared = &self.inner.shared;
+        let first = shared.sealed_below.load(Ordering::Relaxed);
+        let present = segment_file::list_segments(&shared.dir)?;
+        Ok(present.iter().any(|sequence| *sequence < first))
+    }
+
+    /// Queues the record that `prepare` returns, of about `bytes`, and waits until it is synced.
+    async fn write_synced(
+        &self,
+        bytes: usize,
+        prepare: impl FnOnce(&mut LogIndex) -> LogRecord,
+    ) -> io::Result<()> {
+        let permit = self.permit(bytes).await?;
+        let (sender, synced) = oneshot::channel();
+        self.inner.shared.enqueue(|state| {
+            let done: SyncCallback = Box::new(|result| {
+                // If the caller was dropped, `send` fails. The record is stored all the same.
+                let _unheard = sender.send(result);
+            });
+            Ok(Some(QueuedRecord {
+                record: prepare(&mut state.index),
+                done: Some(done),
+                permit: Some(permit),
+            }))
+        })?;
+        synced
+            .await
+            .unwrap_or_else(|_| Err(self.inner.shared.closed_error()))
+    }
+
     /// Updates the metric of this log's size.
     pub fn report(&self) {
         let state = self.inner.shared.lock();
@@ -230,23 +273,11 @@ impl LogStore for SegmentLog {
 
     async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
         check_payloads([&vote])?;
-        let permit = self.permit(vote.len()).await?;
-        let (sender, synced) = oneshot::channel();
-        self.inner.shared.enqueue(|state| {
-            state.index.vote = Some(vote.clone());
-            let done: SyncCallback = Box::new(|result| {
-                // If the caller was dropped, `send` fails. The vote is stored all the same.
-                let _unheard = sender.send(result);
-            });
-            Ok(Some(QueuedRecord {
-                record: LogRecord::Vote(vote),
-                done: Some(done),
-                permit: Some(permit),
-            }))
-        })?;
-        synced
-            .await
-            .unwrap_or_else(|_| Err(self.inner.shared.closed_error()))
+        self.write_synced(vote.len(), |index| {
+            index.vote = Some(vote.clone());
+            LogRecord::Vote(vote)
+        })
+        .await
     }
 
     async fn save_committed(&self, committed: Bytes) -> io::Result<()> {
@@ -334,33 +365,6 @@ impl LogStore for SegmentLog {
         }
         Ok(entries)
     }
-}
-
-/// Checks that the entries follow the last one of the log, without gaps.
-fn check_follow(index: &LogIndex, entries: &[(u64, Bytes)]) -> io::Result<()> {
-    let Some((first, _)) = entries.first() else {
-        return Ok(());
-    };
-    index.check_next(*first)?;
-    let mut entries = (*first..).zip(entries);
-    match entries.find(|(next, (index, _))| next != index) {
-        None => Ok(()),
-        Some((_, (index, _))) => Err(io::Error::new(
-            io::ErrorKind::InvalidInput,
-            format!("entry {index} does not follow the previous entry"),
-        )),
-    }
-}
-
-fn check_payloads<'a>(payloads: impl IntoIterator<Item = &'a Bytes>) -> io::Result<()> {
-    let largest = payloads.into_iter().map(Bytes::len).max().unwrap_or(0);
-    if largest + size_of::<u64>() <= PAYLOAD_BYTES_MAX {
-        return Ok(());
-    }
-    Err(io::Error::new(
-        io::ErrorKind::InvalidInput,
-        format!("{largest} bytes exceed the size limit of a log record"),
-    ))
 }
 
 fn first_segment(

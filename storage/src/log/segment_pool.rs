@@ -112,8 +112,22 @@ impl SegmentPool {
             self.changed.wait(&mut state);
         }
         drop(state);
+        self.make_now(self.bytes_after(capacity).max(bytes_min))
+    }
+
+    /// Removes the purged segments, which still contain their entries. Returns a new file of at least
+    /// `bytes_min`; it is small, because the writer waits for it.
+    pub(super) fn start_afresh(&self, bytes_min: u64) -> io::Result<PreparedFile> {
+        let is_used = |ready: &mut PreparedFile| !ready.path.ends_with(SPARE);
+        let used: Vec<_> = self.lock().ready.extract_if(.., is_used).collect();
+        for ready in used {
+            segment_file::remove_if_present(&ready.path)?;
+        }
+        self.make_now(PORTION_BYTES.min(self.bytes_max).max(bytes_min))
+    }
+
+    fn make_now(&self, bytes: u64) -> io::Result<PreparedFile> {
         let path = self.dir.join(ROLLING);
-        let bytes = self.bytes_after(capacity).max(bytes_min);
         let file = segment_file::prepare(&path, bytes)?;
         Ok(PreparedFile { file, path, bytes })
     }

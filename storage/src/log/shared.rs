@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -41,6 +41,8 @@ pub(super) enum LogRecord {
         index: u64,
         marker: Bytes,
     },
+    /// Begins a segment in a new file. Nothing is stored for it.
+    Seal,
 }
 
 impl LogRecord {
@@ -48,7 +50,7 @@ impl LogRecord {
         match self {
             LogRecord::Append { entries, .. } => entries.iter().map(|(_, entry)| entry.len()).sum(),
             LogRecord::Vote(bytes) | LogRecord::Committed(bytes) => bytes.len(),
-            LogRecord::Truncate(_) => 0,
+            LogRecord::Truncate(_) | LogRecord::Seal => 0,
             LogRecord::Purge { marker, .. } => marker.len(),
         }
     }
@@ -72,6 +74,8 @@ pub(super) struct SharedLog {
     pub(super) dir: PathBuf,
     pub(super) pool: SegmentPool,
     pub(super) syncs: AtomicU64,
+    /// The files of segments below this one are never reused.
+    pub(super) sealed_below: AtomicU64,
     /// The first damage that a read found.
     pub(super) damage: OnceLock<String>,
     /// Limits the unsynced bytes. One permit is 1 KiB.
@@ -111,6 +115,7 @@ impl SharedLog {
             dir,
             pool,
             syncs: AtomicU64::new(0),
+            sealed_below: AtomicU64::new(0),
             damage: OnceLock::new(),
             permits: Arc::new(Semaphore::new(permits)),
             state: Mutex::new(IndexAndQueue {
@@ -200,7 +205,9 @@ impl SharedLog {
         for (sequence, file) in released {
             // If a reader still holds the file, it can read on, and the segment is not reused.
             let path = segment_file::segment_path(&self.dir, sequence);
-            if let Err(error) = self.pool.recycle(&path, Arc::into_inner(file)) {
+            let is_reusable = sequence >= self.sealed_below.load(Ordering::Relaxed);
+            let file = Arc::into_inner(file).filter(|_| is_reusable);
+            if let Err(error) = self.pool.recycle(&path, file) {
                 tracing::warn!(%error, segment = sequence, "could not release a purged log segment");
             }
         }

@@ -83,6 +83,7 @@ impl LogWriter {
                     self.summary.next = self.summary.next.map(|next| next.min(*index));
                 }
                 LogRecord::Purge { index, marker } => self.purge(&mut batch, *index, marker)?,
+                LogRecord::Seal => self.roll(&mut batch, 0, true)?,
             }
         }
         self.flush(batch)?;
@@ -123,11 +124,7 @@ impl LogWriter {
         if batch.end() + frame_bytes <= self.active.capacity {
             return Ok(());
         }
-        let empty = RecordBatch::new(Vec::new(), 0, 0, 0);
-        self.flush(std::mem::replace(batch, empty))?;
-        self.roll(payload_bytes)?;
-        *batch = self.begin_batch();
-        Ok(())
+        self.roll(batch, payload_bytes, false)
     }
 
     fn begin_batch(&mut self) -> RecordBatch {
@@ -167,13 +164,24 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Begins the next segment. Everything in this one is synced.
-    fn roll(&mut self, payload_bytes: usize) -> io::Result<()> {
+    /// Syncs `batch`, and begins the next segment and a batch in it. With `is_seal`, its file is a new one.
+    fn roll(
+        &mut self,
+        batch: &mut RecordBatch,
+        payload_bytes: usize,
+        is_seal: bool,
+    ) -> io::Result<()> {
+        let empty = RecordBatch::new(Vec::new(), 0, 0, 0);
+        self.flush(std::mem::replace(batch, empty))?;
         let sequence = self.active.sequence + 1;
         let summary_batch = segment_file::summary_batch(&self.summary, sequence)?;
         let bytes_min = segment_file::bytes_needed(summary_batch.len(), payload_bytes);
-        let PreparedFile { file, path, bytes } =
-            self.shared.pool.take(self.active.capacity, bytes_min)?;
+        let PreparedFile { file, path, bytes } = if is_seal {
+            self.shared.sealed_below.store(sequence, Ordering::Relaxed);
+            self.shared.pool.start_afresh(bytes_min)?
+        } else {
+            self.shared.pool.take(self.active.capacity, bytes_min)?
+        };
         let header = SegmentHeader {
             sequence,
             previous_end: self.active.end,
@@ -189,6 +197,7 @@ impl LogWriter {
         self.synced_file.write(self.active.position())?;
         self.last_indexes.begin(sequence);
         self.file = Arc::new(file);
+        *batch = self.begin_batch();
         let mut state = self.shared.lock();
         state.files.insert(sequence, Arc::clone(&self.file));
         Ok(())

@@ -249,7 +249,7 @@ impl Database {
 }
 
 fn open(path: &Path, options: &Options, is_new: bool) -> Result<Result<DB, rocksdb::Error>, Fault> {
-    let mut of_database = options::of_database(options);
+    let mut of_database = options::of_database(options)?;
     of_database.create_if_missing(is_new);
     of_database.create_missing_column_families(is_new);
     let families = [

@@ -196,7 +196,7 @@ impl StateEngine {
     }
 
     /// Runs `work` on a new thread. If that fails, the next call for such work makes up for it.
-    fn start(&self, name: &str, work: impl FnOnce() + Send + 'static) {
+    pub(super) fn start(&self, name: &str, work: impl FnOnce() + Send + 'static) {
         let started = std::thread::Builder::new()
             .name(name.to_owned())
             .spawn(work);

@@ -42,7 +42,10 @@ pub(super) const LEVEL_0_FILES_MAX: u64 = 32;
 /// Eight shards. RocksDB's default ones have half a MiB, too little for blocks of a filter.
 const CACHE_SHARD_BITS: i32 = 3;
 
-pub(super) fn of_database(options: &Options) -> rocksdb::Options {
+/// RocksDB replaces a larger `MANIFEST` by one that describes only the current files.
+pub(super) const MANIFEST_BYTES_MAX: usize = 1 << 20;
+
+pub(super) fn of_database(options: &Options) -> Result<rocksdb::Options, Fault> {
     let mut rocks = rocksdb::Options::default();
     rocks.set_paranoid_checks(true);
     rocks.set_max_open_files(i32::try_from(options.open_files_max).unwrap_or(i32::MAX));
@@ -54,7 +57,11 @@ pub(super) fn of_database(options: &Options) -> rocksdb::Options {
     rocks.set_log_level(LogLevel::Warn);
     rocks.set_stats_dump_period_sec(0);
     rocks.set_stats_persist_period_sec(0);
+    rocks.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
+    // Otherwise the limit is six times the size of the last new `MANIFEST`, and `scrub` may not reach it.
     rocks
+        .get_options_from_string("max_manifest_space_amp_pct=0")
+        .map_err(|error| Fault(format!("RocksDB rejected its options: {error}")))
 }
 
 pub(super) fn of_state(options: &Options) -> Result<rocksdb::Options, Fault> {

@@ -16,6 +16,7 @@ use model::error::Fault;
 use model::overlay::Changes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, properties};
+use tokio::sync::oneshot;
 
 use super::common::fault;
 use super::database::{DATABASE, Database};
@@ -27,7 +28,7 @@ use super::rocks_view::{self, RocksView};
 use super::snapshot_receive::SnapshotReceiver;
 use super::snapshot_send::SnapshotChunks;
 use super::{
-    MarkedView, SnapshotInfo, SnapshotSink, StateOpenError, StateStore, key, snapshot_build,
+    MarkedView, SnapshotInfo, SnapshotSink, StateOpenError, StateStore, key, scrub, snapshot_build,
     snapshot_install,
 };
 use crate::directory_owner::DirectoryOwner;
@@ -142,6 +143,23 @@ impl RocksState {
             view: Arc::new(RocksView::take(&self.engine.db)?),
             marker: flushed.marker,
         })
+    }
+
+    /// Rewrites all files of the database on a background thread. On success, they contain no key or value
+    /// that was deleted or overwritten before this call. Snapshots and checkpoints are not changed. Blocks
+    /// for a flush; closing the state cancels the rest.
+    ///
+    /// # Errors
+    /// When the disk fails. The receiver also gets an error if an old view keeps such data.
+    pub fn scrub(&self) -> Result<oneshot::Receiver<Result<(), Fault>>, Fault> {
+        self.engine.make_durable()?;
+        let (db, owner) = (Arc::clone(&self.engine.db), self.engine.owner.clone());
+        let (sender, receiver) = oneshot::channel();
+        self.engine.start("state-scrub", move || {
+            // The caller may have stopped waiting.
+            let _unheard = sender.send(scrub::run(&db, &owner));
+        });
+        Ok(receiver)
     }
 
     /// Changes the owner of the copy of a state in `dir`. The copy must not be open.

@@ -327,6 +327,7 @@ impl Boot {
                 interval: Duration::from_secs(1),
                 bucket: watch::channel(BucketStatus::Usable).1,
                 is_shared: Arc::default(),
+                is_complete: false,
             }),
         ];
         jobs.extend(media.all(1));

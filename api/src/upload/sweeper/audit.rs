@@ -1,4 +1,6 @@
 //! Compares the blobs that videos refer to with the blobs in the bucket.
+use std::time::Duration;
+
 use futures_util::{StreamExt, TryStreamExt, stream};
 use model::bucket::{self, BlobOwner};
 use raft::interface::Consistency;
@@ -45,8 +47,7 @@ impl Sweeper {
                 if bucket::is_used(&view, &key)? {
                     found += 1;
                 } else if own.contains(&folder)
-                    && age_s >= self.age_min.as_secs()
-                    && !self.is_needed(&view, &key)?
+                    && !self.is_needed(&view, &key, Duration::from_secs(age_s))?
                 {
                     orphaned += 1;
                 }

@@ -12,12 +12,13 @@ use model::id::NodeId;
 use raft::leader_placement::LeaderPlacement;
 
 use super::RunningNode;
-use crate::admin::media;
 use crate::admin::server::AdminContext;
+use crate::admin::{erasure, media};
 use crate::backup::job::BackupJob;
 use crate::backup::source::BackupSource;
 use crate::config::settings::Config;
 use crate::membership::certificates::{RenewCertificate, UpdateAccess};
+use crate::serve::erasure::EraseFiles;
 use crate::serve::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
 use crate::serve::leadership::PlaceLeader;
@@ -133,6 +134,8 @@ impl RunningNode {
             report::track_hour(me, replica(), self.clock.clone(), feeds()),
             self.services.traces.job(self.gossip.members()),
             self.stores.clone().metrics_job(),
+            EraseFiles::job(self.backup_job().source, self.services.settings.clone()),
+            erasure::metrics_job(replica(), self.services.settings.clone()),
             Box::new(UpdateReadiness {
                 health: http_api.health.clone(),
                 draining: self.draining.subscribe(),
