@@ -319,6 +319,16 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 25m
         exp_samples: [{ labels: '{alertname="YinBackupUnhealthy"}', value: 1 }]
+  - name: YinErasureOverdue
+    interval: 1m
+    input_series:
+      - { series: 'yin_erasure_warnings{job="yin",instance="n1"}', values: '0x4 1x30' }
+      - { series: 'yin_erasure_warnings{job="yin",instance="n2"}', values: '0x4 1x30' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 15m }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 25m
+        exp_samples: [{ labels: '{alertname="YinErasureOverdue"}', value: 1 }]
   - name: YinBackupFails
     interval: 1m
     input_series:

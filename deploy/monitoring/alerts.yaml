@@ -279,6 +279,15 @@ groups:
           summary: "Recent writes of {{ $labels.job }} may not be restorable"
           description: "`yin status` on any node says why, and up to which moment a restore is possible."
 
+      # The warnings are cluster state, and begin an eighth of the deadline before it is missed.
+      - alert: YinErasureOverdue
+        expr: max by (job) (yin_erasure_warnings) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Deleted data of {{ $labels.job }} may outlast the erasure deadline"
+          description: "`yin status` on any node says what prevents its removal."
+
       # A failed backup is retried every five minutes. A single failure, such as a mistyped location, is ignored.
       - alert: YinBackupFails
         expr: increase(yin_backup_failures_total[15m]) >= 2

@@ -56,7 +56,8 @@ fn obstacles(view: &impl View, backup_to: Option<&str>) -> Result<Vec<String>, F
             ));
         }
     }
-    let late_location = backup_to.filter(|_| schedule.age_ms(schedule.reported(Place::Backups)) >= late_ms);
+    let late_location =
+        backup_to.filter(|_| schedule.age_ms(schedule.reported(Place::Backups)) >= late_ms);
     if let Some(location) = late_location {
         let failure = backup::status(view)?.failures.remove(&BackupTask::Prune);
         let advice = "the latest backup is never deleted, so check that new backups succeed";

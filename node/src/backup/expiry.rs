@@ -58,14 +58,20 @@ pub(crate) async fn run(
     let left = Catalog::load(store).await?;
     retention::hold_blobs(source, location, &left, false).await?;
     if let Some(name) = left.begun.first() {
-        bail!("the incomplete backup {name} may need any file: if it is not running, delete begun/{name}");
+        bail!(
+            "the incomplete backup {name} may need any file: if it is not running, delete begun/{name}"
+        );
     }
     check_ancestors(source, location, &owned, schedule).await?;
     let retained = &times[expired..];
     let oldest = retained[0].unwrap_or(schedule.progress.since);
     let report = ReportErasure {
         place: Place::Backups,
-        clean_before: retained.iter().flatten().copied().fold(oldest, Timestamp::min),
+        clean_before: retained
+            .iter()
+            .flatten()
+            .copied()
+            .fold(oldest, Timestamp::min),
     };
     source.write(report.into()).await?;
     Ok(Expiry::Done)

@@ -142,7 +142,8 @@ pub(crate) async fn later_than(
         match read(store, *file).await {
             Ok(entries) => {
                 for entry in entries {
-                    if !journal::contains(view, &entry)? && seen.insert((entry.number, entry.time)) {
+                    if !journal::contains(view, &entry)? && seen.insert((entry.number, entry.time))
+                    {
                         later.push(entry);
                     }
                 }

@@ -103,7 +103,10 @@ impl EraseFiles {
             clean_before: pass.clean_before,
         };
         self.source.write(report.into()).await?;
-        tracing::info!(purged_index = pass.cut, "removed deleted data from the files of this node");
+        tracing::info!(
+            purged_index = pass.cut,
+            "removed deleted data from the files of this node"
+        );
         Ok(true)
     }
 }

@@ -143,6 +143,7 @@ commands! {
     // Deletion.
 
     // Erasure.
+    erasure::ReportErasure since COMMUNITY,
 
     // Moderation.
 

@@ -86,6 +86,8 @@ pub enum Event {
     // Erasure.
 
     // Moderation.
-
+    LegalHoldChanged {
+        user: UserId,
+    },
     // Registration, quotas and webhooks.
 }

@@ -97,6 +97,7 @@ impl Reply {
     pub(crate) fn with_text_of(mut self, operation: Operation) -> Self {
         match operation {
             Operation::Idempotent(it) => return self.with_text_of(*it.operation),
+            Operation::WithLink(it) => return self.with_text_of(*it.operation),
             Operation::AddComment(it) => self.put_text(Some(it.text)),
             Operation::AddReply(it) => self.put_text(Some(it.text)),
             _ => {}

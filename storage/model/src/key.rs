@@ -14,10 +14,12 @@ use crate::block::Barrier;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::{Reply, RequestId};
+use crate::erasure::ErasureProgress;
 use crate::error::Fault;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::{IdempotencyKey, KeyedReply};
 use crate::job::{Job, Task, Transcoders};
+use crate::journal::JournalEntry;
 use crate::profile::AvatarId;
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
@@ -322,6 +324,10 @@ keys! {
     // Deletion.
 
     // Erasure.
+    /// Up to when deleted data has left the files of each node, the backups and the bucket.
+    0x78 Erasure {} => ErasureProgress;
+    /// The deletions and moderation decisions that a restore repeats, latest first.
+    0x79 Journal { number: Newest<u64> } => JournalEntry;
 
     // Moderation.
     /// An account whose data must not be purged, and since when.

@@ -11,6 +11,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Operation, Reply};
+use crate::erasure::ErasureProgress;
 use crate::error::Fault;
 use crate::event::Event;
 use crate::idempotency::Idempotent;
@@ -154,6 +155,10 @@ impl RaiseLevel {
 
         if at.totals.level < RENDITIONS && self.to >= RENDITIONS && at.totals.users > 0 {
             upgrade_to_renditions(at)?;
+        }
+        if at.totals.level < COMMUNITY && self.to >= COMMUNITY {
+            let progress = ErasureProgress::starting(at.request_time);
+            at.db.put(&key::Erasure {}, &progress);
         }
         at.totals.level = at.totals.level.max(self.to);
         Ok(Reply::Done)

@@ -13,10 +13,12 @@ use crate::block::Barrier;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::Reply;
+use crate::erasure::ErasureProgress;
 use crate::error::Fault;
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::idempotency::KeyedReply;
 use crate::job::{Job, Transcoders};
+use crate::journal::JournalEntry;
 use crate::media::Media;
 use crate::profile::AvatarId;
 use crate::replaced::Holds;
@@ -100,6 +102,7 @@ records! {
     // Deletion.
 
     // Erasure.
+    ErasureProgress, JournalEntry,
 
     // Moderation.
 

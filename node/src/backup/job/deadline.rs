@@ -25,7 +25,8 @@ impl Backups {
         let location = options.location().map_err(anyhow::Error::msg)?;
         let survey = self.shared.survey.borrow().clone();
         // While the latest writes cannot be restored, an older backup may be the best one.
-        let survey = survey.filter(|it| it.defect.is_none() && Some(&it.location) == location.as_ref());
+        let survey =
+            survey.filter(|it| it.defect.is_none() && Some(&it.location) == location.as_ref());
         let Some(location) = survey.map(|it| it.location) else {
             return Ok(());
         };

@@ -1,0 +1,190 @@
+//! The journal of deletions, takedowns, suspensions and legal holds, and of their reversals.
+//!
+//! It is copied to the backup location, and a restore repeats the entries after its target. It contains ids
+//! only, and is kept permanently. Commands need not call this module: entries derive from their events.
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Fault};
+use crate::event::Event;
+use crate::id::{CommentId, UserId, VideoId};
+use crate::key::{self, Newest};
+use crate::level::{self, RaiseLevel};
+use crate::overlay::{Changes, Overlay};
+use crate::read::Read;
+use crate::time::Timestamp;
+use crate::transaction::Transaction;
+use crate::view::View;
+use crate::visibility::{Access, Standing, UserState, VideoState};
+use crate::{comment, deletion, user, video};
+
+/// One entry. Its JSON form is the format of the journal's files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JournalEntry {
+    /// Counts from 1, without gaps.
+    pub number: u64,
+    /// Log time.
+    pub time: Timestamp,
+    pub change: Change,
+}
+
+/// The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Change {
+    Video { video: VideoId, state: VideoState },
+    User { user: UserId, state: UserState },
+    CommentDeleted { video: VideoId, comment: CommentId },
+    LegalHold { user: UserId, is_held: bool },
+}
+
+/// Returns the number of entries.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn length(view: &impl View) -> Result<u64, Fault> {
+    let latest = view.list::<key::Journal>((), None).next().transpose()?;
+    Ok(latest.map_or(0, |(_, entry)| entry.number))
+}
+
+/// Returns the entries with these numbers, in order.
+///
+/// # Errors
+/// [`Fault`] if one is missing, or the state cannot be read.
+pub fn entries(view: &impl View, numbers: RangeInclusive<u64>) -> Result<Vec<JournalEntry>, Fault> {
+    let found = view.read_many(numbers.map(key_of))?.into_iter();
+    let found: Option<_> = found.collect();
+    found.ok_or_else(|| Fault("an entry of the journal is missing".to_owned()))
+}
+
+/// Returns whether `entry` belongs to the history of `view`.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn contains(view: &impl View, entry: &JournalEntry) -> Result<bool, Fault> {
+    Ok(view.read(&key_of(entry.number))?.as_ref() == Some(entry))
+}
+
+/// Returns the changes that apply `entries` to a restored state. Objects that it lacks are skipped. This is not
+/// a log command: it runs before the first node of the new cluster starts, and raises the feature level if needed.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fault> {
+    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    let stamp = totals.stamped;
+    let mut at = Transaction::new(Overlay::new(view), totals, stamp, None);
+    let to = level::COMMUNITY;
+    let repeated = RaiseLevel { to }.apply(&mut at).and_then(|_| {
+        entries.iter().try_for_each(|entry| {
+            entry.change.apply(&mut at)?;
+            record(&mut at)?;
+            at.events.clear();
+            Ok(())
+        })
+    });
+    match repeated {
+        Ok(()) => Ok(at.commit(&mut Vec::new()).into_changes()),
+        Err(Error::Fault(fault)) => Err(fault),
+        Err(Error::Rejected(why)) => Err(Fault(format!("the journal cannot be applied: {why}"))),
+    }
+}
+
+/// Appends the entries for the events of the running command.
+pub(crate) fn record(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    if at.totals.level < level::COMMUNITY {
+        return Ok(());
+    }
+    let mut changes = Vec::new();
+    for event in &at.events {
+        changes.extend(Change::of(&at.db, event)?);
+    }
+    if changes.is_empty() {
+        return Ok(());
+    }
+    for (change, number) in changes.into_iter().zip(length(&at.db)? + 1..) {
+        let entry = JournalEntry {
+            number,
+            time: at.now,
+            change,
+        };
+        at.db.put(&key_of(number), &entry);
+    }
+    Ok(())
+}
+
+fn key_of(number: u64) -> key::Journal {
+    let number = Newest(number);
+    key::Journal { number }
+}
+
+impl Change {
+    fn of(view: &impl View, event: &Event) -> Result<Option<Self>, Fault> {
+        Ok(match *event {
+            Event::VideoAccessChanged { video, old, new } if old.state != new.state => {
+                let state = new.state;
+                let is_review = |it| matches!(it, VideoState::Live | VideoState::Held);
+                (!is_review(old.state) || !is_review(state)).then_some(Self::Video { video, state })
+            }
+            Event::StandingChanged { user, old, new } if old.state != new.state => {
+                let state = new.state;
+                Some(Self::User { user, state })
+            }
+            // The entry of a deleted video covers its comments.
+            Event::CommentDeleted { video, comment } => video::record(view, video)?
+                .filter(|it| it.access.state != VideoState::Deleted)
+                .map(|_| Self::CommentDeleted { video, comment }),
+            Event::LegalHoldChanged { user } => {
+                let is_held = view.has(&key::LegalHold { user })?;
+                Some(Self::LegalHold { user, is_held })
+            }
+            _ => None,
+        })
+    }
+
+    fn apply(self, at: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+        match self {
+            Self::Video { video, state } => match video::record(&at.db, video)? {
+                Some(_) if state == VideoState::Deleted => {
+                    deletion::delete_video(at, video)?;
+                }
+                Some(mut record) if record.access.state != VideoState::Deleted => {
+                    let access = Access {
+                        state,
+                        ..record.access
+                    };
+                    video::set_access(at, video, &mut record, access)?;
+                }
+                _ => {}
+            },
+            Self::User { user, state } => match at.db.read(&key::UserById { user })? {
+                Some(_) if state == UserState::Deleted => {
+                    deletion::delete_account(at, user)?;
+                }
+                Some(record) if record.standing.state != UserState::Deleted => {
+                    let standing = Standing {
+                        state,
+                        ..record.standing
+                    };
+                    user::set_standing(at, user, standing)?;
+                }
+                _ => {}
+            },
+            Self::CommentDeleted { video, comment } => {
+                comment::delete(at, video, comment)?;
+            }
+            Self::LegalHold { user, is_held } => {
+                let key = key::LegalHold { user };
+                if at.db.has(&key::UserById { user })? && at.db.has(&key)? != is_held {
+                    if is_held {
+                        at.db.put(&key, &at.now);
+                    } else {
+                        at.db.delete(&key);
+                    }
+                    at.emit(Event::LegalHoldChanged { user });
+                }
+            }
+        }
+        Ok(())
+    }
+}
