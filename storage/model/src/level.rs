@@ -17,6 +17,7 @@ use crate::event::Event;
 use crate::idempotency::Idempotent;
 use crate::key;
 use crate::privacy::WithLink;
+use crate::purge::{self, PurgeId};
 use crate::read::Read;
 use crate::record::SettingChange;
 use crate::replaced::{BEFORE_UPGRADE, Holds};
@@ -159,6 +160,9 @@ impl RaiseLevel {
         if at.totals.level < COMMUNITY && self.to >= COMMUNITY {
             let progress = ErasureProgress::starting(at.request_time);
             at.db.put(&key::Erasure {}, &progress);
+        }
+        if at.totals.level < COMMUNITY && self.to >= COMMUNITY && at.totals.comments > 0 {
+            purge::enqueue(at, PurgeId::COMMENT_INDEX)?;
         }
         at.totals.level = at.totals.level.max(self.to);
         Ok(Reply::Done)

@@ -100,6 +100,7 @@ records! {
     Barrier,
 
     // Deletion.
+    crate::purge::Pending,
 
     // Erasure.
     ErasureProgress, JournalEntry,
