@@ -168,6 +168,12 @@ async fn alerts_about_clocks_certificates_and_backups() {
     watched
         .until_firing(&["YinBackupUnhealthy"], async || {})
         .await;
+    let deadline = ["config", "set", "erasure.deadline_s"];
+    assert!(tell(node, &[&deadline[..], &["10"]].concat()));
+    let overdue = ["YinErasureOverdue"];
+    watched.until_firing(&overdue, async || {}).await;
+    assert!(tell(node, &[&deadline[..], &["--default"]].concat()));
     assert!(tell(node, &["config", "set", "backup.to", "--default"]));
     watched.until_silent(&["YinBackupUnhealthy"]).await;
+    watched.until_silent(&overdue).await;
 }
