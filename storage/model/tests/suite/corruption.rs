@@ -204,16 +204,18 @@ fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
 
 /// Kinds that the recount has nothing to compare with: facts that are stored only once, and what is
 /// remembered for an hour.
-const ALONE: [&str; 16] = [
+const ALONE: [&str; 18] = [
     "Backups",
     "BlobHolds",
     "BucketKnown",
+    "Erasure",
     "FavoriteEnded",
     "FeedTraffic",
     "FollowEnded",
     "FormerFile",
     "Founded",
     "Imported",
+    "Journal",
     "OwnBackup",
     "Renewed",
     "ReplacedBlob",

@@ -2,8 +2,8 @@
 use model::command::{Operation, Reply};
 use model::comment::{AddComment, DeleteComment};
 use model::deletion::{DeleteVideo, ForceDelete};
-use model::erasure::{Place, ReportErasure, Schedule};
-use model::id::NodeId;
+use model::erasure::{ErasureProgress, Place, ReportErasure, Schedule};
+use model::id::{NodeId, UserId};
 use model::idempotency::Idempotent;
 use model::journal::{self, Change, JournalEntry};
 use model::read::Read as _;
@@ -15,7 +15,31 @@ use crate::world::{World, idempotency_key};
 
 pub(crate) fn report() -> Operation {
     let (place, clean_before) = (Place::Node(NodeId(2)), Timestamp(9));
-    ReportErasure { place, clean_before }.into()
+    ReportErasure {
+        place,
+        clean_before,
+    }
+    .into()
+}
+
+pub(crate) fn records() -> (ErasureProgress, JournalEntry) {
+    let (since, time, user) = (Timestamp(5), Timestamp(9), UserId(1025));
+    let clean_before = [(Place::Node(NodeId(2)), time), (Place::Bucket, since)].into();
+    let change = Change::LegalHold {
+        user,
+        is_held: true,
+    };
+    (
+        ErasureProgress {
+            since,
+            clean_before,
+        },
+        JournalEntry {
+            number: 3,
+            time,
+            change,
+        },
+    )
 }
 
 #[test]
@@ -47,22 +71,43 @@ fn a_state_from_before_the_level_repeats_later_changes_in_order() {
         of_user(carl, UserState::Suspended),
         of_user(ben, UserState::Active),
         of_user(anna, UserState::Active),
-        Change::LegalHold { user: anna, is_held: true },
+        Change::LegalHold {
+            user: anna,
+            is_held: true,
+        },
     ];
     let last = entries[3];
     entries.extend(decisions.map(|change| JournalEntry { change, ..last }));
 
     restored.commit(journal::repeat(&restored, &entries).unwrap());
-    let state = |video| restored.read(&key::VideoById { video }).unwrap().unwrap().access.state;
+    let state = |video| {
+        restored
+            .read(&key::VideoById { video })
+            .unwrap()
+            .unwrap()
+            .access
+            .state
+    };
     let expected = [VideoState::Live, VideoState::Deleted, VideoState::TakenDown];
     assert_eq!([video, deleted, hidden].map(state), expected);
-    let state = |user| restored.read(&key::UserById { user }).unwrap().unwrap().standing.state;
+    let state = |user| {
+        restored
+            .read(&key::UserById { user })
+            .unwrap()
+            .unwrap()
+            .standing
+            .state
+    };
     let expected = [UserState::Deleted, UserState::Active, UserState::Suspended];
     assert_eq!([anna, ben, carl].map(state), expected);
     assert!(restored.has(&key::LegalHold { user: anna }).unwrap());
     let report = verify::recount(&restored).unwrap();
     assert_eq!((report.comments, report.differences), (0, Vec::new()));
-    assert_eq!(journal::length(&restored).unwrap(), 10, "those with an effect");
+    assert_eq!(
+        journal::length(&restored).unwrap(),
+        10,
+        "those with an effect"
+    );
 }
 
 #[test]
@@ -81,7 +126,10 @@ fn a_repeat_gets_the_text_although_only_the_comment_stores_it() {
     assert!(matches!(&first, Reply::Commented { comment } if comment.text == "secret"));
     assert_eq!(world.apply(command).reply, first);
     assert_eq!(world.run("anna", keyed.into()), first);
-    let values = world.memory.pairs().map(|(_, value)| String::from_utf8_lossy(value));
+    let values = world
+        .memory
+        .pairs()
+        .map(|(_, value)| String::from_utf8_lossy(value));
     assert_eq!(values.filter(|it| it.contains("secret")).count(), 1);
 }
 

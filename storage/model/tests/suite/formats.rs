@@ -102,6 +102,9 @@ fn records_are_encoded_as_ever() {
     level_7(&mut out);
     level_8(&mut out);
     line(&mut out, "Pending", &crate::deletion::pending());
+    let (progress, entry) = crate::erasure::records();
+    line(&mut out, "ErasureProgress", &progress);
+    line(&mut out, "JournalEntry", &entry);
     for row in TABLE {
         let has_line = out
             .lines()

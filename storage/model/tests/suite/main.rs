@@ -6,6 +6,7 @@
 
 mod corruption;
 mod deletion;
+mod erasure;
 mod formats;
 mod keys;
 mod laws;

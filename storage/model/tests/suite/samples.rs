@@ -181,6 +181,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(social_operations());
     operations.extend(media_operations());
     operations.extend(crate::deletion::operations());
+    operations.push(crate::erasure::report());
     operations
 }
 

@@ -34,6 +34,7 @@ pub(super) fn operation(
             let limit = args.number("limit").unwrap_or(100).try_into().unwrap();
             Purge { id, limit }.into()
         }
+        ("report_erasure", _) => crate::erasure::report(),
         _ => return None,
     })
 }
