@@ -79,7 +79,7 @@ impl EraseFiles {
     }
 
     /// Returns false while the log is not purged yet.
-    async fn finish(&self, schedule: &Schedule, pass: Pass) -> Result<bool> {
+    async fn complete(&self, schedule: &Schedule, pass: Pass) -> Result<bool> {
         let BackupSource {
             replica, stores, ..
         } = &self.source;
@@ -150,7 +150,7 @@ impl Job for EraseFiles {
             && self.is_archived(&reading.view, &schedule, pass)?;
         // An open view would keep deleted data.
         drop(reading);
-        if is_ready && self.finish(&schedule, pass).await? {
+        if is_ready && self.complete(&schedule, pass).await? {
             self.pass = None;
         }
         Ok(Progress::Done)

@@ -130,16 +130,9 @@ async fn a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored(
     fs::write(damaged.join("log"), COMMENT).expect("written");
 
     cluster.kill(2);
-    let from = ["--from", path(&place)];
-    assert_restored(&cluster, &from, before, &gone, 401).await;
-    assert_restored(
-        &cluster,
-        &[&from[..], &["--exact"]].concat(),
-        before,
-        &gone,
-        200,
-    )
-    .await;
+    let from = ["--from", path(&place), "--exact"];
+    assert_restored(&cluster, &from[..2], before, &gone, 401).await;
+    assert_restored(&cluster, &from, before, &gone, 200).await;
     let from = ["--from", path(&cluster.nodes[2].data)];
     assert_restored(&cluster, &from, before, &gone, 401).await;
 
@@ -171,8 +164,13 @@ async fn a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored(
         erasure_warnings(node).is_empty().then_some(())
     })
     .await;
+    assert_rest_is_intact(&cluster).await;
+}
+
+async fn assert_rest_is_intact(cluster: &Cluster) {
+    let node = &cluster.nodes[0];
     let compacted = cluster.nodes.iter().map(|it| it.data.join("state/db"));
-    for place in compacted.chain([place.clone()]) {
+    for place in compacted.chain([backups(cluster)]) {
         assert_eq!(markers_in(&place), [KEPT].into(), "{place:?}");
     }
     cluster.verify().await;
