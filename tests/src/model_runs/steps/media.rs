@@ -1,6 +1,7 @@
 //! Chooses commands about renditions, jobs and replaced blobs.
 use harness::rng::Rng;
 use model::command::Operation;
+use model::erasure::{Place, ReportErasure};
 use model::id::{NodeId, UserId};
 use model::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
@@ -33,7 +34,7 @@ impl Steps {
             video,
         });
         let (node, lease, is_so) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
-        match rng.below(24) {
+        match rng.below(25) {
             0..3 => PublishVideo {
                 publish: self.publish(rng),
                 properties,
@@ -74,6 +75,11 @@ impl Steps {
                 location: [BEFORE_UPGRADE, "/b"][rng.index(2)].to_owned(),
                 node: None,
                 oldest: is_so.then_some(Timestamp(self.now)),
+            }
+            .into(),
+            24 => ReportErasure {
+                place: Place::Node(node),
+                clean_before: Timestamp(self.now),
             }
             .into(),
             _ => RetireBlob {
