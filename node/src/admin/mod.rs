@@ -10,6 +10,7 @@ pub(crate) mod clocks;
 pub(crate) mod config_changes;
 pub(crate) mod deletion;
 pub(crate) mod drain;
+pub(crate) mod erasure;
 pub(crate) mod gauges;
 pub(crate) mod health;
 pub(crate) mod imports;

@@ -147,6 +147,7 @@ commands! {
     purge::Purge since COMMUNITY,
 
     // Erasure.
+    erasure::ReportErasure since COMMUNITY,
 
     // Moderation.
 

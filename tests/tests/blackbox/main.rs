@@ -25,6 +25,7 @@ mod crowd_cost;
 mod damage;
 mod deletion;
 mod edge;
+mod erasure;
 mod failover;
 mod flips;
 mod floods;

@@ -182,6 +182,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(media_operations());
     operations.extend(crate::privacy::operations());
     operations.extend(crate::deletion::operations());
+    operations.push(crate::erasure::report());
     operations
 }
 
