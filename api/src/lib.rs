@@ -62,3 +62,9 @@ pub fn tunable_router(
     let router = server::routes::router(&app);
     Ok((router, Tuner(app)))
 }
+
+/// Returns the path patterns of all `GET` routes, such as `/v1/videos/{id}`, for tests that must cover each one.
+pub fn read_routes() -> impl Iterator<Item = &'static str> {
+    let routes = server::routes::all().iter();
+    routes.filter(|route| route.method == ::http::Method::GET).map(|route| route.path)
+}

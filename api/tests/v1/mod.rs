@@ -5,6 +5,7 @@ mod cursors;
 mod deletion;
 mod renditions;
 mod stories;
+mod visibility;
 
 use model::level;
 use reqwest::multipart::{Form, Part};

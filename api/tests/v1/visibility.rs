@@ -1,0 +1,285 @@
+//! Every read route of the node, for every state and audience of a video, and every kind of viewer.
+use std::collections::BTreeSet;
+
+use model::visibility::Role;
+use reqwest::Method;
+use reqwest::multipart::{Form, Part};
+use serde_json::{Value, json};
+
+use super::{Api, id, start};
+use crate::support::client::Got;
+use crate::support::clip::H264;
+
+const AUTHORS: [&str; 4] = ["active", "private", "suspended", "deleted"];
+const STATES: [&str; 4] = ["live", "hold", "take_down", "deleted"];
+const AUDIENCES: [&str; 4] = ["public", "unlisted", "followers", "private"];
+const MISSING: &str = "999";
+
+/// A video whose title is `title-NAME.`, with one comment `comment-NAME.`.
+struct Case {
+    author: &'static str,
+    state: &'static str,
+    audience: &'static str,
+    name: String,
+    /// As it was while it was live and public.
+    video: Value,
+    comment: String,
+}
+
+impl Case {
+    /// Returns who may see it there: Author, Follower, Stranger, Blocked, Guest, Moderator.
+    fn viewers(&self, place: &str) -> &'static str {
+        match (self.author, self.state, self.audience, place) {
+            ("deleted", ..) | (_, "deleted", ..) => "",
+            ("active", "live", "public", _) => "AFSGM",
+            (.., "feed") => "",
+            (_, "take_down", _, "media") => "M",
+            ("suspended", .., "list") | (_, "hold" | "take_down", _, "list") => "A",
+            ("suspended", ..) | (_, "hold" | "take_down", ..) => "AM",
+            (_, _, "public" | "followers", _) => "AF",
+            _ => "A",
+        }
+    }
+}
+
+struct Scene {
+    author: Api,
+    /// Likes every video, comments on it, and follows every author.
+    fan: Api,
+    cases: Vec<Case>,
+}
+
+impl Api {
+    async fn fetch(&self, path: &str) -> Got {
+        let request = self.client.request(Method::GET, path);
+        let token = self.user.as_ref().map(|user| &user.token);
+        let request = token.into_iter().fold(request, |it, token| it.bearer_auth(token));
+        self.client.send(request).await
+    }
+
+    /// Returns whether the file and the cover of `video` are served. They must agree.
+    async fn gets_files(&self, video: &Value) -> bool {
+        let mut statuses = BTreeSet::new();
+        for url in ["play_url", "cover_url"].map(|name| video[name].as_str().unwrap()) {
+            let got = self.fetch(&url[url.find("/media/").unwrap()..]).await;
+            let is_private = got.header("cache-control").is_some_and(|it| it.contains("private"));
+            assert!(got.status != 200 || is_private == url.contains('?'), "{url}");
+            statuses.insert(got.status);
+        }
+        assert!(statuses == [200].into() || statuses == [404].into(), "{statuses:?}");
+        statuses.contains(&200)
+    }
+}
+
+async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) -> Scene {
+    let author = follower.register(&format!("author-{kind}")).await;
+    let fan = follower.register(&format!("fan-{kind}")).await;
+    for user in [follower, blocked, &fan] {
+        user.call(&format!("PUT /users/{}/follow", author.id())).await.is(204);
+    }
+    let mut cases = Vec::new();
+    for (state, audience) in STATES.into_iter().flat_map(|it| AUDIENCES.map(|to| (it, to))) {
+        let name = format!("{kind}-{state}-{audience}.");
+        let path = author.publish(&format!("title-{name}")).await;
+        let video = author.get(&path).await;
+        fan.call(&format!("PUT {path}/like")).await.is(204);
+        let text = json!({"text": format!("comment-{name}")});
+        let comment = fan.send(&format!("POST {path}/comments"), text).await.is(201);
+        author.send(&format!("PATCH {path}"), json!({"audience": audience})).await.is(200);
+        let action = json!({"kind": state, "video_id": id(&video), "reason": "r"});
+        match state {
+            "live" => {}
+            "deleted" => drop(author.call(&format!("DELETE {path}")).await.is(204)),
+            _ => drop(moderator.send("POST /moderation/actions", action).await.is(201)),
+        }
+        let comment = id(&comment).to_owned();
+        cases.push(Case { author: kind, state, audience, name, video, comment });
+    }
+    author.call(&format!("PUT /users/{}/block", blocked.id())).await.is(204);
+    let suspend = json!({"kind": "suspend", "user_id": author.id(), "reason": "r"});
+    let password = json!({"password": format!("secret-author-{kind}")});
+    let status = match kind {
+        "private" => author.send("PATCH /me/privacy", json!({"private": true})).await.status,
+        "suspended" => moderator.send("POST /moderation/actions", suspend).await.status,
+        "deleted" => author.send("POST /me/deletion", password).await.status,
+        _ => 200,
+    };
+    assert!(status < 300, "{kind}: {status}");
+    Scene { author, fan, cases }
+}
+
+/// Fills in a route. `None` for routes whose parameters name no user, video or comment, and for media.
+fn path(route: &str, user: &str, name: &str, video: &str, comment: &str) -> Option<String> {
+    let others = ["/app/", "/edge/", "/media/", "/static/", "/v1/exports/", "/v1/reports/"];
+    if others.iter().any(|start| route.starts_with(start)) {
+        return None;
+    }
+    let path = route
+        .replace("/users/{id}", &format!("/users/{user}"))
+        .replace("/videos/{id}", &format!("/videos/{video}"))
+        .replace("/v/{id}", &format!("/v/{video}"))
+        .replace("{user_id}", user)
+        .replace("{comment_id}", comment)
+        .replace("{name}", name);
+    assert!(!path.contains('{'), "add {route} to this test");
+    Some(format!("{path}?limit=100&user_id={user}&to_user_id={user}&video_id={video}&name={name}"))
+}
+
+fn is_about_a_video(route: &str) -> bool {
+    ["/v1/videos/", "/v/", "/douyin/comment/"].iter().any(|it| route.starts_with(it))
+}
+
+/// Returns the status and the body, without what differs between any two responses.
+fn outcome(got: &Got) -> (u16, String) {
+    let mut body: Value = serde_json::from_str(&got.text).unwrap_or_else(|_| got.text.contains("og:").into());
+    body.as_object_mut().map(|it| it.remove("request_id"));
+    (got.status, body.to_string())
+}
+
+async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
+    let (author, kind) = (scene.author.id(), scene.cases[0].author);
+    let is_hidden = kind == "deleted" || letter == 'B' || (kind == "suspended" && !"AM".contains(letter));
+    for route in api::read_routes().filter(|route| !is_about_a_video(route)) {
+        let is_liked = route.ends_with("/likes") || route.contains("/favorite/");
+        let user = if is_liked { scene.fan.id() } else { author.clone() };
+        let Some(asked) = path(route, &user, &format!("author-{kind}"), "", "") else {
+            continue;
+        };
+        let got = viewer.fetch(&asked).await;
+        let place = match route {
+            "/v1/feeds/latest" | "/douyin/feed/" => Some("feed"),
+            "/v1/users/{id}/videos" | "/douyin/publish/list/" => Some("list"),
+            _ => is_liked.then_some("list"),
+        };
+        for case in &scene.cases {
+            let is_shown = got.text.contains(&case.name);
+            let may_see = case.viewers(place.unwrap_or("direct")).contains(letter);
+            assert!(is_shown == may_see || (may_see && place.is_none()), "{letter} {route} {}", case.name);
+        }
+        // Share pages ignore tokens, and the audit log names users by id.
+        let is_guest_page = route.starts_with("/@");
+        if (is_hidden && !is_guest_page || is_guest_page && !["active", "private"].contains(&kind))
+            && !route.contains("/moderation/")
+        {
+            assert!(!got.text.contains(&format!("author-{kind}")), "{letter} {route} {kind}");
+            if !is_liked && (route.contains("user") || route.contains("/relation/") || is_guest_page) {
+                let missing = viewer.fetch(&path(route, MISSING, "nobody", "", "").unwrap()).await;
+                assert_eq!(outcome(&got), outcome(&missing), "{letter} {route} {kind}");
+            }
+        }
+    }
+}
+
+async fn check_video(case: &Case, viewer: &Api, letter: char) {
+    let what = format!("{letter} {}", case.name);
+    for route in api::read_routes().filter(|route| is_about_a_video(route)) {
+        let ask = async |video| viewer.fetch(&path(route, "", "", video, &case.comment).unwrap()).await;
+        let got = ask(id(&case.video)).await;
+        let letter = if route == "/v/{id}" { 'G' } else { letter };
+        if !case.viewers("direct").contains(letter) {
+            assert_eq!(outcome(&got), outcome(&ask(MISSING).await), "{what} {route}");
+            continue;
+        }
+        assert_eq!(got.status, 200, "{what} {route}");
+        assert!(got.text.contains(&case.name) || route.ends_with("/replies"), "{what} {route}");
+        if route == "/v1/videos/{id}" {
+            let may_play = case.viewers("media").contains(letter);
+            assert_eq!(viewer.gets_files(&got.json()).await, may_play, "{what}");
+        }
+    }
+    // A token does not help with a URL that is not signed.
+    let is_public = case.viewers("media").contains('G');
+    assert_eq!(viewer.gets_files(&case.video).await, is_public, "{what}");
+}
+
+#[tokio::test]
+async fn every_route_shows_each_video_to_its_audience_only() {
+    let (cluster, guest) = start(1).await;
+    let (follower, blocked) = (guest.register("follower").await, guest.register("blocked").await);
+    let stranger = guest.register("stranger").await;
+    let moderator = guest.register_as(&cluster, "warden", Role::Moderator).await;
+    for kind in AUTHORS {
+        let scene = scene(kind, [&follower, &blocked, &moderator]).await;
+        let viewers = [&scene.author, &follower, &stranger, &blocked, &guest, &moderator];
+        // A deleted author has no session.
+        for (letter, viewer) in "AFSBGM".chars().zip(viewers).skip(usize::from(kind == "deleted")) {
+            check_lists(&scene, viewer, letter).await;
+            for case in &scene.cases {
+                check_video(case, viewer, letter).await;
+            }
+        }
+    }
+}
+
+async fn upload(api: &Api, audience: &'static str) -> Got {
+    let form = Form::new().part("file", Part::bytes(H264)).text("title", "t");
+    api.upload(form.text("audience", audience)).await
+}
+
+#[tokio::test]
+async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
+    let (cluster, guest) = start(2).await;
+    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let elsewhere = Api::new(cluster.nodes[1].client());
+    upload(&anna, "friends").await.problem(400, "value_unknown", "audience");
+
+    let video = upload(&anna, "unlisted").await.is(201);
+    let path = format!("/videos/{}", id(&video));
+    let key = video["share_url"].as_str().unwrap().split_once('?').unwrap().1;
+    guest.call(&format!("GET {path}?key=1")).await.is(404);
+    let linked = guest.get(&format!("{path}?{key}")).await;
+    assert!(elsewhere.gets_files(&linked).await);
+    assert!(guest.fetch(&format!("/v/{}?{key}", id(&video))).await.text.contains("og:video"));
+    bert.send(&format!("POST {path}/comments"), json!({"text": "hi"})).await.is(404);
+    bert.send(&format!("POST {path}/comments?{key}"), json!({"text": "hi"})).await.is(201);
+
+    let change = json!({"audience": "followers", "comments_enabled": false});
+    anna.send(&format!("PATCH {path}"), change).await.is(200);
+    assert!(!guest.gets_files(&linked).await);
+    anna.send("PATCH /me/privacy", json!({"private": true})).await.is(200);
+    bert.call(&format!("PUT /users/{}/follow", anna.id())).await.is(204);
+    assert_eq!(bert.get(&format!("/users/{}", anna.id())).await["requested"], true);
+    assert_eq!(anna.list("/me/follow-requests", "/name").await, ["bert"]);
+    anna.call(&format!("PUT /me/follow-requests/{}", bert.id())).await.is(204);
+    let signed = bert.get(&path).await;
+    assert!(guest.gets_files(&signed).await);
+    let comment = bert.send(&format!("POST {path}/comments"), json!({"text": "hi"})).await;
+    comment.problem(403, "comments_off", "");
+    let listed = bert.fetch(&format!("/douyin/publish/list/?user_id={}", anna.id())).await;
+    assert!(guest.gets_files(&listed.json()["video_list"][0]).await);
+
+    anna.call(&format!("DELETE /me/followers/{}", bert.id())).await.is(204);
+    assert!(!guest.gets_files(&signed).await);
+    let forged = signed.to_string().replace(&format!("viewer={}", bert.id()), &format!("viewer={}", anna.id()));
+    assert!(!guest.gets_files(&serde_json::from_str(&forged).unwrap()).await);
+}
+
+#[tokio::test]
+async fn a_mute_or_a_label_filter_changes_only_that_viewers_feed() {
+    let (_cluster, guest) = start(1).await;
+    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let path = anna.publish("t").await;
+    anna.send(&format!("PATCH {path}"), json!({"sensitive": true})).await.is(200);
+    let mute = format!("/users/{}/mute", anna.id());
+    for (route, body, is_shown) in [
+        (format!("PUT {mute}"), json!({}), false),
+        (format!("DELETE {mute}"), json!({}), true),
+        ("PATCH /me/privacy".to_owned(), json!({"hide_sensitive": true}), false),
+    ] {
+        assert!(bert.send(&route, body).await.status < 300);
+        assert_eq!(bert.list("/me/mutes", "/name").await.len(), usize::from(route.starts_with("PUT")));
+        for feed in ["/v1/feeds/latest", "/douyin/feed/"] {
+            assert!(guest.fetch(feed).await.text.contains("anna"));
+            assert_eq!(bert.fetch(feed).await.text.contains("anna"), is_shown, "{route} {feed}");
+        }
+        bert.get(&path).await;
+    }
+}
+
+#[tokio::test]
+async fn before_the_feature_level_a_private_upload_is_rejected() {
+    let cluster = crate::support::node::Cluster::with_level(1, crate::support::node::options(), model::level::RENDITIONS).await;
+    let anna = Api::new(cluster.client()).register("anna").await;
+    upload(&anna, "private").await.problem(503, "upgrade_in_progress", "");
+    assert_eq!(anna.get("/feeds/latest").await["items"], json!([]));
+}
