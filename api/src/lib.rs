@@ -39,6 +39,7 @@ pub use crate::server::starting::starting;
 pub use crate::server::tuner::Tuner;
 pub use crate::service::app::{Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor};
+pub use crate::service::role::service_token;
 pub use crate::service::{codes, import, logins, processing};
 pub use crate::upload::sweeper;
 

@@ -6,3 +6,4 @@ pub(crate) mod queue;
 pub(crate) mod rate_limit;
 pub(crate) mod refusals;
 pub(crate) mod scheduler;
+pub(crate) mod slow_limit;

@@ -2,17 +2,11 @@
 //!
 //! There is no queue: a mail that the server does not accept is logged and lost, and the user requests
 //! another. Links are built from `api.public_url`, never from a request's `Host` header.
-use std::hash::Hash;
 use std::net::IpAddr;
-use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use governor::clock::{Clock as _, MonotonicClock};
-use governor::middleware::NoOpMiddleware;
-use governor::state::keyed::DefaultKeyedStateStore;
-use governor::{Quota, RateLimiter};
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
@@ -23,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::http::address::subnet;
 use crate::http::error::{ApiError, Code};
 use crate::limits::refusals::MAILS;
+use crate::limits::slow_limit::SlowLimit;
 use crate::options::InvalidSetting;
 
 /// Time limit for sending one mail.
@@ -75,33 +70,8 @@ pub struct Mailer {
     from: Mailbox,
     public_url: String,
     slots: Arc<Semaphore>,
-    clients: Arc<MailLimit<IpAddr>>,
-    recipients: Arc<MailLimit<String>>,
-}
-
-/// A rate limit per key. Those in `api.limits` cannot be lower than one request per second.
-struct MailLimit<K: Hash + Eq + Clone>(
-    RateLimiter<K, DefaultKeyedStateStore<K>, MonotonicClock, NoOpMiddleware<Instant>>,
-);
-
-impl<K: Hash + Eq + Clone> MailLimit<K> {
-    fn new((burst, interval): (u32, Duration)) -> Self {
-        let quota = Quota::with_period(interval).expect("the interval is not zero");
-        let quota = quota.allow_burst(NonZeroU32::new(burst).expect("the burst is not zero"));
-        Self(RateLimiter::new(
-            quota,
-            DefaultKeyedStateStore::default(),
-            MonotonicClock,
-        ))
-    }
-
-    fn count(&self, key: &K) -> Result<(), ApiError> {
-        self.0.retain_recent();
-        self.0.check_key(key).map_err(|rejected| {
-            let wait = rejected.wait_time_from(MonotonicClock.now());
-            ApiError::after(Code::TooOften, wait).by(MAILS)
-        })
-    }
+    clients: Arc<SlowLimit<IpAddr>>,
+    recipients: Arc<SlowLimit<String>>,
 }
 
 impl Mailer {
@@ -161,8 +131,8 @@ impl Mailer {
             from,
             public_url: public_url.to_owned(),
             slots: Arc::new(Semaphore::new(SENDING_MAX)),
-            clients: Arc::new(MailLimit::new(PER_CLIENT)),
-            recipients: Arc::new(MailLimit::new(PER_RECIPIENT)),
+            clients: Arc::new(SlowLimit::new(MAILS, PER_CLIENT)),
+            recipients: Arc::new(SlowLimit::new(MAILS, PER_RECIPIENT)),
         }))
     }
 

@@ -20,6 +20,7 @@ pub(crate) mod message;
 pub(crate) mod password;
 pub mod processing;
 pub(crate) mod profile;
+pub(crate) mod role;
 pub(crate) mod session;
 pub(crate) mod signing;
 pub(crate) mod text;

@@ -2,15 +2,18 @@
 //!
 //! There is one file of handlers and types per resource. `docs/reference/v1.md` describes the conventions.
 mod account;
+mod action;
 mod call;
 mod comment;
 mod conversation;
 mod docs;
 mod feed;
 mod me;
+mod moderation;
 mod openapi;
 mod paging;
 pub(crate) mod problem;
+mod report;
 mod scalar;
 mod session;
 mod site;
@@ -23,10 +26,13 @@ use std::sync::{Arc, LazyLock};
 use http::Method;
 use utoipa_axum::routes;
 
-use self::openapi::Auth::{Optional, Public, Required};
+use self::openapi::Auth::{Admin, Moderator, Optional, Public, Required};
 use self::openapi::{Endpoint, endpoint};
 use crate::http::route::RouteClass::{File, Login, Read, Upload, Write};
 use crate::http::route::{Row, Tag, row};
+use crate::limits::rate_limit::LimitKey;
+use crate::limits::refusals::REPORTS;
+use crate::limits::slow_limit::SlowLimit;
 use crate::service::app::App;
 
 /// The state of this API's handlers.
@@ -35,6 +41,8 @@ pub(crate) type V1 = Arc<V1State>;
 pub(crate) struct V1State {
     app: App,
     first_pages: feed::FirstPages,
+    reporters: SlowLimit<LimitKey>,
+    census: moderation::LatestCensus,
 }
 
 /// The route table: limit class, authentication and handler. Method and path come from the handler's
@@ -75,6 +83,17 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Optional, routes!(comment::list_replies)),
     endpoint(Write,  Required, routes!(comment::delete_comment)),
     endpoint(Read,   Optional, routes!(feed::latest_feed)).tag(Tag::Feed),
+    endpoint(Write,  Optional, routes!(report::create_report)),
+    endpoint(Read,   Public,   routes!(report::get_report)),
+    endpoint(Read,   Required, routes!(report::list_my_reports)),
+    endpoint(Read,   Required, routes!(action::list_my_actions)),
+    endpoint(Write,  Required, routes!(action::create_appeal)),
+    endpoint(Write,  Moderator, routes!(action::create_action)),
+    endpoint(Read,   Moderator, routes!(action::list_actions)),
+    endpoint(Write,  Admin,    routes!(action::set_role)),
+    endpoint(Read,   Moderator, routes!(moderation::list_cases)),
+    endpoint(Read,   Moderator, routes!(moderation::get_standing)),
+    endpoint(Read,   Moderator, routes!(moderation::get_stats)),
     endpoint(Read,   Required, routes!(conversation::list_conversations)),
     endpoint(Read,   Required, routes!(conversation::list_messages)),
     endpoint(Write,  Required, routes!(conversation::send_message)),
@@ -95,7 +114,12 @@ pub(crate) fn routes() -> Vec<Row<V1>> {
 
 pub(crate) fn state(app: App) -> V1 {
     let first_pages = feed::FirstPages::default();
-    Arc::new(V1State { app, first_pages })
+    Arc::new(V1State {
+        app,
+        first_pages,
+        reporters: SlowLimit::new(REPORTS, report::RATE),
+        census: moderation::LatestCensus::default(),
+    })
 }
 
 /// Returns whether `path` belongs to this API, even if it has no route.

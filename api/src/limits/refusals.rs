@@ -20,6 +20,8 @@ pub(crate) const CONNECTIONS: &str = "connections";
 pub(crate) const BODIES: &str = "bodies";
 /// Too many verification mails for one client address or one mailbox.
 pub(crate) const MAILS: &str = "mails";
+/// Too many reports from one user, or from guests at one address.
+pub(crate) const REPORTS: &str = "reports";
 /// Too many wrong passwords for one name.
 pub(crate) const WRONG_PASSWORDS: &str = "wrong_passwords";
 

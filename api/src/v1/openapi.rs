@@ -34,6 +34,9 @@ pub(super) enum Auth {
     /// With a token, the response has additional members for the viewer.
     Optional,
     Required,
+    /// Needs this role or a higher one. The document names it in the security requirement.
+    Moderator,
+    Admin,
 }
 
 /// A row of the route table.
@@ -65,7 +68,7 @@ pub(super) fn endpoint(
         .into_iter()
         .find_map(|(method, operation)| Some((method, operation.as_mut()?)));
     let (method, operation) = found.expect("a handler has a method");
-    let takes_key = auth == Auth::Required && class.takes_idempotency_key();
+    let takes_key = !matches!(auth, Auth::Public | Auth::Optional) && class.takes_idempotency_key();
     complete(operation, &path, auth, takes_key);
     Endpoint {
         class,
@@ -137,6 +140,8 @@ fn complete(operation: &mut Operation, path: &str, auth: Auth, takes_key: bool) 
         Auth::Public => Vec::new(),
         Auth::Optional => vec![bearer, SecurityRequirement::default()],
         Auth::Required => vec![bearer],
+        Auth::Moderator => vec![SecurityRequirement::new("bearer", ["moderator"])],
+        Auth::Admin => vec![SecurityRequirement::new("bearer", ["admin"])],
     });
     let content = Content::new(Some(Ref::from_schema_name(Problem::name())));
     let error = openapi::ResponseBuilder::new()

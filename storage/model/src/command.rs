@@ -145,6 +145,10 @@ commands! {
     // Erasure.
 
     // Moderation.
+    moderation::FileReport since COMMUNITY,
+    moderation::Decide since COMMUNITY,
+    moderation::FileAppeal since COMMUNITY,
+    moderation::IssueServiceToken since COMMUNITY,
 
     // Registration, quotas and webhooks.
 }
@@ -197,5 +201,9 @@ pub enum Reply {
         comment: PostedComment,
         /// The top-level comment of the thread.
         reply_to: CommentId,
+    },
+    /// The id of a report or an action.
+    Recorded {
+        id: u64,
     },
 }

@@ -80,7 +80,18 @@ pub enum Rejection {
     // Erasure.
 
     // Moderation.
-
+    #[error("your role does not allow this")]
+    RoleRequired,
+    #[error("no such message")]
+    MessageNotFound,
+    #[error("no such action")]
+    ActionNotFound,
+    #[error("this action does not apply to the target in its current state")]
+    ActionNotApplicable,
+    #[error("this action cannot be appealed, or already has an appeal")]
+    CannotAppeal,
+    #[error("this file was taken down and cannot be uploaded again")]
+    FileBarred,
     // Registration, quotas and webhooks.
 }
 

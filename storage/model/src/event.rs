@@ -3,6 +3,7 @@
 //! Events are neither stored nor sent between nodes, so changing them needs no feature level. A
 //! command that is rejected, repeated or has no effect emits none.
 use crate::id::{CommentId, MessageId, UserId, VideoId};
+use crate::moderation::Target;
 use crate::visibility::{Access, Standing};
 
 /// Every replica gets the same events in the same order, because it applies the same log.
@@ -86,6 +87,22 @@ pub enum Event {
     // Erasure.
 
     // Moderation.
-
+    ReportFiled {
+        report: u64,
+        target: Target,
+    },
+    AppealFiled {
+        action: u64,
+        target: Target,
+    },
+    /// An entry was appended to the audit log. `kind` is the name of its measure.
+    Decided {
+        action: u64,
+        kind: &'static str,
+        target: Target,
+    },
+    LegalHoldChanged {
+        user: UserId,
+    },
     // Registration, quotas and webhooks.
 }

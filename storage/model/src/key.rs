@@ -18,6 +18,9 @@ use crate::error::Fault;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::{IdempotencyKey, KeyedReply};
 use crate::job::{Job, Task, Transcoders};
+use crate::moderation::action::{Action, Appeal};
+use crate::moderation::report::{Case, Report};
+use crate::moderation::{FileHash, Progress};
 use crate::profile::AvatarId;
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
@@ -254,6 +257,8 @@ keys! {
     0x1a AvatarOf { user: UserId, tag: u64 } => BlobRef;
     /// A blob that is an avatar.
     0x1b UsedAvatar { key: String } => AvatarId;
+    /// The account of an outside classifier, whose actions are automated.
+    0x1f ServiceAccount { user: UserId } => ();
 
     /// A video's record.
     0x20 VideoById { video: VideoId } => Video;
@@ -326,6 +331,36 @@ keys! {
     // Moderation.
     /// An account whose data must not be purged, and since when.
     0x80 LegalHold { user: UserId } => Timestamp;
+    /// The latest id of a report or an action, and how far copied texts have expired.
+    0x81 Moderated {} => Progress;
+    /// The reports about one subject, until a decision.
+    0x82 CaseById { case: u64 } => Case;
+    /// The open case of a subject; `kind` is 0 for a user, 1 video, 2 comment, 3 message.
+    0x83 OpenCase { object: u64, kind: u64 } => u64;
+    /// The reported text of `user`, until the erasure deadline.
+    0x84 CopiedText { user: UserId, case: u64 } => String;
+    /// A report.
+    0x85 ReportById { report: u64 } => Report;
+    /// The reports of a case, oldest first.
+    0x86 ReportIn { case: u64, report: u64 } => ();
+    /// A user's report in each case, latest case first.
+    0x87 ReportBy { user: UserId, case: Newest<u64> } => u64;
+    /// The audit log, latest first.
+    0x88 ActionById { action: Newest<u64> } => Action;
+    /// The actions about a user, latest first.
+    0x89 ActionOn { user: UserId, action: Newest<u64> } => ();
+    /// Those of them that the user is told about.
+    0x8a Notice { user: UserId, action: Newest<u64> } => ();
+    /// The appeal against an action.
+    0x8b AppealOf { action: u64 } => Appeal;
+    /// The suspension of a user, or the hold or takedown of a video; parts as in `OpenCase`.
+    0x8c InForce { object: u64, kind: u64 } => u64;
+    /// Timed suspensions, first to end first.
+    0x8d SuspensionEnd { expires: Timestamp, user: UserId } => ();
+    /// What awaits a moderator: open cases (queue 0), held videos (1) and open appeals (2).
+    0x8e Waiting { queue: u64, id: u64 } => ();
+    /// A file that cannot be uploaded, because this video was taken down.
+    0x8f BarredFile { sha256: FileHash, video: VideoId } => ();
 
     // Registration, quotas and webhooks.
 }
@@ -334,7 +369,7 @@ keys! {
 fn part_from_text(kind: &str, text: &str) -> Option<Vec<u8>> {
     match kind {
         "String" => Some(text.as_bytes().to_vec()),
-        "IdempotencyKey" | "RequestId" | "TokenHash" => {
+        "FileHash" | "IdempotencyKey" | "RequestId" | "TokenHash" => {
             let pairs = text.as_bytes().chunks(2);
             let bytes = pairs.map(|pair| {
                 let digits = std::str::from_utf8(pair).ok().filter(|it| it.len() == 2);
@@ -416,6 +451,15 @@ impl KeyPart for TokenHash {
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
         take(rest).map(Self)
+    }
+}
+
+impl KeyPart for FileHash {
+    fn write(&self, out: &mut KeyBytes) {
+        out.extend_from_slice(self);
+    }
+    fn read(rest: &mut &[u8]) -> Option<Self> {
+        take(rest)
     }
 }
 

@@ -31,6 +31,7 @@ pub mod marks;
 pub mod media;
 pub mod memory;
 pub mod message;
+pub mod moderation;
 pub mod overlay;
 pub mod page;
 pub mod privacy;

@@ -15,7 +15,7 @@ use crate::transaction::{RuleResult, Transaction};
 use crate::video::{self, BlobRef, Publish};
 use crate::view::View;
 use crate::visibility::Labels;
-use crate::{bucket, key, record, replaced};
+use crate::{bucket, key, moderation, record, replaced};
 
 /// The number of hash bytes in a file's [`tag`].
 pub const TAG_BYTES: usize = 6;
@@ -242,6 +242,7 @@ impl RecordCleaning {
             renditions: Vec::new(),
         });
         at.db.put(&key, &record);
+        moderation::track(at, video, &record)?;
         at.emit(Event::VideoEdited { video });
         Ok(Reply::Done)
     }

@@ -101,7 +101,7 @@ impl SetAvatar {
 }
 
 /// Marks the user's avatars other than `current` as replaced. Only level 7 left more than one.
-fn release_avatars(
+pub(crate) fn release_avatars(
     at: &mut Transaction<'_, impl View>,
     user: UserId,
     current: Option<u64>,

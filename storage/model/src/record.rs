@@ -18,6 +18,9 @@ use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::idempotency::KeyedReply;
 use crate::job::{Job, Transcoders};
 use crate::media::Media;
+use crate::moderation::Progress;
+use crate::moderation::action::{Action, Appeal};
+use crate::moderation::report::{Case, Report};
 use crate::profile::AvatarId;
 use crate::replaced::Holds;
 use crate::time::Timestamp;
@@ -102,6 +105,7 @@ records! {
     // Erasure.
 
     // Moderation.
+    Action, Appeal, Case, Progress, Report, String,
 
     // Registration, quotas and webhooks.
 }

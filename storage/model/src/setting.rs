@@ -102,10 +102,11 @@ pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
 /// The settings that commands or the leader's plan read from the state. They are the same on every
 /// node. Their ranges and defaults affect how the log is applied, so a new row or a changed range
 /// needs a feature level.
-pub static APPLIED: [SettingSpec; 4] = [
+pub static APPLIED: [SettingSpec; 5] = [
     CHAT_FRIENDS_ONLY,
     VOTERS,
     crate::erasure::DEADLINE,
+    crate::moderation::REVIEW,
     TOKEN_LIFETIME_DAYS,
 ];
 

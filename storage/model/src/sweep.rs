@@ -7,6 +7,7 @@ use crate::command::Reply;
 use crate::error::Fault;
 use crate::event::Event;
 use crate::key::{self, Key};
+use crate::moderation;
 use crate::read::Read;
 use crate::record::{Expiring, Token};
 use crate::replaced;
@@ -20,7 +21,8 @@ use crate::view::View;
 pub const SWEEP_MAX: u32 = 10_000;
 
 /// Removes what has expired: remembered requests by request time; session tokens, join tokens and
-/// sums of traffic by log time. At most `limit`, and never more than [`SWEEP_MAX`].
+/// sums of traffic by log time. At most `limit`, and never more than [`SWEEP_MAX`]. It also ends timed
+/// suspensions and removes expired copies of reported texts, within separate limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sweep {
     pub limit: u32,
@@ -62,6 +64,7 @@ impl Sweep {
         let requests = sweep_requests(at, limit)?;
         let tokens = sweep_tokens(at, limit - requests)?;
         let reports = traffic::sweep(at, limit - requests - tokens)?;
+        moderation::sweep(at)?;
         let removed = requests + tokens + reports;
         let removed = u64::try_from(removed).expect("at most ten thousand");
         Ok(Reply::Swept { removed })

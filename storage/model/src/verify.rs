@@ -8,6 +8,7 @@ mod conversations;
 mod cursor;
 mod imports;
 mod media;
+mod moderation;
 mod privacy;
 mod sessions;
 mod threads;
@@ -77,6 +78,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     accounts::recount(&mut audit)?;
     media::recount(&mut audit)?;
     privacy::recount(&mut audit)?;
+    moderation::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;

@@ -11,6 +11,7 @@ use crate::id::{UserId, VideoId};
 use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::media::{self, Media, Status};
+use crate::moderation;
 use crate::page::Page;
 use crate::privacy::Sharing;
 use crate::read::{MultiGet, Read};
@@ -252,6 +253,7 @@ pub(crate) fn set_access(
         at.db.delete(&key::PublishedBy { author, video });
     }
     at.db.put(&key::VideoById { video }, record);
+    moderation::track(at, video, record)?;
     at.emit(Event::VideoAccessChanged { video, old, new });
     Ok(())
 }
@@ -300,6 +302,7 @@ impl Publish {
         let standing = visibility::standing(&at.db, author)?;
         let access = sharing.applied_to(Access {
             audience: standing.privacy.default_audience,
+            state: moderation::admit(at, author, &self.video)?,
             labels,
             ..Access::default()
         });
@@ -328,6 +331,8 @@ impl Publish {
         at.emit(Event::VideoPublished { video, author });
         if access.is_published() {
             set_published(at, video, &record, true)?;
+        } else {
+            moderation::track(at, video, &record)?;
         }
         Ok((video, published))
     }
@@ -340,9 +345,13 @@ impl EditVideo {
         let mut record = own(at, video)?;
 
         if let Some(title) = title {
+            let is_changed = record.title != title;
             record.title = title;
             at.db.put(&key::VideoById { video }, &record);
             at.emit(Event::VideoEdited { video });
+            if is_changed {
+                moderation::review_again(at, video, &mut record)?;
+            }
         }
         Ok(Reply::Done)
     }

@@ -1,0 +1,291 @@
+//! Moderators' actions: the audit log, the notices of the affected user, appeals, and roles.
+use axum::response::IntoResponse;
+use http::StatusCode;
+use model::command::{Operation, Reply};
+use model::id::UserId;
+use model::moderation::action::{self, ActionItem, Measure};
+use model::moderation::{Decide, FileAppeal, Subject};
+use model::visibility::{Labels, Role};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service::session::{Caller, Reader};
+use crate::service::text;
+use crate::v1::call::{V1Call, created, ok};
+use crate::v1::paging::{Paging, page};
+use crate::v1::report::{TEXT_CHARACTERS_MAX, Target, choose, subject};
+use crate::v1::scalar::{Id, Time, parse_id};
+
+/// The longest timed suspension, in milliseconds: ten years.
+const DURATION_MS_MAX: u64 = 3650 * 24 * 60 * 60 * 1000;
+
+/// A decision of a moderator, a classifier or an operator.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Action {
+    #[schema(value_type = String)]
+    id: Id,
+    /// Known values: those of a new action, and `set_role`.
+    kind: &'static str,
+    target: Target,
+    reason: String,
+    /// Only in the audit log. Absent for an operator, and for the end of a timed suspension.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    moderator_id: Option<Id>,
+    /// No person made this decision.
+    automated: bool,
+    #[schema(value_type = String, format = DateTime)]
+    created_at: Time,
+    /// When a timed suspension ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
+    expires_at: Option<Time>,
+    /// Of `label`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    labels: Option<Vec<&'static str>>,
+    /// Of `set_role`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    role: Option<&'static str>,
+    /// The action whose appeal this one decided.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    action_id: Option<Id>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    appeal: Option<Appeal>,
+    /// Whether the affected user can still appeal.
+    can_appeal: bool,
+}
+
+page!(ActionPage of Action);
+
+/// The affected user's appeal against an action.
+#[derive(Serialize, ToSchema)]
+struct Appeal {
+    text: String,
+    /// Known values: `open`, `upheld` (the action stands), `overturned`.
+    status: &'static str,
+}
+
+/// An action. Name its target as in a report, or give `action_id` to decide an appeal.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewAction {
+    /// For a video: `take_down`, `restore`, `hold`, `approve`, `label`. For a comment: `take_down`. For the target's
+    /// user: `suspend`, `unsuspend`, `remove_comments`, `reset_avatar`, `reset_bio`, `reset_display_name`,
+    /// `legal_hold`, `release_hold` (admins only). For reports: `dismiss`.
+    kind: String,
+    #[schema(nullable = false)]
+    video_id: Option<String>,
+    #[schema(nullable = false)]
+    comment_id: Option<String>,
+    #[schema(nullable = false)]
+    user_id: Option<String>,
+    #[schema(nullable = false)]
+    message_id: Option<String>,
+    /// The appealed action. `dismiss` upholds it, and `restore` reverses it as far as possible.
+    #[schema(nullable = false)]
+    action_id: Option<String>,
+    /// The affected user reads it. Do not quote the content: the audit log is never erased.
+    #[schema(min_length = 1, max_length = 1000)]
+    reason: String,
+    /// For `suspend`. Absent: indefinitely.
+    #[schema(nullable = false, minimum = 1)]
+    duration_ms: Option<u64>,
+    /// For `label`: all labels that the video is to have, out of `sensitive` and `ai_generated`.
+    #[schema(nullable = false)]
+    labels: Option<Vec<String>>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewAppeal {
+    action_id: String,
+    #[schema(min_length = 1, max_length = 1000)]
+    text: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RoleChange {
+    /// `user`, `moderator` or `admin`.
+    role: String,
+}
+
+impl Action {
+    /// `reader` is the role in which the caller reads it. The affected user does not learn who decided.
+    pub(super) fn new(item: ActionItem, reader: Role) -> Self {
+        let action = item.action;
+        let (labels, role) = match action.measure {
+            Measure::Label(labels) => (Some(super::video::label_names(labels)), None),
+            Measure::SetRole(role) => (None, Some(role.name())),
+            _ => (None, None),
+        };
+        let by = action.by.filter(|_| reader >= Role::Moderator);
+        Self {
+            id: Id(item.id),
+            kind: action.measure.name(),
+            target: action.target.into(),
+            reason: action.reason,
+            moderator_id: by.map(|id| Id(id.0)),
+            automated: action.is_automated,
+            created_at: Time(action.created),
+            expires_at: action.expires.map(Time),
+            labels,
+            role,
+            action_id: action.appeal.map(Id),
+            appeal: item.appeal.map(|it| Appeal {
+                text: it.text,
+                status: it.status.name(),
+            }),
+            can_appeal: item.can_appeal,
+        }
+    }
+}
+
+impl NewAction {
+    fn measure(&self) -> Result<Measure, ApiError> {
+        use Measure as M;
+        let mut labels = Labels::default();
+        for name in self.labels.iter().flatten() {
+            match choose(
+                "labels",
+                name,
+                &[("sensitive", true), ("ai_generated", false)],
+            )? {
+                true => labels.is_sensitive = true,
+                false => labels.is_ai_generated = true,
+            }
+        }
+        #[rustfmt::skip]
+        let measures = [
+            M::TakeDown, M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(self.duration_ms),
+            M::Unsuspend, M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName, M::LegalHold,
+            M::ReleaseHold, M::Dismiss,
+        ];
+        let measure = choose("kind", &self.kind, &measures.map(|it| (it.name(), it)))?;
+        if matches!(measure, M::Label(_)) != self.labels.is_some() {
+            let why = "labels must be given with the kind label, and with no other";
+            return Err(ApiError::invalid(Code::ParameterMissing, "labels", why));
+        }
+        let is_valid = |ms| matches!(measure, M::Suspend(_)) && (1..=DURATION_MS_MAX).contains(&ms);
+        if !self.duration_ms.is_none_or(is_valid) {
+            let why = format!("duration_ms is only for suspend, from 1 to {DURATION_MS_MAX}");
+            return Err(ApiError::invalid(Code::NumberInvalid, "duration_ms", why));
+        }
+        Ok(measure)
+    }
+}
+
+/// Writes `operation`, and responds with the action that its reply names.
+async fn write(call: &V1Call, caller: Caller, role: Role, operation: Operation) -> HandlerResult {
+    let written = call.write(Some(caller.token), operation).await?;
+    let Reply::Recorded { id } = written.reply else {
+        return Err(call.unexpected(&written.reply));
+    };
+    let item = action::get(&call.read_after(&written).await?.view, id)?;
+    Ok(created(&Action::new(item, role)))
+}
+
+fn page_of(paging: &Paging, reader: &Reader, role: Role, mut items: Vec<ActionItem>) -> ActionPage {
+    let next_cursor = paging.cursor(reader, paging.trim(&mut items).map(|last| last.id));
+    let items = items.into_iter().map(|item| Action::new(item, role));
+    let items = items.collect();
+    ActionPage { items, next_cursor }
+}
+
+/// Take an action
+///
+/// A moderator may act only on ordinary users and their content, and an admin on anybody. A service token may only
+/// `hold`, `approve`, `label` and `take_down`. An action against a reported target closes its reports, except `hold`
+/// and an automated `label`.
+#[utoipa::path(
+    post, path = "/v1/moderation/actions", tag = "moderation", request_body = NewAction,
+    responses((status = 201, description = "The entry in the audit log", body = Action))
+)]
+pub(super) async fn create_action(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_as(Role::Moderator).await?;
+    let new: NewAction = call.json()?;
+    let reason = text::lines("reason", new.reason.trim(), TEXT_CHARACTERS_MAX)?;
+    let measure = new.measure()?;
+    let appeal = new.action_id.map(|id| parse_id("action_id", &id));
+    let ids = [new.video_id, new.comment_id, new.user_id, new.message_id];
+    let decide = Decide {
+        subject: appeal.is_none().then(|| subject(ids)).transpose()?,
+        appeal: appeal.transpose()?,
+        measure,
+        reason,
+        is_operator: false,
+    };
+    write(&call, caller, Role::Moderator, decide.into()).await
+}
+
+/// Read the audit log
+#[utoipa::path(
+    get, path = "/v1/moderation/actions", tag = "moderation",
+    params(("user_id" = Option<String>, Query, nullable = false, description = "Only actions about this user."), Paging),
+    responses((status = 200, description = "Newest first", body = ActionPage))
+)]
+pub(super) async fn list_actions(call: V1Call) -> HandlerResult {
+    let reader = call.read_as(Role::Moderator).await?;
+    let paging = Paging::of(&call)?;
+    let user = call.query("user_id")?.map(|id| parse_id("user_id", id));
+    let user = user.transpose()?.map(UserId);
+    let items = action::audit_log(&reader.view, user, paging.after, paging.fetch())?;
+    Ok(ok(&page_of(&paging, &reader, Role::Moderator, items)))
+}
+
+/// Change a user's role
+#[utoipa::path(
+    put, path = "/v1/users/{id}/role", tag = "moderation", request_body = RoleChange,
+    responses((status = 204, description = "The user has the role"))
+)]
+pub(super) async fn set_role(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_as(Role::Admin).await?;
+    let user = call.id("id", UserId)?;
+    let RoleChange { role } = call.json()?;
+    let role = choose("role", &role, &Role::ALL.map(|it| (it.name(), it)))?;
+    let decide = Decide {
+        subject: Some(Subject::User(user)),
+        appeal: None,
+        measure: Measure::SetRole(role),
+        reason: "an admin has changed the role".to_owned(),
+        is_operator: false,
+    };
+    call.write(Some(caller.token), decide.into()).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// List the decisions about you and your content
+#[utoipa::path(
+    get, path = "/v1/me/actions", tag = "reports", params(Paging),
+    responses((status = 200, description = "Newest first", body = ActionPage))
+)]
+pub(super) async fn list_my_actions(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let paging = Paging::of(&call)?;
+    let reader = paging.catch_up(reader).await?;
+    let items = action::notices(&reader.view, caller.user, paging.after);
+    let items = items.take(paging.fetch()).collect::<Result<_, _>>()?;
+    Ok(ok(&page_of(&paging, &reader, Role::User, items)))
+}
+
+/// Appeal against a decision
+///
+/// Each decision can be appealed once, also while you are suspended.
+#[utoipa::path(
+    post, path = "/v1/appeals", tag = "reports", request_body = NewAppeal,
+    responses((status = 201, description = "The decision, with your appeal", body = Action))
+)]
+pub(super) async fn create_appeal(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let NewAppeal { action_id, text } = call.json()?;
+    let appeal = FileAppeal {
+        text: text::lines("text", text.trim(), TEXT_CHARACTERS_MAX)?,
+        action: parse_id("action_id", &action_id)?,
+    };
+    write(&call, caller, Role::User, appeal.into()).await
+}

@@ -1,0 +1,278 @@
+//! Moderation: [reports](report), [actions and appeals](action), [roles](role), and review before publishing.
+//!
+//! Reports, cases and actions share one sequence of ids. An id is the log time of its creation, or the previous
+//! id plus one, so ids are ordered and a restored cluster does not reuse them.
+//!
+//! The order of all variants in these modules is a stored format: append only.
+pub mod action;
+mod decide;
+pub mod queue;
+pub mod report;
+pub mod role;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::action::FileAppeal;
+pub use self::decide::Decide;
+use self::queue::Queue;
+pub use self::report::FileReport;
+pub use self::role::IssueServiceToken;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::{CommentId, MessageId, UserId, VideoId};
+use crate::key::{self, Key, KeyPart, Newest};
+use crate::read::Read;
+use crate::setting::{self, SettingKind, SettingSpec};
+use crate::transaction::Transaction;
+use crate::video::BlobRef;
+use crate::view::View;
+use crate::visibility::{self, Role, VideoState};
+use crate::{erasure, level, record, video};
+
+/// The most cases whose copied text one sweep visits.
+const SWEPT_CASES_MAX: usize = 1000;
+/// An account is new unless one of this many of its latest videos is live.
+const RECENT_VIDEOS: usize = 20;
+
+pub(crate) const REVIEW: SettingSpec = SettingSpec {
+    name: "review",
+    kind: SettingKind::Word(&["off", "new_accounts", "all"]),
+    unit: "",
+    default: Some("off"),
+    purpose: "Whose videos a moderator must approve before others see them. An account is new until it has a live video.",
+};
+
+/// The SHA-256 of a file.
+pub type FileHash = [u8; 32];
+
+/// What a report or an action names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Subject {
+    User(UserId),
+    Video(VideoId),
+    Comment(VideoId, CommentId),
+    /// A message and its sender.
+    Message(UserId, MessageId),
+}
+
+/// A subject and the user who is responsible for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    pub user: UserId,
+    pub subject: Subject,
+}
+
+/// Positions in the sequence of ids.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The latest id that was assigned.
+    pub last: u64,
+    /// Cases up to this id have no copied text, unless their user is under legal hold.
+    pub expired: u64,
+}
+
+impl Subject {
+    /// Returns `user`, `video`, `comment` or `message`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::User(_) => "user",
+            Self::Video(_) => "video",
+            Self::Comment(..) => "comment",
+            Self::Message(..) => "message",
+        }
+    }
+
+    /// Returns the ids that the subject contains, other than its user's.
+    #[must_use]
+    pub fn ids(self) -> (Option<VideoId>, Option<CommentId>, Option<MessageId>) {
+        match self {
+            Self::User(_) => (None, None, None),
+            Self::Video(video) => (Some(video), None, None),
+            Self::Comment(video, comment) => (Some(video), Some(comment), None),
+            Self::Message(_, message) => (None, None, Some(message)),
+        }
+    }
+
+    pub(crate) fn open_case(self) -> key::OpenCase {
+        let (object, kind) = match self {
+            Self::User(user) => (user.0, 0),
+            Self::Video(video) => (video.0, 1),
+            Self::Comment(_, comment) => (comment.0, 2),
+            Self::Message(_, message) => (message.0, 3),
+        };
+        key::OpenCase { object, kind }
+    }
+
+    pub(crate) fn in_force(self) -> key::InForce {
+        let key::OpenCase { object, kind } = self.open_case();
+        key::InForce { object, kind }
+    }
+}
+
+/// Checks an upload of `author`, and returns the state in which it starts.
+pub(crate) fn admit(
+    at: &Transaction<'_, impl View>,
+    author: UserId,
+    file: &BlobRef,
+) -> Result<VideoState, Error> {
+    let mut barred = at.db.list::<key::BarredFile>(file.sha256, None);
+    if barred.next().transpose()?.is_some() {
+        return Err(Rejection::FileBarred.into());
+    }
+    Ok(match is_reviewed(at, author)? {
+        true => VideoState::Held,
+        false => VideoState::Live,
+    })
+}
+
+/// Holds a live video whose title has changed, if its author's uploads are reviewed.
+pub(crate) fn review_again(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &mut record::Video,
+) -> Result<(), Fault> {
+    let mut access = record.access;
+    if access.state == VideoState::Live && is_reviewed(at, record.author)? {
+        access.state = VideoState::Held;
+        video::set_access(at, video, record, access)?;
+    }
+    Ok(())
+}
+
+fn is_reviewed(at: &Transaction<'_, impl View>, author: UserId) -> Result<bool, Fault> {
+    if at.totals.level < level::COMMUNITY || at.is_import() {
+        return Ok(false);
+    }
+    let is_selected = match setting::applied::<String>(&at.db, &REVIEW)?.as_str() {
+        "all" => true,
+        "new_accounts" => !has_live_video(&at.db, author)?,
+        _ => false,
+    };
+    Ok(is_selected && visibility::standing(&at.db, author)?.role == Role::User)
+}
+
+fn has_live_video(view: &impl View, author: UserId) -> Result<bool, Fault> {
+    let videos = view.list::<key::PublishedBy>(author, None);
+    for entry in videos.take(RECENT_VIDEOS) {
+        let video = entry?.0.video.0;
+        if named(view, &key::VideoById { video })?.access.state == VideoState::Live {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Updates the review queue and the barred files after the state or the files of a video changed. Deleting a
+/// video does not lift its bar.
+pub(crate) fn track(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &record::Video,
+) -> Result<(), Fault> {
+    let state = record.access.state;
+    set(at, &Queue::Review.key(video.0), state == VideoState::Held)?;
+    for sha256 in record.sources().map(|file| file.sha256) {
+        if state != VideoState::Deleted {
+            let is_barred = state == VideoState::TakenDown;
+            set(at, &key::BarredFile { sha256, video }, is_barred)?;
+        }
+    }
+    Ok(())
+}
+
+/// Ends the suspensions that are due, and removes copied texts that are older than the erasure deadline.
+pub(crate) fn sweep(at: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+    let Some(mut progress) = at.db.read(&key::Moderated {})? else {
+        return Ok(());
+    };
+    let due = at.now.0.saturating_sub(erasure::deadline_ms(&at.db)?);
+    let after = key::CaseById {
+        case: progress.expired,
+    };
+    let cases = at.db.list((), Some(&after));
+    let cases = cases.take_while(|entry| entry.as_ref().map_or(true, |(key, _)| key.case <= due));
+    for (key::CaseById { case }, record) in first(cases, SWEPT_CASES_MAX)? {
+        let user = record.target.user;
+        if !at.db.has(&key::LegalHold { user })? {
+            at.db.delete(&key::CopiedText { user, case });
+        }
+        progress.expired = case;
+        at.db.put(&key::Moderated {}, &progress);
+    }
+    decide::end_due_suspensions(at)
+}
+
+/// Removes the texts of a deleted user, and the user's link to its reports. The audit log stays. Returns the
+/// number of keys visited, which is less than `limit` once nothing is left.
+pub(crate) fn forget_user(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    limit: usize,
+) -> Result<usize, Fault> {
+    let copies = first(at.db.list::<key::CopiedText>(user, None), limit)?;
+    let mut visited = copies.len();
+    let reports = first(at.db.list::<key::ReportBy>(user, None), limit - visited)?;
+    visited += reports.len();
+    let notices = first(at.db.list::<key::Notice>(user, None), limit - visited)?;
+    visited += notices.len();
+
+    for (key, _) in copies {
+        at.db.delete(&key);
+    }
+    for (key, report) in reports {
+        at.db.delete(&key);
+        let key = key::ReportById { report };
+        let mut report = named(&at.db, &key)?;
+        (report.reporter, report.text) = (None, String::new());
+        at.db.put(&key, &report);
+    }
+    for (key, ()) in notices {
+        at.db.delete(&key);
+        let action = key.action.0;
+        if at.db.has(&key::AppealOf { action })? {
+            at.db.delete(&key::AppealOf { action });
+            set(at, &Queue::Appeals.key(action), false)?;
+        }
+    }
+    Ok(visited)
+}
+
+fn next_id(at: &mut Transaction<'_, impl View>) -> Result<u64, Fault> {
+    let mut progress = at.db.read(&key::Moderated {})?.unwrap_or_default();
+    progress.last = at.now.0.max(progress.last + 1);
+    at.db.put(&key::Moderated {}, &progress);
+    Ok(progress.last)
+}
+
+/// Reads a record that another one refers to.
+fn named<K: Key>(view: &impl View, key: &K) -> Result<K::Value, Fault> {
+    view.read(key)?.ok_or_else(|| {
+        let key = key::describe(&key.encode());
+        Fault(format!("{key} is referenced but not stored"))
+    })
+}
+
+/// Returns the first possible key after the id `after`, in a list of `owner` that has the latest id first.
+fn below<K: Key>(owner: impl KeyPart, after: Option<u64>) -> Vec<u8> {
+    after.map_or_else(Vec::new, |id| {
+        K::prefix((owner, Newest(id.saturating_sub(1))))
+    })
+}
+
+fn first<T>(items: impl Iterator<Item = Result<T, Fault>>, limit: usize) -> Result<Vec<T>, Fault> {
+    items.take(limit).collect()
+}
+
+/// Adds a key to a set, or removes it. Writes nothing if nothing changes.
+fn set(
+    at: &mut Transaction<'_, impl View>,
+    key: &impl Key<Value = ()>,
+    is_member: bool,
+) -> Result<(), Fault> {
+    match (at.db.has(key)?, is_member) {
+        (false, true) => at.db.put(key, &()),
+        (true, false) => at.db.delete(key),
+        _ => {}
+    }
+    Ok(())
+}

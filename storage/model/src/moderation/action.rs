@@ -1,0 +1,230 @@
+//! The audit log, the notices that users get from it, and their appeals.
+//!
+//! No command changes or removes an [`Action`]. It contains ids and the moderator's reason, but no copied text.
+use serde::{Deserialize, Serialize};
+
+use super::queue::Queue;
+use super::{Subject, Target, below, named};
+use crate::command::Reply;
+use crate::error::{Fault, Rejection};
+use crate::event::Event;
+use crate::id::UserId;
+use crate::key::{self, Newest};
+use crate::read::Read;
+use crate::time::Timestamp;
+use crate::transaction::{RuleResult, Transaction};
+use crate::view::View;
+use crate::visibility::{Labels, Role};
+
+/// What a decision does. Measures about an account apply to the user who is responsible for the subject.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Measure {
+    /// Hides a video and bars its file, or deletes a comment.
+    TakeDown,
+    Restore,
+    Hold,
+    /// Publishes a held video, with the present time as its feed time.
+    Approve,
+    /// Replaces the labels of a video.
+    Label(Labels),
+    /// For this many milliseconds, or indefinitely.
+    Suspend(Option<u64>),
+    Unsuspend,
+    RemoveComments,
+    ResetAvatar,
+    ResetBio,
+    ResetDisplayName,
+    LegalHold,
+    ReleaseHold,
+    /// Closes a case or an appeal without a change.
+    Dismiss,
+    SetRole(Role),
+}
+
+/// An entry of the audit log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Action {
+    pub target: Target,
+    pub measure: Measure,
+    pub reason: String,
+    /// `None` for an operator, and for the end of a timed suspension.
+    pub by: Option<UserId>,
+    /// No person made this decision.
+    pub is_automated: bool,
+    pub created: Timestamp,
+    /// The log time at which a timed suspension ends.
+    pub expires: Option<Timestamp>,
+    /// The action whose appeal this one decided.
+    pub appeal: Option<u64>,
+    /// The case that was open for the subject.
+    pub case: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AppealStatus {
+    Open,
+    /// The appealed action stands.
+    Upheld,
+    Overturned,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Appeal {
+    pub status: AppealStatus,
+    pub text: String,
+    pub created: Timestamp,
+}
+
+/// The actor, who may be suspended, appeals against an action. The text is already validated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileAppeal {
+    pub action: u64,
+    pub text: String,
+}
+
+/// An action with its appeal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ActionItem {
+    pub id: u64,
+    pub action: Action,
+    pub appeal: Option<Appeal>,
+    /// The action is against its user, has no appeal yet, and was not reversed or replaced.
+    pub can_appeal: bool,
+}
+
+impl Measure {
+    /// Returns the name in the API.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::TakeDown => "take_down",
+            Self::Restore => "restore",
+            Self::Hold => "hold",
+            Self::Approve => "approve",
+            Self::Label(_) => "label",
+            Self::Suspend(_) => "suspend",
+            Self::Unsuspend => "unsuspend",
+            Self::RemoveComments => "remove_comments",
+            Self::ResetAvatar => "reset_avatar",
+            Self::ResetBio => "reset_bio",
+            Self::ResetDisplayName => "reset_display_name",
+            Self::LegalHold => "legal_hold",
+            Self::ReleaseHold => "release_hold",
+            Self::Dismiss => "dismiss",
+            Self::SetRole(_) => "set_role",
+        }
+    }
+
+    /// Returns whether the measure restricts its user or removes content.
+    pub(crate) fn is_adverse(self) -> bool {
+        match self {
+            Self::Label(labels) => labels != Labels::default(),
+            Self::TakeDown | Self::Hold | Self::Suspend(_) | Self::RemoveComments => true,
+            Self::ResetAvatar | Self::ResetBio | Self::ResetDisplayName => true,
+            Self::Restore | Self::Approve | Self::Unsuspend | Self::Dismiss => false,
+            Self::LegalHold | Self::ReleaseHold | Self::SetRole(_) => false,
+        }
+    }
+}
+
+impl Action {
+    /// Returns whether the affected user is told.
+    pub(crate) fn has_notice(&self) -> bool {
+        match self.measure {
+            Measure::LegalHold | Measure::ReleaseHold => false,
+            Measure::Dismiss => self.appeal.is_some(),
+            _ => true,
+        }
+    }
+
+    /// Returns the key that names this action until it is reversed or replaced; `None` if it cannot be.
+    pub(crate) fn in_force(&self) -> Option<key::InForce> {
+        match (self.measure, self.target.subject) {
+            (Measure::TakeDown | Measure::Hold, video @ Subject::Video(_)) => {
+                Some(video.in_force())
+            }
+            (Measure::Suspend(_), _) => Some(Subject::User(self.target.user).in_force()),
+            _ => None,
+        }
+    }
+}
+
+impl AppealStatus {
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        ["open", "upheld", "overturned"][self as usize]
+    }
+}
+
+/// Returns the action `id`, which a reply or another record names.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read, or the action is not stored.
+pub fn get(view: &impl View, id: u64) -> Result<ActionItem, Fault> {
+    let action = named(view, &key::ActionById { action: Newest(id) })?;
+    let appeal = view.read(&key::AppealOf { action: id })?;
+    let current = action.in_force().map(|key| view.read(&key)).transpose()?;
+    let is_current = current.is_none_or(|current| current == Some(id));
+    let is_first_instance = appeal.is_none() && action.appeal.is_none();
+    Ok(ActionItem {
+        id,
+        can_appeal: action.measure.is_adverse() && is_first_instance && is_current,
+        action,
+        appeal,
+    })
+}
+
+/// Returns up to `limit` entries of the audit log, or of its part about `user`: latest first, after `after`.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn audit_log(
+    view: &impl View,
+    user: Option<UserId>,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Vec<ActionItem>, Fault> {
+    if let Some(user) = user {
+        let listed = view.list_from::<key::ActionOn>(user, below::<key::ActionOn>(user, after));
+        let items = listed.map(|entry| get(view, entry?.0.action.0));
+        return items.take(limit).collect();
+    }
+    let listed = view.list_from::<key::ActionById>((), below::<key::ActionById>((), after));
+    let items = listed.map(|entry| get(view, entry?.0.action.0));
+    items.take(limit).collect()
+}
+
+/// Returns the actions that `user` is told about: latest first, after `after`. Do not show [`Action::by`].
+pub fn notices(
+    view: &impl View,
+    user: UserId,
+    after: Option<u64>,
+) -> impl Iterator<Item = Result<ActionItem, Fault>> {
+    let listed = view.list_from::<key::Notice>(user, below::<key::Notice>(user, after));
+    listed.map(|entry| get(view, entry?.0.action.0))
+}
+
+impl FileAppeal {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, id) = (at.actor()?, self.action);
+        let action = Newest(id);
+        if !at.db.has(&key::Notice { user, action })? {
+            return Err(Rejection::ActionNotFound.into());
+        }
+        let item = get(&at.db, id)?;
+        if !item.can_appeal {
+            return Err(Rejection::CannotAppeal.into());
+        }
+
+        let appeal = Appeal {
+            status: AppealStatus::Open,
+            text: self.text,
+            created: at.stamp,
+        };
+        at.db.put(&key::AppealOf { action: id }, &appeal);
+        at.db.put(&Queue::Appeals.key(id), &());
+        let target = item.action.target;
+        at.emit(Event::AppealFiled { action: id, target });
+        Ok(Reply::Recorded { id })
+    }
+}

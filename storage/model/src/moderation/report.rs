@@ -1,0 +1,230 @@
+//! Reports. All reports about one subject form a *case*, which one decision closes. A later report opens a new case.
+use serde::{Deserialize, Serialize};
+
+use super::queue::Queue;
+use super::{Subject, Target, below, named, next_id};
+use crate::command::Reply;
+use crate::comment;
+use crate::error::{Error, Fault, Rejection};
+use crate::event::Event;
+use crate::id::{MessageId, UserId};
+use crate::key::{self, Newest};
+use crate::message::{self, UserPair};
+use crate::read::Read;
+use crate::time::Timestamp;
+use crate::transaction::{RuleResult, Transaction, up};
+use crate::view::View;
+use crate::visibility::{self, Context, UserState, VideoRef};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Category {
+    Spam,
+    Harassment,
+    Hate,
+    Violence,
+    Sexual,
+    ChildSafety,
+    IntimateImage,
+    SelfHarm,
+    Copyright,
+    Illegal,
+    Other,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CaseStatus {
+    Open,
+    Actioned,
+    Dismissed,
+}
+
+/// The reports about one subject. Its id is that of its first report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Case {
+    pub report_count: u64,
+    pub target: Target,
+    pub status: CaseStatus,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    pub case: u64,
+    /// `None` for a guest or a deleted account.
+    pub reporter: Option<UserId>,
+    pub category: Category,
+    /// May be empty.
+    pub text: String,
+    pub created: Timestamp,
+}
+
+/// The actor or a guest reports something that they can see. If the actor already has a report in the open case,
+/// the reply names that one. The text is already validated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileReport {
+    pub subject: Subject,
+    /// The secret in the link of an unlisted video.
+    pub link: Option<u64>,
+    pub category: Category,
+    pub text: String,
+    pub is_guest: bool,
+}
+
+/// A report as its reporter sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReportItem {
+    pub id: u64,
+    pub report: Report,
+    pub target: Target,
+    pub status: CaseStatus,
+}
+
+impl Category {
+    /// All categories with their names in the API, in the order of the variants.
+    pub const NAMED: [(&str, Self); 11] = [
+        ("spam", Self::Spam),
+        ("harassment", Self::Harassment),
+        ("hate", Self::Hate),
+        ("violence", Self::Violence),
+        ("sexual", Self::Sexual),
+        ("child_safety", Self::ChildSafety),
+        ("intimate_image", Self::IntimateImage),
+        ("self_harm", Self::SelfHarm),
+        ("copyright", Self::Copyright),
+        ("illegal", Self::Illegal),
+        ("other", Self::Other),
+    ];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        Self::NAMED[self as usize].0
+    }
+}
+
+impl CaseStatus {
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        ["open", "actioned", "dismissed"][self as usize]
+    }
+}
+
+/// Returns the report `id`.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn get(view: &impl View, id: u64) -> Result<Option<ReportItem>, Fault> {
+    let report = view.read(&key::ReportById { report: id })?;
+    report.map(|report| item(view, id, report)).transpose()
+}
+
+/// Returns the reports of `user`, latest case first, after the case `after`.
+pub fn by_user(
+    view: &impl View,
+    user: UserId,
+    after: Option<u64>,
+) -> impl Iterator<Item = Result<ReportItem, Fault>> {
+    let listed = view.list_from::<key::ReportBy>(user, below::<key::ReportBy>(user, after));
+    listed.map(|entry| {
+        let (_, report) = entry?;
+        item(view, report, named(view, &key::ReportById { report })?)
+    })
+}
+
+fn item(view: &impl View, id: u64, report: Report) -> Result<ReportItem, Fault> {
+    let Case { target, status, .. } = named(view, &key::CaseById { case: report.case })?;
+    Ok(ReportItem {
+        id,
+        report,
+        target,
+        status,
+    })
+}
+
+impl FileReport {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let reporter = (!self.is_guest).then(|| at.actor()).transpose()?;
+        let subject = self.subject;
+        let (user, text) = self.look(&at.db, reporter)?;
+        let open = at.db.read(&subject.open_case())?;
+        if let Some((user, case)) = reporter.zip(open.map(Newest))
+            && let Some(id) = at.db.read(&key::ReportBy { user, case })?
+        {
+            return Ok(Reply::Recorded { id });
+        }
+
+        let (report, target) = (next_id(at)?, Target { user, subject });
+        let case = open.unwrap_or(report);
+        let mut record = at.db.read(&key::CaseById { case })?.unwrap_or(Case {
+            report_count: 0,
+            target,
+            status: CaseStatus::Open,
+        });
+        up(&mut record.report_count)?;
+        at.db.put(&key::CaseById { case }, &record);
+        if open.is_none() {
+            at.db.put(&subject.open_case(), &case);
+            at.db.put(&Queue::Reports.key(case), &());
+            at.db.put(&key::CopiedText { user, case }, &text);
+        }
+        let record = Report {
+            case,
+            reporter,
+            category: self.category,
+            text: self.text,
+            created: at.stamp,
+        };
+        at.db.put(&key::ReportById { report }, &record);
+        at.db.put(&key::ReportIn { case, report }, &());
+        if let Some(user) = reporter {
+            let case = Newest(case);
+            at.db.put(&key::ReportBy { user, case }, &report);
+        }
+        at.emit(Event::ReportFiled { report, target });
+        Ok(Reply::Recorded { id: report })
+    }
+
+    /// Returns the author and the text of the subject, if `reporter` can see it.
+    fn look(&self, view: &impl View, reporter: Option<UserId>) -> Result<(UserId, String), Error> {
+        let video = |id| {
+            let link = self.link;
+            visibility::video(view, reporter, VideoRef { id, link }, Context::Direct)?
+                .ok_or(Error::from(Rejection::VideoNotFound))
+        };
+        match self.subject {
+            Subject::User(user) => {
+                let it = visibility::user(view, reporter, user)?.ok_or(Rejection::UserNotFound)?;
+                let text = [it.name, it.display_name, it.bio].join("\n");
+                Ok((user, text.trim_end().to_owned()))
+            }
+            Subject::Video(id) => video(id).map(|it| (it.author, it.title)),
+            Subject::Comment(id, comment) => {
+                video(id)?;
+                let it = comment::visible(view, reporter, id, comment)?;
+                let it = it.ok_or(Rejection::CommentNotFound)?;
+                Ok((it.author, it.text))
+            }
+            Subject::Message(sender, id) => {
+                let text = reporter.map(|to| received(view, sender, to, id));
+                let text = text.transpose()?.flatten();
+                Ok((sender, text.ok_or(Rejection::MessageNotFound)?))
+            }
+        }
+    }
+}
+
+/// Returns the text of a message. Blocks are ignored, so that a sender cannot prevent a report.
+fn received(
+    view: &impl View,
+    from: UserId,
+    to: UserId,
+    id: MessageId,
+) -> Result<Option<String>, Fault> {
+    let pair = UserPair::of(from, to);
+    let Some(head) = view.read(&pair.head())? else {
+        return Ok(None);
+    };
+    let is_stored = visibility::standing(view, from)?.state != UserState::Deleted;
+    let number = message::first_with(view, pair, head, |other, _| other >= id)?;
+    let found = view.read(&pair.message(number))?;
+    let found = found.filter(|it| is_stored && it.id == id && it.from == from);
+    Ok(found.map(|it| it.text))
+}

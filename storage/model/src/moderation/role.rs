@@ -1,0 +1,84 @@
+//! Role checks, and the accounts of outside classifiers.
+use serde::{Deserialize, Serialize};
+
+use super::action::Measure;
+use super::{Decide, Subject};
+use crate::command::Reply;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::UserId;
+use crate::read::Read;
+use crate::token::{self, TokenHash};
+use crate::transaction::{RuleResult, Transaction};
+use crate::view::View;
+use crate::visibility::{self, Role, UserState};
+use crate::{account, key, user};
+
+/// The lifetime of a service token, in days.
+const SERVICE_TOKEN_DAYS: u32 = 3650;
+
+/// An operator makes `token` the only session of the service account `name`, which is created if necessary.
+///
+/// A service account has the moderator role, but may only hold, approve, label and take down.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IssueServiceToken {
+    pub name: String,
+    /// For a new account: a PHC string that matches no known password.
+    pub password_hash: String,
+    pub token: TokenHash,
+}
+
+/// Returns the role whose rights `user` has. A suspended moderator has those of a user.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read, or the user is not stored.
+pub fn effective(view: &impl View, user: UserId) -> Result<Role, Fault> {
+    let standing = visibility::standing(view, user)?;
+    let is_active = standing.state == UserState::Active;
+    Ok(if is_active { standing.role } else { Role::User })
+}
+
+impl Role {
+    pub const ALL: [Self; 3] = [Self::User, Self::Moderator, Self::Admin];
+
+    /// Returns the name in the API and on the command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        ["user", "moderator", "admin"][self as usize]
+    }
+}
+
+impl<V: View> Transaction<'_, V> {
+    /// Returns the user that sent the command, who must be a person with at least the role `needed`.
+    pub(crate) fn actor_with(&self, needed: Role) -> Result<UserId, Error> {
+        let user = self.actor()?;
+        if effective(&self.db, user)? < needed || self.db.has(&key::ServiceAccount { user })? {
+            return Err(Rejection::RoleRequired.into());
+        }
+        Ok(user)
+    }
+}
+
+impl IssueServiceToken {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        token::check_unused(at, self.token)?;
+        let user = match user::named(&at.db, &self.name)? {
+            Some(user) if at.db.has(&key::ServiceAccount { user })? => user,
+            _ => user::import(at, self.name, self.password_hash, at.stamp)?,
+        };
+        let promote = Decide {
+            subject: Some(Subject::User(user)),
+            appeal: None,
+            measure: Measure::SetRole(Role::Moderator),
+            reason: "a service token was issued".to_owned(),
+            is_operator: true,
+        };
+        promote.apply(at)?;
+
+        at.db.put(&key::ServiceAccount { user }, &());
+        let sessions = token::end_sessions(at, user, |_| true)?;
+        let mut account = account::of(&at.db, user)?;
+        account.tokens = token::grant(at, user, self.token, 0, SERVICE_TOKEN_DAYS)?;
+        at.db.put(&key::AccountOf { user }, &account);
+        Ok(Reply::SessionsEnded { sessions })
+    }
+}

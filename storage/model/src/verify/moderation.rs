@@ -1,0 +1,201 @@
+//! Checks cases, reports, the audit log, appeals and the moderators' queues.
+use super::Audit;
+use crate::error::Fault;
+use crate::id::VideoId;
+use crate::key::{self, Key, Newest};
+use crate::moderation::Subject;
+use crate::moderation::action::AppealStatus;
+use crate::moderation::queue::Queue;
+use crate::moderation::report::CaseStatus;
+use crate::read::Read;
+use crate::view::View;
+use crate::visibility::{UserState, VideoState};
+
+pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let last = reports(audit)?.max(actions(audit)?);
+    let stored = audit.view.read(&key::Moderated {})?.unwrap_or_default();
+    audit.compare(|| "latest id of moderation".to_owned(), &stored.last, &last);
+    report_indexes(audit)?;
+    action_indexes(audit)?;
+    queues(audit)
+}
+
+/// Checks that each index has what the records require. Returns the latest id.
+fn reports<V: View>(audit: &mut Audit<'_, V>) -> Result<u64, Fault> {
+    let (view, mut last) = (audit.view, 0);
+    for entry in view.list::<key::CaseById>((), None) {
+        let (key, case) = entry?;
+        let mut reports = view.list::<key::ReportIn>(key.case, None);
+        let count = reports.try_fold(0, |count, entry| entry.map(|_| count + 1))?;
+        let what = || format!("case {} report_count", key.case);
+        audit.compare(what, &case.report_count, &count);
+        if case.status == CaseStatus::Open {
+            audit.expect(&key, &case.target.subject.open_case(), key.case)?;
+            audit.expect(&key, &Queue::Reports.key(key.case), ())?;
+        }
+    }
+    for entry in view.list::<key::ReportById>((), None) {
+        let (key, record) = entry?;
+        let (case, report) = (record.case, key.report);
+        audit.expect_that(&key, &key::CaseById { case }, "a case", |_| true)?;
+        audit.expect(&key, &key::ReportIn { case, report }, ())?;
+        if let Some(user) = record.reporter {
+            let case = Newest(case);
+            audit.expect(&key, &key::ReportBy { user, case }, report)?;
+        }
+        last = report;
+    }
+    Ok(last)
+}
+
+/// Like [`reports`].
+fn actions<V: View>(audit: &mut Audit<'_, V>) -> Result<u64, Fault> {
+    let (view, mut last) = (audit.view, 0);
+    for entry in view.list::<key::ActionById>((), None) {
+        let (key, record) = entry?;
+        let (user, action) = (record.target.user, key.action);
+        audit.expect(&key, &key::ActionOn { user, action }, ())?;
+        let owner = view.read(&key::UserById { user })?;
+        if record.has_notice() && owner.is_none_or(|it| it.standing.state != UserState::Deleted) {
+            audit.expect(&key, &key::Notice { user, action }, ())?;
+        }
+        last = last.max(action.0);
+    }
+    for entry in view.list::<key::AppealOf>((), None) {
+        let (key, appeal) = entry?;
+        let action = Newest(key.action);
+        audit.expect_that(&key, &key::ActionById { action }, "an action", |_| true)?;
+        if appeal.status == AppealStatus::Open {
+            audit.expect(&key, &Queue::Appeals.key(key.action), ())?;
+        }
+    }
+    Ok(last)
+}
+
+/// Checks that each index has nothing else.
+fn report_indexes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::OpenCase>((), None) {
+        let (key, case) = entry?;
+        refers(audit, key, &key::CaseById { case }, |key, it| {
+            it.status == CaseStatus::Open && it.target.subject.open_case() == *key
+        })?;
+    }
+    for entry in audit.view.list::<key::CopiedText>((), None) {
+        let (key, _) = entry?;
+        let case = key::CaseById { case: key.case };
+        refers(audit, key, &case, |key, it| it.target.user == key.user)?;
+    }
+    for entry in audit.view.list::<key::ReportIn>((), None) {
+        let (key, ()) = entry?;
+        let report = key::ReportById { report: key.report };
+        refers(audit, key, &report, |key, it| it.case == key.case)?;
+    }
+    for entry in audit.view.list::<key::ReportBy>((), None) {
+        let (key, report) = entry?;
+        refers(audit, key, &key::ReportById { report }, |key, it| {
+            (it.reporter, it.case) == (Some(key.user), key.case.0)
+        })?;
+    }
+    Ok(())
+}
+
+/// Like [`report_indexes`].
+fn action_indexes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let view = audit.view;
+    for entry in view.list::<key::ActionOn>((), None) {
+        let (key, ()) = entry?;
+        let action = key::ActionById { action: key.action };
+        refers(audit, key, &action, |key, it| it.target.user == key.user)?;
+    }
+    for entry in view.list::<key::Notice>((), None) {
+        let (key, ()) = entry?;
+        let action = key::ActionById { action: key.action };
+        refers(audit, key, &action, |key, it| {
+            it.target.user == key.user && it.has_notice()
+        })?;
+    }
+    for entry in view.list::<key::InForce>((), None) {
+        let (key, id) = entry?;
+        let action = key::ActionById { action: Newest(id) };
+        if let Some(record) = view.read(&action)?
+            && let Some(expires) = record.expires
+        {
+            let user = record.target.user;
+            audit.expect(&key, &key::SuspensionEnd { expires, user }, ())?;
+        }
+        refers(audit, key, &action, |key, it| {
+            it.in_force().as_ref() == Some(key)
+        })?;
+    }
+    for entry in view.list::<key::SuspensionEnd>((), None) {
+        let (key, ()) = entry?;
+        let id = view.read(&Subject::User(key.user).in_force())?;
+        let action = Newest(id.unwrap_or_default());
+        refers(audit, key, &key::ActionById { action }, |key, it| {
+            it.expires == Some(key.expires)
+        })?;
+    }
+    for entry in view.list::<key::ServiceAccount>((), None) {
+        let (key, ()) = entry?;
+        audit.expect_that(&key, &key::UserById { user: key.user }, "a user", |_| true)?;
+    }
+    Ok(())
+}
+
+fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::Waiting>((), None) {
+        let (key @ key::Waiting { id, .. }, ()) = entry?;
+        if key == Queue::Reports.key(id) {
+            let case = key::CaseById { case: id };
+            refers(audit, key, &case, |_, it| it.status == CaseStatus::Open)?;
+        } else if key == Queue::Review.key(id) {
+            let video = key::VideoById { video: VideoId(id) };
+            refers(audit, key, &video, |_, it| {
+                it.access.state == VideoState::Held
+            })?;
+        } else {
+            refers(audit, key, &key::AppealOf { action: id }, |key, it| {
+                *key == Queue::Appeals.key(key.id) && it.status == AppealStatus::Open
+            })?;
+        }
+    }
+    for entry in audit.view.list::<key::VideoById>((), None) {
+        let (key @ key::VideoById { video }, record) = entry?;
+        let sha256 = record.video.sha256;
+        match record.access.state {
+            VideoState::Held => audit.expect(&key, &Queue::Review.key(video.0), ())?,
+            VideoState::TakenDown => audit.expect(&key, &key::BarredFile { sha256, video }, ())?,
+            VideoState::Live | VideoState::Deleted => {}
+        }
+    }
+    for entry in audit.view.list::<key::BarredFile>((), None) {
+        let (key, ()) = entry?;
+        let video = key::VideoById { video: key.video };
+        refers(audit, key, &video, |_, it| {
+            matches!(it.access.state, VideoState::TakenDown | VideoState::Deleted)
+        })?;
+    }
+    Ok(())
+}
+
+/// Checks that the index entry `source` names a record that `fits` it. The report never quotes the record,
+/// which may contain a reporter's text.
+fn refers<'v, V: View, S: Key + 'v, K: Key>(
+    audit: &mut Audit<'v, V>,
+    source: S,
+    record: &K,
+    fits: impl FnOnce(&S, &K::Value) -> bool + 'v,
+) -> Result<(), Fault> {
+    audit.lookup(record, move |audit, stored| {
+        let is_valid = stored.is_some_and(|stored| fits(&source, &stored));
+        let what = || {
+            format!(
+                "{} matches its {}",
+                key::describe(&source.encode()),
+                K::NAME
+            )
+        };
+        audit.compare(what, &is_valid, &true);
+        Ok(())
+    })
+}
