@@ -3,7 +3,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use model::moderation::{IssueServiceToken, role};
 use model::visibility::Role;
-use raft::position::Position;
 
 use crate::http::error::{ApiError, Code};
 use crate::limits::rate_limit::LimitScope;
@@ -41,11 +40,11 @@ impl Call {
 }
 
 /// Returns the command that issues a token for the service account `name`, and a function that returns the token,
-/// given a position at or after that command.
+/// given a log index at or after that command.
 pub fn service_token(
     name: String,
     random: &dyn Random,
-) -> (IssueServiceToken, impl FnOnce(Position) -> String + use<>) {
+) -> (IssueServiceToken, impl FnOnce(u64) -> String + use<>) {
     let token = NewToken::new(random);
     // The hash is random, so no password is known for it.
     let [salt, hash] = [(); 2].map(|()| STANDARD_NO_PAD.encode(seam::random::<32>(random)));
@@ -54,5 +53,5 @@ pub fn service_token(
         password_hash: format!("$argon2id$v=19$m=19456,t=2,p=1${salt}${hash}"),
         token: token.hash(),
     };
-    (issue, move |birth| token.text(birth))
+    (issue, move |birth| token.text_at(birth))
 }

@@ -314,6 +314,13 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/backups", get(backups::list))
         .route("/token", get(tokens::list).post(tokens::make))
         .route("/user/reset-code", post(users::issue_reset_code))
+        .route("/user/delete", post(super::deletion::delete_user))
+        .route("/video/delete", post(super::deletion::delete_video))
+        .route(
+            "/user/service-token",
+            post(super::moderation::issue_service_token),
+        )
+        .route("/moderation/action", post(super::moderation::decide))
         .route("/token/withdraw", post(tokens::withdraw))
         .route("/transfer", post(transfer::transfer))
         .route("/drain", post(drain::begin))

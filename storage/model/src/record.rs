@@ -101,6 +101,7 @@ records! {
     Barrier,
 
     // Deletion.
+    crate::purge::Pending,
 
     // Erasure.
 
