@@ -8,6 +8,7 @@ use model::moderation::{self, FileReport, Subject};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::delivery::url;
 use crate::http::address::subnet;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::limits::rate_limit::LimitKey;
@@ -147,7 +148,7 @@ pub(super) fn choose<T: Copy>(
     found.map(|(_, choice)| *choice).ok_or_else(|| {
         let names: Vec<_> = choices.iter().map(|(name, _)| *name).collect();
         let message = format!("{field} must be one of {}", names.join(", "));
-        ApiError::invalid(Code::TextInvalid, field, message)
+        ApiError::invalid(Code::ValueUnknown, field, message)
     })
 }
 
@@ -172,10 +173,7 @@ pub(super) async fn create_report(call: V1Call) -> HandlerResult {
     let file = FileReport {
         category: choose("category", &new.category, &Category::NAMED)?,
         subject: subject([new.video_id, new.comment_id, new.user_id, new.message_id])?,
-        link: new
-            .key
-            .as_deref()
-            .and_then(crate::delivery::url::parse_link),
+        link: new.key.as_deref().and_then(url::link),
         text,
         is_guest: caller.is_none(),
     };

@@ -1,5 +1,6 @@
 //! Tests the conventions that every operation must follow. The OpenAPI document supplies the
 //! operations and their inputs.
+use model::visibility::Role;
 use serde_json::{Value, json};
 
 use super::{Api, id, start};
@@ -135,7 +136,7 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
 #[tokio::test]
 async fn invalid_input_is_named_and_changes_nothing() {
     let (cluster, anonymous) = start(1).await;
-    let anna = anonymous.register("anna").await;
+    let anna = anonymous.register_as(&cluster, "anna", Role::Admin).await;
     let operations = operations(&anna).await;
     let applied = || cluster.first().replica.status().applied_index;
     let before = applied();
@@ -161,6 +162,7 @@ async fn invalid_input_is_named_and_changes_nothing() {
             if member["type"] != "integer" {
                 values.push(json!(1));
             }
+            values.retain(|value| !(value.is_array() && member["type"] == "array"));
             if let Some(most) = member["maxLength"].as_u64() {
                 values.extend([
                     json!("é".repeat(usize::try_from(most).unwrap() + 1)),

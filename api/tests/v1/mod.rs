@@ -3,6 +3,7 @@ mod accounts;
 mod conventions;
 mod cursors;
 mod deletion;
+mod moderation;
 mod renditions;
 mod stories;
 

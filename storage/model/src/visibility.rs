@@ -10,6 +10,7 @@ use crate::block::{self, Barrier};
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::key;
+use crate::moderation::Subject;
 use crate::read::Read;
 use crate::record;
 use crate::view::View;
@@ -296,7 +297,8 @@ pub fn video(
     if let Some(user) = viewer.filter(|_| !from.sees_video(access, &author, context)) {
         from.has_link |= view.has(&key::Favorite { video, user })?;
         let is_moderated = access.state != VideoState::Live || author.state != UserState::Active;
-        from.reviews = is_moderator(view, viewer)? && is_moderated;
+        from.reviews = is_moderator(view, viewer)?
+            && (is_moderated || view.has(&Subject::Video(video).open_case())?);
     }
     Ok(from.sees_video(access, &author, context).then_some(record))
 }

@@ -6,6 +6,7 @@ import os
 import pathlib
 import random
 import re
+import subprocess
 
 import requests
 import schemathesis
@@ -53,6 +54,13 @@ Controller(Mailbox(), hostname="127.0.0.1", port=int(os.environ["SMTP_PORT"])).s
 owner, peer = Account(), Account()
 video = owner.call("POST", "/videos", data={"title": "a clip"}, files={"file": CLIP})["id"]
 message = peer.call("POST", f"/conversations/{owner.id}/messages", json={"text": "hello"})["id"]
+subprocess.run([os.environ["YIN"], "user", "role", owner.name, "admin", "--data", os.environ["YIN_DATA"]], check=True)
+report = peer.call("POST", "/reports", json={"video_id": video, "category": "spam"})
+
+
+def action():
+    """Returns a decision against the owner, who can appeal it."""
+    return owner.call("POST", "/moderation/actions", json={"kind": "reset_bio", "user_id": owner.id, "reason": "r"})["id"]
 
 
 def comment():
@@ -66,7 +74,7 @@ def before_call(_context, case, _kwargs):
     account = Account() if re.search("session|password|recovery|email", path) else owner
     case.headers.update(account.headers)
     valid = {
-        "id": lambda: {"users": peer.id, "videos": video, "me": "current"}[path.split("/")[2]],
+        "id": lambda: {"users": peer.id, "videos": video, "me": "current", "moderation": peer.id, "reports": report["id"]}[path.split("/")[2]],
         "user_id": lambda: peer.id,
         "comment_id": comment,
         "reply_to": comment,
@@ -76,7 +84,19 @@ def before_call(_context, case, _kwargs):
         "old_password": lambda: PASSWORD,
         "code": lambda: account.mailed_code() if "email" in path else account.recovery_code,
         "file": lambda: CLIP,
+        "video_id": lambda: video,
+        "action_id": action,
+        "receipt": lambda: report["receipt"],
+        "category": lambda: "spam",
+        # Not a takedown, which would bar the clip.
+        "kind": lambda: "reset_bio",
+        "queue": lambda: rng.choice(["reports", "review", "appeals"]),
+        "role": lambda: "user",
     }
+    # Few random combinations of the optional members name one target.
+    if path in ["/v1/reports", "/v1/moderation/actions"] and isinstance(case.body, dict) and rng.random() < 0.5:
+        case.body = {name: case.body[name] for name in ["category", "kind", "reason"] if name in case.body}
+        case.body["user_id"] = peer.id
     for values in [case.path_parameters, case.query, case.body]:
         for name in list(values) if isinstance(values, dict) else []:
             if name in valid and rng.random() < 0.75:

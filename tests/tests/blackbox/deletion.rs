@@ -31,7 +31,7 @@ const MARKER: &str = "zebrafinch";
 const LIKES: u64 = 100_000;
 
 /// Publishes a video, and returns its id.
-async fn publish(client: &Client, author: &Login, title: &str) -> u64 {
+pub(crate) async fn publish(client: &Client, author: &Login, title: &str) -> u64 {
     answered("publish", client.publish(author, title, clip()).await);
     let query = [
         ("user_id", &*author.id.to_string()),
@@ -64,7 +64,7 @@ async fn until_purged(node: &Node) {
     until_backlog(node, "the purge", |it| it["purges"] == json!([])).await;
 }
 
-async fn until_deletion_is_available(node: &Node) {
+pub(crate) async fn until_deletion_is_available(node: &Node) {
     wait::until("the feature level", PATIENCE, || async {
         (node.ask("status").ok()?["level"] == model::level::LATEST).then_some(())
     })

@@ -39,6 +39,7 @@ mod load;
 mod logins;
 mod logs;
 mod machine;
+mod moderation;
 mod monitoring;
 mod mutated;
 mod page;

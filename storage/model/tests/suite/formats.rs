@@ -102,6 +102,7 @@ fn records_are_encoded_as_ever() {
     level_7(&mut out);
     level_8(&mut out);
     line(&mut out, "Pending", &crate::deletion::pending());
+    crate::moderation::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -353,7 +354,11 @@ fn things(out: &mut String) {
     line(out, "Message", &message);
 }
 
-fn line<R: Record + PartialEq + std::fmt::Debug>(out: &mut String, name: &str, record: &R) {
+pub(crate) fn line<R: Record + PartialEq + std::fmt::Debug>(
+    out: &mut String,
+    name: &str,
+    record: &R,
+) {
     let bytes = record.encode();
     assert_eq!(&R::decode(&bytes).unwrap(), record);
     R::decode(&[&bytes[..], &[0]].concat()).unwrap_err();

@@ -11,6 +11,7 @@ mod keys;
 mod laws;
 mod limits;
 mod marks;
+mod moderation;
 mod names;
 mod overlay;
 mod refounding;

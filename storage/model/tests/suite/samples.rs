@@ -181,6 +181,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(social_operations());
     operations.extend(media_operations());
     operations.extend(crate::deletion::operations());
+    operations.extend(crate::moderation::operations());
     operations
 }
 
@@ -534,6 +535,7 @@ pub(crate) fn replies() -> Vec<Reply> {
             comment,
             reply_to: CommentId(1025),
         },
+        Reply::Recorded { id: 300 },
     ]
 }
 
@@ -565,6 +567,9 @@ pub(crate) fn rejections() -> Vec<Rejection> {
         Rejection::ThreadFull,
         Rejection::JobTaken,
     ]
+    .into_iter()
+    .chain(crate::moderation::REJECTIONS)
+    .collect()
 }
 
 pub(crate) fn command(operation: Operation) -> Command {

@@ -22,6 +22,7 @@ use crate::samples;
 mod deletion;
 mod line;
 mod media;
+mod moderation;
 mod player;
 
 use line::Line;

@@ -180,6 +180,16 @@ impl Player {
         nth(&self.comments, name).unwrap_or(CommentId(999))
     }
 
+    fn subject(&self, args: &Args) -> super::moderation::Named {
+        (
+            args.option("video").map(|it| self.video(it)),
+            args.option("comment").map(|it| self.comment(it)),
+            args.option("user").map(|it| self.user(it)),
+            args.option("message")
+                .and_then(|it| nth(&self.messages, it)),
+        )
+    }
+
     fn operation(&self, word: &str, args: &Args) -> Operation {
         let text = |place: usize| args.word(place).to_owned();
         let video = || self.video(args.word(0));
@@ -342,6 +352,7 @@ impl Player {
                 let record = video::record(&self.world.memory, video).unwrap();
                 let author = record.map_or(UserId(999), |it| it.author);
                 super::media::operation(word, args, video, author)
+                    .or_else(|| super::moderation::operation(word, args, self.subject(args)))
                     .or_else(|| {
                         super::deletion::operation(word, args, self.user(name), video, author)
                     })

@@ -1,0 +1,307 @@
+//! Reports, actions, appeals and review, and every privileged route with every role.
+use model::id::UserId;
+use model::moderation::action::Measure;
+use model::moderation::{Decide, Subject};
+use model::setting::{ChangeSettings, SettingEdit};
+use model::visibility::Role;
+use reqwest::multipart::{Form, Part};
+use serde_json::{Value, json};
+
+use super::{Api, id, start};
+use crate::support::client::{Got, User};
+use crate::support::clip::H264;
+use crate::support::node::Cluster;
+
+impl Api {
+    /// Registers a user, to whom an operator gives `role`.
+    pub(super) async fn register_as(&self, cluster: &Cluster, name: &str, role: Role) -> Self {
+        let api = self.register(name).await;
+        api.decide(cluster, Measure::SetRole(role)).await;
+        api
+    }
+
+    /// Applies an operator's measure to this user.
+    async fn decide(&self, cluster: &Cluster, measure: Measure) {
+        let subject = Some(Subject::User(UserId(self.user.as_ref().unwrap().id)));
+        let (reason, is_operator) = ("a test".to_owned(), true);
+        let decide = Decide {
+            subject,
+            appeal: None,
+            measure,
+            reason,
+            is_operator,
+        };
+        cluster.propose(decide.into()).await;
+    }
+
+    async fn act(&self, kind: &str, mut body: Value) -> Got {
+        (body["kind"], body["reason"]) = (kind.into(), "rule 3".into());
+        self.send("POST /moderation/actions", body).await
+    }
+
+    async fn queue(&self, name: &str) -> Value {
+        self.get(&format!("/moderation/reports?queue={name}")).await["items"].take()
+    }
+
+    async fn service(&self, cluster: &Cluster) -> Self {
+        let (issue, token) = api::service_token("robot".to_owned(), &api::seam::SystemRandom);
+        let token = token(cluster.propose(issue.into()).await.position.index);
+        let user = Some(User { id: 0, token });
+        Self {
+            user,
+            ..self.clone()
+        }
+    }
+
+    async fn plays(&self, video: &Value) -> bool {
+        let url = video["play_url"].as_str().unwrap();
+        let path = &url[url.find("/static/").unwrap()..];
+        let request = self.client.request(reqwest::Method::GET, path);
+        self.client.send(request).await.status == 200
+    }
+}
+
+fn clip() -> Form {
+    Form::new()
+        .part("file", Part::bytes(H264))
+        .text("title", "t")
+}
+
+#[tokio::test]
+async fn a_video_is_reported_taken_down_appealed_and_restored() {
+    let (cluster, guest) = start(1).await;
+    let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let (anna, ben) = (guest.register("anna").await, guest.register("ben").await);
+    let video = anna
+        .upload(clip().text("audience", "unlisted"))
+        .await
+        .is(201);
+    anna.call(&format!("PUT /users/{}/block", mia.id()))
+        .await
+        .is(204);
+    let target = json!({"video_id": id(&video)});
+    let mut report = json!({"video_id": id(&video), "category": "hate", "text": "see 0:03"});
+    guest
+        .send("POST /reports", report.clone())
+        .await
+        .problem(404, "video_not_found", "");
+    report["key"] = video["share_url"]
+        .as_str()
+        .unwrap()
+        .split_once("key=")
+        .unwrap()
+        .1
+        .into();
+    let filed = guest.send("POST /reports", report.clone()).await.is(201);
+    let bens = ben.send("POST /reports", report.clone()).await.is(201);
+    assert_eq!(ben.send("POST /reports", report).await.is(201), bens);
+
+    let queue = mia.queue("reports").await;
+    let case = &queue[0];
+    let seen = json!([
+        queue[1],
+        case["report_count"],
+        case["copied_text"],
+        case["reports"][0]["text"]
+    ]);
+    assert_eq!(seen, json!([null, 2, "t", "see 0:03"]));
+    assert!(guest.plays(&case["video"]).await);
+    mia.act("legal_hold", target.clone()).await.is(201);
+    let action = mia.act("take_down", target.clone()).await.is(201);
+    assert!(!guest.plays(&video).await);
+    ben.upload(clip()).await.problem(403, "file_barred", "");
+    let receipt = format!("?receipt={}", filed["receipt"].as_str().unwrap());
+    assert_eq!(
+        guest
+            .get(&format!("/reports/{}{receipt}", id(&filed)))
+            .await["status"],
+        "actioned"
+    );
+    guest
+        .call(&format!("GET /reports/{}{receipt}", id(&bens)))
+        .await
+        .problem(400, "text_invalid", "receipt");
+    assert_eq!(ben.list("/me/reports", "/status").await, ["actioned"]);
+
+    let mut notice = action.clone();
+    assert_eq!(
+        notice.as_object_mut().unwrap().remove("moderator_id"),
+        Some(mia.id().into())
+    );
+    assert_eq!(anna.get("/me/actions").await, json!({"items": [notice]}));
+    let appeal = json!({"action_id": id(&action), "text": "it is satire"});
+    ben.send("POST /appeals", appeal.clone())
+        .await
+        .problem(404, "action_not_found", "");
+    anna.send("POST /appeals", appeal.clone()).await.is(201);
+    anna.send("POST /appeals", appeal)
+        .await
+        .problem(409, "cannot_appeal", "");
+    assert_eq!(
+        mia.queue("appeals").await[0]["appeal"]["text"],
+        "it is satire"
+    );
+    let stats = mia.get("/moderation/stats").await;
+    let counts = ["users", "videos", "open_reports", "open_appeals"].map(|name| &stats[name]);
+    assert_eq!(counts, [3, 1, 0, 1]);
+
+    mia.act("restore", json!({"action_id": id(&action)}))
+        .await
+        .is(201);
+    assert_eq!(
+        anna.get("/me/actions").await["items"][1]["appeal"]["status"],
+        "overturned"
+    );
+    ben.upload(clip()).await.is(201);
+    let log = mia.list("/moderation/actions", "/kind").await;
+    assert_eq!(log, ["restore", "take_down", "legal_hold", "set_role"]);
+    let history = mia
+        .get(&format!("/moderation/actions?user_id={}", anna.id()))
+        .await;
+    assert_eq!(history["items"].as_array().unwrap().len(), 3);
+}
+
+#[tokio::test]
+async fn uploads_of_both_apis_wait_for_review() {
+    let (cluster, guest) = start(1).await;
+    let (anna, robot) = (guest.register("anna").await, guest.service(&cluster).await);
+    let edit = SettingEdit {
+        name: "review".to_owned(),
+        value: "all".to_owned(),
+        seen: 0,
+    };
+    let change = ChangeSettings {
+        edits: vec![edit],
+        author: String::new(),
+        reason: String::new(),
+    };
+    cluster.propose(change.into()).await;
+    assert_eq!(anna.upload(clip()).await.is(201)["status"], "held");
+    let form = Form::new()
+        .text("token", anna.user.clone().unwrap().token)
+        .text("title", "douyin");
+    let request = guest
+        .client
+        .request(reqwest::Method::POST, "/douyin/publish/action/");
+    guest
+        .client
+        .send(request.multipart(form.part("data", Part::bytes(H264))))
+        .await;
+    assert_eq!(guest.get("/feeds/latest").await["items"], json!([]));
+
+    let queue = robot.queue("review").await;
+    for case in [&queue[1], &queue[0]] {
+        let action = robot.act("approve", json!({"video_id": id(case)})).await;
+        assert_eq!(action.is(201)["automated"], true);
+    }
+    let label = json!({"video_id": id(&queue[0]), "labels": ["sensitive"]});
+    robot.act("label", label).await.is(201);
+    assert_eq!(guest.list("/feeds/latest", "/title").await, ["t", "douyin"]);
+    assert_eq!(
+        guest.get("/feeds/latest").await["items"][0]["labels"],
+        json!(["sensitive"])
+    );
+    let login = json!({"name": "robot", "password": "any password"});
+    guest
+        .send("POST /sessions", login)
+        .await
+        .problem(401, "credentials_wrong", "");
+}
+
+#[tokio::test]
+async fn guests_are_limited_by_address() {
+    let (cluster, guest) = start(1).await;
+    let report = json!({"user_id": guest.register("anna").await.id(), "category": "spam"});
+    for _ in 0..30 {
+        guest.send("POST /reports", report.clone()).await.is(201);
+    }
+    guest
+        .send("POST /reports", report.clone())
+        .await
+        .problem(429, "too_often", "");
+    let other = Api::new(cluster.first().client_from([127, 0, 0, 2].into()));
+    other.send("POST /reports", report).await.is(201);
+}
+
+/// The routes and their roles come from the OpenAPI document, which is built from the route table.
+#[tokio::test]
+async fn privileged_routes_need_their_role() {
+    let (cluster, guest) = start(2).await;
+    // Roles change at the first node, and are used at the second.
+    let guest = Api {
+        client: cluster.nodes[1].client(),
+        ..guest
+    };
+    let user = guest.register("user1").await;
+    let moderator = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let admin = guest.register_as(&cluster, "ada", Role::Admin).await;
+    let demoted = guest.register_as(&cluster, "dora", Role::Admin).await;
+    let suspended = guest.register_as(&cluster, "sam", Role::Admin).await;
+    suspended.decide(&cluster, Measure::Suspend(None)).await;
+    let robot = guest.service(&cluster).await;
+
+    let (document, mut routes) = (guest.get("/openapi.json").await, 0);
+    for (path, item) in document["paths"].as_object().unwrap() {
+        for (method, operation) in item.as_object().unwrap() {
+            let needed = operation["security"][0]["bearer"][0].as_str();
+            assert!(needed.is_some() || !path.contains("/moderation/"), "{path}");
+            let Some(needed) = needed else { continue };
+            let route =
+                format!("{} {}", method.to_uppercase(), &path[3..]).replace("{id}", &user.id());
+            let body = match operation["operationId"].as_str().unwrap() {
+                "create_action" => {
+                    json!({"kind": "reset_bio", "user_id": user.id(), "reason": "r"})
+                }
+                "set_role" => json!({"role": "user"}),
+                _ => json!({}),
+            };
+            demoted
+                .decide(&cluster, Measure::SetRole(Role::Moderator))
+                .await;
+            demoted.get("/moderation/actions").await;
+            demoted.decide(&cluster, Measure::SetRole(Role::User)).await;
+            let is_open = needed == "moderator";
+            for (who, api, is_allowed) in [
+                ("demoted", &demoted, false),
+                ("user", &user, false),
+                ("suspended", &suspended, false),
+                ("service", &robot, is_open && method == "get"),
+                ("moderator", &moderator, is_open),
+                ("admin", &admin, true),
+            ] {
+                let got = api.send(&route, body.clone()).await;
+                // The id in a path may not be a user's.
+                let has_passed =
+                    got.status.is_success() || (got.status == 404 && method == "delete");
+                let is_rejected = got.status == 403 && got.json()["name"] == "role_required";
+                assert_eq!(
+                    (has_passed, is_rejected),
+                    (is_allowed, !is_allowed),
+                    "{who}: {route}: {}",
+                    got.text
+                );
+            }
+            guest
+                .send(&route, body)
+                .await
+                .problem(401, "token_missing", "");
+            routes += 1;
+        }
+    }
+    assert!(routes >= 6);
+
+    let video = admin.upload(clip()).await.is(201);
+    for (kind, target) in [
+        ("suspend", json!({"user_id": admin.id()})),
+        ("take_down", json!({"video_id": id(&video)})),
+    ] {
+        moderator
+            .act(kind, target)
+            .await
+            .problem(403, "role_required", "");
+    }
+    admin
+        .act("suspend", json!({"user_id": moderator.id()}))
+        .await
+        .is(201);
+}

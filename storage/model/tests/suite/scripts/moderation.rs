@@ -1,0 +1,69 @@
+//! The script syntax of moderation. A subject is `user=`, `video=`, with `comment=` or `message=`.
+use model::command::Operation;
+use model::id::{CommentId, MessageId, UserId, VideoId};
+use model::moderation::action::Measure as M;
+use model::moderation::report::Category;
+use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
+use model::visibility::{Labels, Role};
+
+use super::line::Args;
+use crate::world::token;
+
+/// The objects that the options name.
+pub(super) type Named = (
+    Option<VideoId>,
+    Option<CommentId>,
+    Option<UserId>,
+    Option<MessageId>,
+);
+
+pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operation> {
+    let subject = match named {
+        (Some(video), Some(comment), ..) => Some(Subject::Comment(video, comment)),
+        (Some(video), ..) => Some(Subject::Video(video)),
+        (.., Some(user), Some(message)) => Some(Subject::Message(user, message)),
+        (.., user, _) => user.map(Subject::User),
+    };
+    let has = |word: &str| args.words.iter().any(|it| it == word);
+    let role = Role::ALL.into_iter().find(|it| has(it.name()));
+    let labels = Labels {
+        is_sensitive: has("sensitive"),
+        is_ai_generated: false,
+    };
+    #[rustfmt::skip]
+    let measures = [
+        M::TakeDown, M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(args.number("ms")), M::Unsuspend,
+        M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName, M::LegalHold, M::ReleaseHold, M::Dismiss,
+        M::SetRole(role.unwrap_or_default()),
+    ];
+    Some(match word {
+        "file_report" => FileReport {
+            subject: subject?,
+            link: None,
+            category: Category::Spam,
+            text: "t".to_owned(),
+            is_guest: has("guest"),
+        }
+        .into(),
+        "decide" => Decide {
+            subject,
+            appeal: args.number("appeal"),
+            measure: measures.into_iter().find(|it| has(it.name()))?,
+            reason: "r".to_owned(),
+            is_operator: has("operator"),
+        }
+        .into(),
+        "file_appeal" => FileAppeal {
+            action: args.number("action")?,
+            text: "t".to_owned(),
+        }
+        .into(),
+        "issue_service_token" => IssueServiceToken {
+            name: args.word(0).to_owned(),
+            password_hash: "$none".to_owned(),
+            token: token(args.option("token")?),
+        }
+        .into(),
+        _ => return None,
+    })
+}
