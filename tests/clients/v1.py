@@ -78,6 +78,7 @@ def main():
     os.environ["SMTP_PORT"] = str(free_port())
     config = CONFIG.format(smtp=os.environ["SMTP_PORT"])
     with tempfile.TemporaryDirectory() as work, Cluster(chosen.yin, work, 1, config) as cluster:
+        os.environ.update(YIN=cluster.yin, YIN_DATA=f"{work}/node0")
         for name in chosen.tools:
             os.chdir(shutil.copytree(SOURCES, f"{work}/{name}"))
             urllib.request.urlretrieve(f"{cluster.urls[0]}/v1/openapi.json", "openapi.json")

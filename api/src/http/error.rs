@@ -63,6 +63,7 @@ codes! {
     2011 SessionNotFound       200 404 "no such session";
     2012 PasswordWrong         200 403 "the password is wrong";
     2013 MailDisabled          200 403 "this site does not send mail: use a recovery code, or ask the operator";
+    2040 RoleRequired          200 403 "your role does not allow this: ask an admin";
     3001 UserNotFound          200 404 "no such user";
     3002 VideoNotFound         200 404 "no such video";
     3003 CommentNotFound       200 404 "no such comment on this video";
@@ -77,6 +78,12 @@ codes! {
     3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
     3013 NotAnImage            200 400 "the file is not a supported image: send JPEG, PNG, WebP or GIF";
     3014 VideoTooLong          200 400 "the video is too long: shorten it and upload it again";
+    3040 MessageNotFound       200 404 "no such message";
+    3041 ReportNotFound        200 404 "no such report";
+    3042 ActionNotFound        200 404 "no such action";
+    3043 ActionNotApplicable   200 409 "this action does not apply to the target in its current state: reload it";
+    3044 CannotAppeal          200 409 "this decision cannot be appealed, or already has an appeal";
+    3045 FileBarred            200 403 "a moderator has taken down this file: it cannot be uploaded again";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
@@ -245,6 +252,12 @@ impl From<Rejection> for ApiError {
             Rejection::SessionNotFound => Code::SessionNotFound,
             Rejection::ThreadFull => Code::ThreadFull,
             Rejection::LevelTooLow { .. } => Code::UpgradeInProgress,
+            Rejection::RoleRequired => Code::RoleRequired,
+            Rejection::MessageNotFound => Code::MessageNotFound,
+            Rejection::ActionNotFound => Code::ActionNotFound,
+            Rejection::ActionNotApplicable => Code::ActionNotApplicable,
+            Rejection::CannotAppeal => Code::CannotAppeal,
+            Rejection::FileBarred => Code::FileBarred,
             Rejection::InvalidJoinToken
             | Rejection::NodeNotFound
             | Rejection::AlreadyFounded

@@ -70,6 +70,8 @@ fn world() -> World {
     world.run("", Operation::Import(Import { records }));
     add_level_7_data(&mut world, videos[5]);
     add_level_8_data(&mut world, users[2], videos[5]);
+    crate::moderation::populate(&mut world, users[0], videos[1]);
+    crate::moderation::take_down(&mut world, videos[4]);
     world
 }
 
