@@ -316,6 +316,11 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/user/reset-code", post(users::issue_reset_code))
         .route("/user/delete", post(super::deletion::delete_user))
         .route("/video/delete", post(super::deletion::delete_video))
+        .route(
+            "/user/service-token",
+            post(super::moderation::issue_service_token),
+        )
+        .route("/moderation/action", post(super::moderation::decide))
         .route("/token/withdraw", post(tokens::withdraw))
         .route("/transfer", post(transfer::transfer))
         .route("/drain", post(drain::begin))

@@ -16,6 +16,7 @@ mod limits;
 mod log_level;
 mod logs;
 mod members;
+mod moderation;
 mod output;
 mod recover;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use crate::admin::deletion::Deleted;
 use crate::admin::users::ResetCode;
 use crate::cli::client::{self, AdminArgs};
-use crate::cli::output;
+use crate::cli::{moderation, output};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
@@ -16,6 +16,8 @@ pub(crate) enum UserCommand {
     /// Deletes an account with its videos, comments, likes, follows and message texts. This cannot be undone, and
     /// the name cannot be registered again.
     Delete(UserArgs),
+    #[command(flatten)]
+    Moderate(moderation::UserAction),
 }
 
 #[derive(Debug, Args)]
@@ -30,6 +32,7 @@ pub(crate) struct UserArgs {
 /// When there is no such user, or the cluster is unavailable.
 pub(crate) async fn run(command: &UserCommand) -> Result<()> {
     match command {
+        UserCommand::Moderate(action) => moderation::run_for_user(action).await,
         UserCommand::ResetPassword(flags) => reset_password(flags).await,
         UserCommand::Delete(UserArgs { admin, name }) => {
             let deleted: Deleted = client::post(&admin.data, "/user/delete", name).await?;

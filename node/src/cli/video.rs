@@ -4,12 +4,14 @@ use clap::{Args, Subcommand};
 
 use crate::admin::deletion::Deleted;
 use crate::cli::client::{self, AdminArgs};
-use crate::cli::output;
+use crate::cli::{moderation, output};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VideoCommand {
     /// Deletes a video with its likes and comments. This cannot be undone.
     Delete(DeleteArgs),
+    #[command(flatten)]
+    Moderate(moderation::VideoAction),
 }
 
 #[derive(Debug, Args)]
@@ -22,7 +24,11 @@ pub(crate) struct DeleteArgs {
 
 /// # Errors
 /// When there is no such video, or the cluster is unavailable.
-pub(crate) async fn run(VideoCommand::Delete(flags): &VideoCommand) -> Result<()> {
+pub(crate) async fn run(command: &VideoCommand) -> Result<()> {
+    let flags = match command {
+        VideoCommand::Delete(flags) => flags,
+        VideoCommand::Moderate(action) => return moderation::run_for_video(action).await,
+    };
     let deleted: Deleted = client::post(&flags.admin.data, "/video/delete", &flags.id).await?;
     output::print(&flags.admin, &deleted, |it| it.text("video"))
 }

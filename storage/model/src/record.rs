@@ -20,6 +20,9 @@ use crate::idempotency::KeyedReply;
 use crate::job::{Job, Transcoders};
 use crate::journal::JournalEntry;
 use crate::media::Media;
+use crate::moderation::Progress;
+use crate::moderation::action::{Action, Appeal};
+use crate::moderation::report::{Case, Report};
 use crate::profile::AvatarId;
 use crate::replaced::Holds;
 use crate::time::Timestamp;
@@ -106,6 +109,7 @@ records! {
     ErasureProgress, JournalEntry,
 
     // Moderation.
+    Action, Appeal, Case, Progress, Report, String,
 
     // Registration, quotas and webhooks.
 }

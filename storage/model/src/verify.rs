@@ -9,6 +9,7 @@ mod cursor;
 mod deletion;
 mod imports;
 mod media;
+mod moderation;
 mod privacy;
 mod sessions;
 mod threads;
@@ -78,6 +79,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     accounts::recount(&mut audit)?;
     media::recount(&mut audit)?;
     privacy::recount(&mut audit)?;
+    moderation::recount(&mut audit)?;
     deletion::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;

@@ -10,7 +10,7 @@ use crate::record::{self, UserCounts};
 use crate::transaction::Transaction;
 use crate::view::View;
 use crate::visibility::{Access, UserState, VideoState};
-use crate::{comment, deletion, favorite, profile, relation, replaced, video};
+use crate::{comment, deletion, favorite, moderation, profile, relation, replaced, video};
 
 /// The maximum number of accounts that share one scan for references.
 const SHARED_MAX: usize = 100;
@@ -130,6 +130,13 @@ impl<V: View> Step<'_, '_, V> {
             11 => self.each(user, |step, key: key::BarrierOf, _| {
                 block::store(step.at, user, key.other, Barrier::default());
                 Ok(())
+            }),
+            12 => self.delete_all::<key::CopiedText>(user),
+            13 => self.each(user, |step, key, report| {
+                moderation::forget_report(step.at, &key, report)
+            }),
+            14 => self.each(user, |step, key, ()| {
+                moderation::forget_notice(step.at, &key)
             }),
             _ => return Ok(None),
         };

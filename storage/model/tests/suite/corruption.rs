@@ -72,6 +72,8 @@ fn world() -> World {
     add_level_8_data(&mut world, users[2], videos[5]);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
+    crate::moderation::populate(&mut world, users[0], videos[1]);
+    crate::moderation::take_down(&mut world, videos[4]);
     world
 }
 

@@ -107,6 +107,7 @@ fn records_are_encoded_as_ever() {
     let (progress, entry) = crate::erasure::records();
     line(&mut out, "ErasureProgress", &progress);
     line(&mut out, "JournalEntry", &entry);
+    crate::moderation::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()

@@ -12,6 +12,7 @@ mod keys;
 mod laws;
 mod limits;
 mod marks;
+mod moderation;
 mod names;
 mod overlay;
 mod privacy;

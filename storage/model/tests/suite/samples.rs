@@ -183,6 +183,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::privacy::operations());
     operations.extend(crate::deletion::operations());
     operations.push(crate::erasure::report());
+    operations.extend(crate::moderation::operations());
     operations
 }
 
@@ -536,6 +537,7 @@ pub(crate) fn replies() -> Vec<Reply> {
             comment,
             reply_to: CommentId(1025),
         },
+        Reply::Recorded { id: 300 },
     ]
 }
 
@@ -568,6 +570,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
         Rejection::JobTaken,
     ];
     all.extend(crate::privacy::REJECTIONS);
+    all.extend(crate::moderation::REJECTIONS);
     all
 }
 

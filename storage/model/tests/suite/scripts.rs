@@ -22,6 +22,7 @@ use crate::samples;
 mod deletion;
 pub(crate) mod line;
 pub(crate) mod media;
+mod moderation;
 mod player;
 
 use line::Line;
