@@ -39,7 +39,7 @@ pub use crate::server::starting::starting;
 pub use crate::server::tuner::Tuner;
 pub use crate::service::app::{Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor};
-pub use crate::service::{codes, import, logins, processing};
+pub use crate::service::{codes, import, logins, names, processing};
 pub use crate::upload::sweeper;
 
 /// Returns the router for all HTTP requests of a node; serve it with [`serve`].

@@ -7,6 +7,7 @@ mod comment;
 mod conversation;
 mod docs;
 mod feed;
+mod invite;
 mod me;
 mod openapi;
 mod paging;
@@ -43,6 +44,11 @@ pub(crate) struct V1State {
 static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Public,   routes!(site::get_site)),
     endpoint(Login,  Public,   routes!(account::create_user)).tag(Tag::Registration),
+    // Not `Write`: an Idempotency-Key could not repeat the code, which is not stored.
+    endpoint(Login,  Moderator, routes!(invite::create_invite)),
+    endpoint(Read,   Moderator, routes!(invite::list_invites)),
+    endpoint(Write,  Moderator, routes!(invite::delete_invite)),
+    endpoint(Read,   Required, routes!(site::get_usage)),
     endpoint(Read,   Required, routes!(me::get_me)),
     endpoint(Write,  Required, routes!(me::update_me)),
     endpoint(Upload, Required, routes!(me::set_avatar)),

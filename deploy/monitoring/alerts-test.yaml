@@ -328,6 +328,15 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 32m
         exp_samples: [{ labels: '{alertname="YinBackupFails"}', value: 1 }]
+  - name: YinWebhookStuck
+    interval: 1m
+    input_series:
+      - { series: 'yin_webhook_event_age_seconds{job="yin",instance="n1",hook="cdn"}', values: '0+60x20' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 18m
+        exp_samples: [{ labels: '{alertname="YinWebhookStuck"}', value: 1 }]
   - name: YinTranscodingBacklog
     interval: 1m
     input_series:

@@ -287,6 +287,14 @@ groups:
           summary: "Backups fail on {{ $labels.instance }}"
           description: "`yin status` on this node shows the reason."
 
+      - alert: YinWebhookStuck
+        expr: max by (job, hook) (yin_webhook_event_age_seconds) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.hook }} webhook of {{ $labels.job }} is {{ $value | humanizeDuration }} behind"
+          description: "`yin webhook list` shows the queue, and `yin jobs` on the leader the last error. Check the receiver."
+
       # Backfills and covers do not count: their videos are already published.
       - alert: YinTranscodingBacklog
         expr: max by (job) (yin_media_job_age_seconds{task="transcode"}) > 1800

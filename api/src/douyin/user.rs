@@ -15,7 +15,8 @@ pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
         call.params.input("username")?,
         call.params.input("password")?,
     );
-    respond_with_session(service::user::register(&call, name, password, &mut Vec::new()).await?)
+    let session = service::user::register(&call, name, password, None, &mut Vec::new()).await?;
+    respond_with_session(session)
 }
 
 /// `POST /douyin/user/login/`

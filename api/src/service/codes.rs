@@ -1,4 +1,4 @@
-//! Single-use codes for recovery, password reset and email verification.
+//! Codes for recovery, password reset, email verification and invitations.
 //!
 //! A code is 80 random bits in Crockford's base 32, such as `7K3M-Q9ZD-04XW-HB2R`. That is too many to guess,
 //! even offline, so the state stores a plain SHA-256.
@@ -46,6 +46,13 @@ pub fn hash(code: &str) -> CodeHash {
 #[must_use]
 pub fn reset_link(public_url: &str, name: &str, code: &str) -> String {
     mail::link(public_url, Letter::ResetPassword, name, code)
+}
+
+/// Returns the URL at which the web app signs up with the invitation `code`.
+#[must_use]
+pub fn invitation_link(public_url: &str, code: &str) -> String {
+    let base = public_url.trim_end_matches('/');
+    format!("{base}/#/signup?invite={code}")
 }
 
 #[cfg(test)]

@@ -3,13 +3,14 @@ use model::command::{Operation, Reply};
 use model::error::Fault;
 use model::id::UserId;
 use model::level;
+use model::registration::{self, Join};
 use model::user::{self, Login, Profile, Register, SignIn, SignUp};
 use model::view::View;
 use raft::interface::Written;
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
-use crate::service::codes;
+use crate::service::{codes, names};
 use crate::service::logins::{self, PendingLogin};
 use crate::service::session::NewToken;
 use crate::service::text::{Input, check_direction, check_line, check_password};
@@ -52,11 +53,19 @@ pub(crate) async fn register(
     call: &Call,
     name: Input<'_>,
     password: Input<'_>,
+    invitation: Option<&str>,
     recovery_codes: &mut Vec<String>,
 ) -> Result<NewSession, ApiError> {
     let (app, field, name) = (&call.app, name.field, name.value.trim());
     check_line(field, name, NAME_CHARACTERS_MAX)?;
     check_password(password.field, password.value, PASSWORD_CHARACTERS_MAX)?;
+    let invitation = invitation.filter(|it| !it.is_empty()).map(codes::hash);
+    call.precheck(|view| registration::check_admission(view, invitation, call.now(view)?).map(drop))
+        .await
+        .map_err(|error| match error.code {
+            Code::InvitationRequired | Code::InvitationNotFound => error.about("invite"),
+            _ => error,
+        })?;
     // Names are never released, so even a stale view can save the cost of a hash.
     let known = call.read_locally().await?;
     if user::account(&known.view, name)?.is_some() {
@@ -65,21 +74,31 @@ pub(crate) async fn register(
     check_direction(field, name)?;
     // Names are rejected or accepted, never masked.
     app.filtered(field, name.to_owned(), |words| words.names)?;
+    if names::is_reserved(&known.view, name)? {
+        return Err(ApiError::from(Code::NameReserved).about(field));
+    }
+    let forms = names::forms(&known.view, name)?;
     let token = NewToken::new(&*app.parts.random);
-    let register = Register {
-        name: name.to_owned(),
-        password_hash: hash_password(call, password.value).await?,
-        token: token.hash(),
+    let sign_up = SignUp {
+        register: Register {
+            name: name.to_owned(),
+            password_hash: hash_password(call, password.value).await?,
+            token: token.hash(),
+        },
+        user_agent: user_agent(call),
+        recovery_codes: recovery_codes.iter().map(|it| codes::hash(it)).collect(),
     };
-    let operation = if !call.has_level(level::ACCOUNTS).await? {
-        recovery_codes.clear();
-        Operation::from(register)
-    } else {
-        Operation::from(SignUp {
-            register,
-            user_agent: user_agent(call),
-            recovery_codes: recovery_codes.iter().map(|it| codes::hash(it)).collect(),
+    let operation = if call.has_level(level::COMMUNITY).await? {
+        Operation::from(Join {
+            sign_up,
+            invitation,
+            name: forms,
         })
+    } else if call.has_level(level::ACCOUNTS).await? {
+        Operation::from(sign_up)
+    } else {
+        recovery_codes.clear();
+        Operation::from(sign_up.register)
     };
     let written = call.write(None, operation).await?;
     let Reply::Registered { user } = written.reply else {

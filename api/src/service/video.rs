@@ -76,6 +76,7 @@ pub(crate) async fn publish<F: UploadForm>(
     let mut upload = Upload {
         form: begin(&head)?,
         caller: None,
+        bytes_min: declared(&head.headers).map_or(1, |it| it.saturating_sub(FORM_BYTES_MAX).max(1)),
         user_slot: None,
         video: None,
     };
@@ -131,6 +132,8 @@ async fn report_work(app: &App, connection: Option<&ConnectionInfo>) -> Infallib
 struct Upload<F> {
     form: F,
     caller: Option<Caller>,
+    /// A lower bound of the video's size, from the request's `Content-Length`.
+    bytes_min: u64,
     user_slot: Option<Share<UserId>>,
     video: Option<ReceivedVideo>,
 }
@@ -174,12 +177,13 @@ impl<F: UploadForm> Upload<F> {
         video.end().await
     }
 
-    /// Verifies the token as soon as it has arrived, so that an invalid one ends the upload early.
+    /// Verifies the token and the quotas as soon as the token has arrived, so that a rejection ends the upload early.
     async fn authenticate(&mut self) -> Result<(), ApiError> {
         let call = self.form.call();
         if self.caller.is_none() && !call.credential.is_missing() {
             let caller = call.authenticate().await?;
             call.limit_user(LimitScope::UploadPerUser, caller)?;
+            call.precheck_upload(caller, self.bytes_min).await?;
             self.user_slot = Some(call.app.uploads.enter_as(caller.user).await?);
             self.caller = Some(caller);
         }

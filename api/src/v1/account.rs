@@ -19,6 +19,9 @@ struct NewUser {
     name: String,
     #[schema(min_length = 8, max_length = 128)]
     password: String,
+    /// The code of an invitation. Required if the site's `registration` is `invite`, and otherwise ignored.
+    #[schema(nullable = false)]
+    invite: Option<String>,
 }
 
 /// A new account, logged in.
@@ -89,11 +92,11 @@ struct PasswordReset {
     responses((status = 201, description = "The new account", body = Registration))
 )]
 pub(super) async fn create_user(call: V1Call) -> HandlerResult {
-    let NewUser { name, password } = call.json()?;
+    let NewUser { name, password, invite } = call.json()?;
     let (name, password) = (Input::new("name", &name), Input::new("password", &password));
     service::user::check_new_password(password)?;
     let mut recovery_codes = codes::recovery_set(&*call.app.parts.random);
-    let session = service::user::register(&call, name, password, &mut recovery_codes).await?;
+    let session = service::user::register(&call, name, password, invite.as_deref(), &mut recovery_codes).await?;
     Ok(created(&Registration {
         user: User::logged_in(&call, &session).await?,
         token: session.token,

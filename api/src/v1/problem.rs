@@ -45,7 +45,7 @@ fn implied_field(code: Code) -> Option<&'static str> {
         Code::ConsistencyUnknown => "X-Yin-Consistency",
         Code::IdempotencyKeyInvalid | Code::IdempotencyKeyReused => "Idempotency-Key",
         Code::PositionForged | Code::PositionOldEpoch | Code::PositionFuture => "X-Yin-Session",
-        Code::NameTaken => "name",
+        Code::NameTaken | Code::NameConfusable => "name",
         Code::InvalidCode => "code",
         Code::CannotFollowSelf => "id",
         Code::CannotMessageSelf => "user_id",

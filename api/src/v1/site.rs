@@ -1,5 +1,6 @@
 //! `/v1/site`: what a client needs to know about this service.
-use model::{job, level, time};
+use model::quota::{self, Daily};
+use model::{job, level, site, time};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -19,7 +20,22 @@ const FEATURES: [(&str, u32); 5] = [
 /// This service's limits and features.
 #[derive(Serialize, ToSchema)]
 struct Site {
-    name: &'static str,
+    name: String,
+    /// The rules, as plain text. Show them at sign-up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    rules: Option<String>,
+    /// The privacy policy, as plain text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    privacy: Option<String>,
+    /// How to reach the operator, as plain text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    contact: Option<String>,
+    /// Known values: `open`, `invite`, `closed`.
+    registration: String,
+    quotas: Quotas,
     /// The maximum size of a video file.
     max_upload_bytes: u64,
     /// The maximum duration of a video. Absent if there is no limit.
@@ -32,6 +48,47 @@ struct Site {
     /// `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
+}
+
+/// The limits per user. An absent member means no limit. Days begin at 00:00 UTC.
+#[derive(Serialize, ToSchema)]
+struct Quotas {
+    /// The total size of the user's uploaded videos.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    stored_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    uploads_per_day: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    comments_per_day: Option<u64>,
+    /// Conversations that the user starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    conversations_per_day: Option<u64>,
+}
+
+/// How much of each quota the caller has used. Daily actions are counted only while the site limits them.
+#[derive(Serialize, ToSchema)]
+struct Usage {
+    stored_bytes: u64,
+    uploads_per_day: u64,
+    comments_per_day: u64,
+    conversations_per_day: u64,
+}
+
+/// Get your usage of the site's quotas
+#[utoipa::path(get, path = "/v1/me/usage", tag = "site", responses((status = 200, description = "The usage", body = Usage)))]
+pub(super) async fn get_usage(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let counts = quota::today(&reader.view, caller.user, call.now(&reader.view)?)?.counts;
+    Ok(ok(&Usage {
+        stored_bytes: quota::stored_bytes(&reader.view, caller.user)?,
+        uploads_per_day: counts[Daily::Uploads as usize],
+        comments_per_day: counts[Daily::Comments as usize],
+        conversations_per_day: counts[Daily::Conversations as usize],
+    }))
 }
 
 /// Get the service's limits and features
@@ -47,8 +104,19 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let features = FEATURES
         .iter()
         .filter(|(name, needed)| level >= *needed && (has_mail || *name != "email"));
+    let text = |spec| site::value(&view, spec).map(|it| it.map(|it| it.replace("\\n", "\n")));
     Ok(ok(&Site {
-        name: "yin",
+        name: site::value(&view, &site::NAME)?.unwrap_or_default(),
+        rules: text(&site::RULES)?,
+        privacy: text(&site::PRIVACY)?,
+        contact: text(&site::CONTACT)?,
+        registration: text(&site::REGISTRATION)?.unwrap_or_default(),
+        quotas: Quotas {
+            stored_bytes: site::limit(&view, &site::STORED_BYTES)?,
+            uploads_per_day: site::limit(&view, &site::UPLOADS)?,
+            comments_per_day: site::limit(&view, &site::COMMENTS)?,
+            conversations_per_day: site::limit(&view, &site::CONVERSATIONS)?,
+        },
         max_upload_bytes: call.app.options().upload.bytes_max,
         max_duration_ms: (level >= level::RENDITIONS && duration_s > 0)
             .then(|| duration_s.saturating_mul(1_000)),

@@ -1,5 +1,6 @@
 //! Background jobs: the [`Job`] trait, the [`Runner`] that schedules jobs and tracks their status, and the
 //! jobs that both the node and the simulator run ([`sweeps`], [`media`]).
+pub mod backfill;
 mod job;
 pub mod media;
 mod runner;

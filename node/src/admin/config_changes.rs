@@ -26,6 +26,12 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
         ("chat.friends_only", Some("true")) => {
             "existing conversations between users that are not friends stay readable, but cannot be continued"
         }
+        ("registration", Some("invite")) => {
+            "`yin invite` creates an invitation. Douyin clients and `yin bench` can no longer register"
+        }
+        ("quota.stored_bytes", Some(_)) => {
+            "no video is deleted, but users above the quota cannot upload until they delete some"
+        }
         ("api.cdn_url", _) => {
             "clients keep the URLs that they already received: keep the previous address working for a while"
         }

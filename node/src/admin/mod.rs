@@ -7,6 +7,7 @@ pub(crate) mod backups;
 pub(crate) mod blobs;
 pub(crate) mod checkup;
 pub(crate) mod clocks;
+pub(crate) mod community;
 pub(crate) mod config_changes;
 pub(crate) mod drain;
 pub(crate) mod gauges;

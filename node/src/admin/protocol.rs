@@ -46,6 +46,9 @@ pub(crate) struct StatusResponse {
     pub(crate) stopped: Option<String>,
     /// Problems that need an operator; empty if the cluster is healthy.
     pub(crate) warnings: Vec<String>,
+    /// Advice that does not affect the cluster's health.
+    #[serde(default)]
+    pub(crate) suggestions: Vec<String>,
     /// The cluster's feature level. A node that still runs an older build may not report it.
     #[serde(default)]
     pub(crate) level: u32,

@@ -32,7 +32,7 @@ use crate::admin::page::overview::PageState;
 use crate::admin::protocol::{DifferenceInfo, ErrorResponse, PageInfo, VerifyResponse};
 use crate::admin::setting_warnings::NodeLimits;
 use crate::admin::{
-    backups, blobs, clocks, drain, health, imports, limits, logs, page, retire, revoke, settings,
+    backups, blobs, clocks, community, drain, health, imports, limits, logs, page, retire, revoke, settings,
     show, status, tokens, traces, traffic, transfer, users,
 };
 use crate::backup::job::Backups;
@@ -315,6 +315,8 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/token", get(tokens::list).post(tokens::make))
         .route("/user/reset-code", post(users::issue_reset_code))
         .route("/token/withdraw", post(tokens::withdraw))
+        .route("/invite", post(community::invite))
+        .route("/webhooks", get(community::webhooks).post(community::change_webhook))
         .route("/transfer", post(transfer::transfer))
         .route("/drain", post(drain::begin))
         .route("/retire", post(retire::retire))

@@ -9,7 +9,7 @@ use axum::response::Response;
 use model::command::Operation;
 use model::id::NodeId;
 use model::record::Setting;
-use model::setting::{self, APPLIED, ChangeSettings, SettingEdit, SettingSpec};
+use model::setting::{self, ChangeSettings, SettingEdit, SettingSpec};
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
@@ -17,7 +17,7 @@ use storage::state::SharedView;
 use crate::admin::config_changes::Differences;
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::status::if_readable;
-use crate::admin::{backups, setting_warnings};
+use crate::admin::{backups, community, setting_warnings};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
 use crate::data::cluster_settings::UsedSettings;
@@ -149,7 +149,7 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsRes
     let stored = setting::stored(&view).map_err(unavailable)?;
     let (own, used) = (admin.settings.own(), admin.settings.used());
     let program = ClusterOptions::of_program();
-    let applied = APPLIED.iter().map(|spec| {
+    let applied = cluster_settings::read_from_state().map(|spec| {
         let default = spec.default.unwrap_or_default();
         let mut shape = shape(spec, default.to_owned(), &stored);
         if let Some(value) = shape.cluster_value.clone() {
@@ -237,6 +237,11 @@ pub(crate) async fn change(
     let checked = tokio::task::spawn_blocking(move || edits(&members, &asked, &stored));
     let checked = checked.await.map_err(unavailable)?;
     let edits = checked.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
+    let is_of_site = |edit: &SettingEdit| model::site::SETTINGS.iter().any(|it| it.name == edit.name);
+    if edits.iter().any(is_of_site) {
+        // Before their feature level, these would be stored without effect.
+        community::current_view(&admin).await?;
+    }
     let probed = backups::check_settings(&admin, &edits).await;
     probed.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
     let names: Vec<String> = edits.iter().map(|edit| edit.name.clone()).collect();
@@ -306,7 +311,7 @@ fn edits(
 }
 
 fn check_canary(members: &BTreeSet<NodeId>, setting: &str, node: NodeId) -> Result<(), String> {
-    if APPLIED.iter().any(|spec| spec.name == setting) {
+    if cluster_settings::read_from_state().any(|spec| spec.name == setting) {
         return Err(format!(
             "{setting} cannot be set for one node: log commands read it, and every node must apply them identically"
         ));

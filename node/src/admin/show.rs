@@ -20,8 +20,8 @@ use crate::admin::server::{ReadyNode, failure, unavailable};
 const WITHIN: Duration = Duration::from_secs(10);
 /// How many messages of a conversation are listed.
 const MESSAGES: u64 = 10;
-/// Values that are not shown: hashes of passwords and codes, email addresses, and the encrypted key of the CA.
-const SECRET: [&str; 3] = ["AccountOf", "Founded", "RecoveryOf"];
+/// Values that are not shown: hashes of passwords and codes, email addresses, and secret keys.
+const SECRET: &[&str] = &["AccountOf", "Founded", "Invited", "RecoveryOf", "WebhookOf"];
 
 /// What to show.
 #[derive(Clone, Debug, Serialize, Deserialize)]

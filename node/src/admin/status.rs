@@ -11,7 +11,7 @@ use transport::network::PeerId;
 
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::server::{AdminContext, AdminState, ReadyNode};
-use crate::admin::{blobs, clocks, setting_warnings};
+use crate::admin::{blobs, clocks, community, setting_warnings};
 use crate::data::disk_space;
 use crate::membership::observer::role_name;
 
@@ -95,6 +95,7 @@ pub(crate) async fn show(
         ffmpeg_problem: admin.cover_worker.ffmpeg_problem.clone(),
         stopped: status.stopped.clone(),
         warnings: Vec::new(),
+        suggestions: if_readable(community::suggestions(&admin.replica)).await,
         // The survey is some seconds old, and a new cluster has none yet.
         level: admin.replica.level().unwrap_or(survey.level),
         level_waits_for: survey.waits_for().iter().map(|id| id.0).collect(),

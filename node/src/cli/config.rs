@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use clap::{Args, Subcommand};
-use model::setting;
+use clap::{Args, Subcommand, ValueEnum};
+use model::{setting, site};
 
 use crate::admin::config_changes::{self, Differences, differences};
 use crate::admin::protocol::StatusResponse;
@@ -24,6 +24,22 @@ use crate::config::cluster_settings;
 const WATCH_EVERY: Duration = Duration::from_millis(500);
 /// An upper bound on the revisions that one command creates.
 const ONE_CHANGE_MAX: usize = 1_000;
+/// Longer values are abbreviated in `yin config list`.
+const LISTED_CHARACTERS_MAX: usize = 200;
+const PUBLIC_PRESET: [(&str, &str); 7] = [
+    (site::REGISTRATION.name, "invite"),
+    (site::CONFUSABLE_NAMES.name, "all"),
+    (site::STORED_BYTES.name, "5000000000"),
+    (site::UPLOADS.name, "20"),
+    (site::COMMENTS.name, "200"),
+    (site::IDENTICAL_COMMENTS.name, "10"),
+    (site::CONVERSATIONS.name, "20"),
+];
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Preset {
+    Public,
+}
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
@@ -38,6 +54,16 @@ pub(crate) enum ConfigCommand {
     },
     /// Changes a setting. Prints the old and the new value, and the nodes on which it has no effect.
     Set(ConfigSetArgs),
+    /// Applies the settings for a public site: registration by invitation, quotas and spam checks. Settings that
+    /// already have a cluster value keep it.
+    Preset {
+        #[command(flatten)]
+        admin: AdminArgs,
+        #[command(flatten)]
+        note: ChangeNote,
+        /// The preset.
+        preset: Preset,
+    },
     /// Opens all settings in $VISUAL or $EDITOR, and applies the changes atomically.
     Edit {
         #[command(flatten)]
@@ -126,6 +152,14 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
             output::print(admin, &setting, describe)
         }
         ConfigCommand::Set(flags) => set(flags).await,
+        ConfigCommand::Preset { admin, note, preset: Preset::Public } => {
+            let all = settings(&admin.data).await?.settings.into_iter();
+            let edits = all.filter(|it| it.cluster_value.is_none()).filter_map(|it| {
+                let (_, value) = PUBLIC_PRESET.iter().find(|(name, _)| *name == it.name)?;
+                Some(EditRequest { name: it.name, value: (*value).to_owned(), seen: Some(it.revision) })
+            });
+            change(admin, note, edits.collect()).await
+        }
         ConfigCommand::Edit { admin, note } => editor::edit(admin, note).await,
         ConfigCommand::History { admin, name, limit } => {
             let request = HistoryRequest {
@@ -169,7 +203,12 @@ async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
 }
 
 async fn set(flags: &ConfigSetArgs) -> Result<()> {
-    let value = flags.value.clone().unwrap_or_default();
+    let mut value = flags.value.clone().unwrap_or_default();
+    // A value is one line, so the lines of these texts are stored with `\n` between them.
+    if [site::RULES.name, site::PRIVACY.name, site::CONTACT.name].contains(&flags.name.as_str()) {
+        let lines: Vec<&str> = value.trim().lines().collect();
+        value = lines.join("\\n").replace('\t', "    ");
+    }
     if !flags.default && value.trim().is_empty() {
         bail!("specify a value, or `--default` to remove the cluster value");
     }
@@ -265,9 +304,13 @@ async fn watch(admin: &AdminArgs) -> Result<()> {
 fn list(all: &SettingsResponse) -> String {
     let header = ["setting", "value", "origin"].map(str::to_owned);
     let rows = all.settings.iter().map(|setting| {
+        let mut value = with_unit(setting);
+        if let Some((end, _)) = value.char_indices().nth(LISTED_CHARACTERS_MAX) {
+            value.replace_range(end.., "...");
+        }
         [
             setting.name.clone(),
-            with_unit(setting),
+            value,
             origin(setting).to_owned(),
         ]
     });

@@ -11,6 +11,7 @@ mod dev;
 mod drain;
 mod import;
 mod init;
+mod invite;
 mod jobs;
 mod limits;
 mod log_level;
@@ -32,6 +33,7 @@ mod traffic;
 mod transfer;
 mod user;
 mod verify;
+mod webhook;
 
 use std::process::ExitCode;
 
@@ -63,6 +65,11 @@ pub(crate) enum CliCommand {
     /// Manages the accounts of users.
     #[command(subcommand)]
     User(user::UserCommand),
+    /// Creates an invitation, with which users can register while the setting `registration` is `invite`.
+    Invite(invite::InviteArgs),
+    /// Manages the webhooks for moderation and for purging a CDN.
+    #[command(subcommand)]
+    Webhook(webhook::WebhookCommand),
     /// Shows the state of this node and the cluster. Exits with 3 if there is a warning.
     Status(status::StatusArgs),
     /// Lists the members as this node sees them.
@@ -150,6 +157,8 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::User(command) => user::run(&command).await?,
         CliCommand::Tokens(flags) => tokens::run(&flags).await?,
         CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
+        CliCommand::Invite(flags) => invite::run(&flags).await?,
+        CliCommand::Webhook(command) => webhook::run(command).await?,
         CliCommand::Members(flags) => members::run(&flags).await?,
         CliCommand::Jobs(flags) => jobs::run(&flags).await?,
         CliCommand::Logs(flags) => logs::run(&flags).await?,

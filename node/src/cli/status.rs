@@ -90,6 +90,10 @@ fn status(status: &StatusResponse) -> String {
             "\nnote: if a voter fails, all writes stop. Three nodes tolerate one failure",
         );
     }
+    for suggestion in &status.suggestions {
+        text.push_str("\nnote: ");
+        text.push_str(suggestion);
+    }
     if status.warnings.is_empty() {
         text.push_str("\nhealthy: no warnings");
     }

@@ -404,7 +404,12 @@ pub(crate) static SETTINGS: [SettingRow; 53] = [
 
 /// Returns all cluster settings, including those that log commands read.
 pub(crate) fn specs() -> impl Iterator<Item = &'static SettingSpec> {
-    APPLIED.iter().chain(SETTINGS.iter().map(|row| &row.spec))
+    read_from_state().chain(SETTINGS.iter().map(|row| &row.spec))
+}
+
+/// Returns the settings that are read directly from the state, and so are the same on all nodes.
+pub(crate) fn read_from_state() -> impl Iterator<Item = &'static SettingSpec> {
+    APPLIED.iter().chain(&model::site::SETTINGS)
 }
 
 /// Returns the error message for an unknown setting.

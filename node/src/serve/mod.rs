@@ -13,3 +13,4 @@ pub(crate) mod run_count;
 pub(crate) mod services;
 pub(crate) mod signals;
 pub(crate) mod startup;
+pub(crate) mod webhooks;

@@ -39,6 +39,7 @@ fn describe() {
     describe_feeds();
     describe_cluster();
     describe_media();
+    describe_webhooks();
     describe_machine();
     counter!("yin_leader_moves_total").absolute(0);
     counter!("yin_backup_failures_total").absolute(0);
@@ -154,6 +155,19 @@ fn describe_media() {
         "Age of the cluster's oldest unfinished media job, by task. For transcode, this is how long an uploader \
          has been waiting"
     );
+}
+
+fn describe_webhooks() {
+    describe_gauge!("yin_webhook_events", Unit::Count, "Undelivered events of the cluster, by hook (moderation or cdn)");
+    describe_gauge!("yin_webhook_event_age_seconds", Unit::Seconds, "Age of the cluster's oldest undelivered event, by hook");
+    describe_counter!("yin_webhook_events_dropped_total", Unit::Count, "Events that the cluster lost because a queue was full, by hook");
+    describe_counter!("yin_webhook_requests_total", Unit::Count, "Delivery attempts of this node, by hook and result (ok or failed)");
+    for hook in model::outbox::Hook::ALL.map(model::outbox::Hook::name) {
+        counter!("yin_webhook_events_dropped_total", "hook" => hook).absolute(0);
+        for result in ["ok", "failed"] {
+            counter!("yin_webhook_requests_total", "hook" => hook, "result" => result).absolute(0);
+        }
+    }
 }
 
 fn describe_machine() {

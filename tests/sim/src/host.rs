@@ -330,6 +330,8 @@ impl Boot {
             }),
         ];
         jobs.extend(media.all(1));
+        let backfill = jobs::backfill::Backfill { replica: replica.clone() };
+        jobs.push(Box::new(backfill));
         let runner = Runner::new(replica.clone(), self.clock.clone());
         runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
     }

@@ -6,13 +6,15 @@ use std::time::Duration;
 use api::Https;
 use api::seam::SystemRandom;
 use jobs::Job;
+use jobs::backfill::Backfill;
 use jobs::media::MediaJobs;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
+use model::outbox::Hook;
 use raft::leader_placement::LeaderPlacement;
 
 use super::RunningNode;
-use crate::admin::media;
+use crate::admin::{community, media};
 use crate::admin::server::AdminContext;
 use crate::backup::job::BackupJob;
 use crate::backup::source::BackupSource;
@@ -22,6 +24,7 @@ use crate::serve::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
 use crate::serve::leadership::PlaceLeader;
 use crate::serve::membership_jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
+use crate::serve::webhooks::Deliver;
 use crate::telemetry::traffic::report::{self, ReportTraffic};
 
 impl RunningNode {
@@ -142,6 +145,10 @@ impl RunningNode {
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
+        jobs.push(Box::new(Backfill { replica: replica() }));
+        let settings = &self.services.settings;
+        jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
+        jobs.push(community::metrics_job(replica()));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
         jobs

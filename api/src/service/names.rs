@@ -1,0 +1,96 @@
+//! Look-alike user names, compared by their skeletons (Unicode Technical Standard #39).
+//!
+//! Skeletons also equate `1`, `I` and `l`, and `rn` and `m`. Programs generate such names, so by default two
+//! names conflict only if at least one has a character outside ASCII.
+use model::error::Fault;
+use model::registration::NameForms;
+use model::site;
+use model::user::fold_spaced_name;
+use model::view::View;
+use sha2::{Digest, Sha256};
+use unicode_normalization::UnicodeNormalization;
+use unicode_security::skeleton;
+
+/// Returns the forms that an existing name takes; see [`model::registration`].
+#[must_use]
+pub fn own_forms(name: &str) -> Vec<u64> {
+    hashes(name, name.is_ascii())
+}
+
+/// Returns the forms of a new name under the setting `names.confusable`.
+pub(crate) fn forms(view: &impl View, name: &str) -> Result<NameForms, Fault> {
+    let is_strict = site::value(view, &site::CONFUSABLE_NAMES)?.is_some_and(|it| it == "all");
+    let mut conflicting = hashes(name, false);
+    if is_strict || !name.is_ascii() {
+        conflicting.extend(hashes(name, true));
+    }
+    let own = own_forms(name);
+    Ok(NameForms { own, conflicting })
+}
+
+/// Returns whether `name` looks like one in the setting `names.reserved`.
+pub(crate) fn is_reserved(view: &impl View, name: &str) -> Result<bool, Fault> {
+    let own = skeletons(name);
+    let list = site::value(view, &site::RESERVED_NAMES)?.unwrap_or_default();
+    let mut reserved = list.split(',').flat_map(skeletons);
+    Ok(reserved.any(|it| own.contains(&it)))
+}
+
+/// Names ignore case, but skeletons do not: Cyrillic `В` looks like `B`, while `в` does not look like `b`. So
+/// a name is compared both as written and in its folded form.
+fn skeletons(name: &str) -> Vec<String> {
+    let of = |text: &str| skeleton(text).collect::<String>();
+    let written = of(&name.nfkc().collect::<String>());
+    // The skeleton of `0` is `O`, so the result is folded again.
+    let reduce = |text: &str| fold_spaced_name(&of(&fold_spaced_name(text)));
+    let mut both = vec![reduce(name), reduce(&written)];
+    both.dedup();
+    both
+}
+
+/// The hashes are stored: never change how they are derived from skeletons.
+fn hashes(name: &str, is_ascii: bool) -> Vec<u64> {
+    let hash = |text: String| {
+        let digest = Sha256::digest([&[u8::from(is_ascii)], text.as_bytes()].concat());
+        let bytes = digest.iter().take(8);
+        bytes.fold(0, |hash, byte| hash << 8 | u64::from(*byte))
+    };
+    skeletons(name).into_iter().map(hash).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::memory::Memory;
+
+    use super::*;
+
+    #[test]
+    fn look_alikes_conflict_unless_both_are_ascii() {
+        let view = Memory::default();
+        for (one, other, expected) in [
+            ("ana", "\u{430}na", true),
+            ("Ana", "\u{430}na", true),
+            ("bob", "\u{412}OB", true),
+            ("Ian", "\u{456}an", true),
+            ("Ian", "\u{399}an", true),
+            ("HANNA", "\u{397}\u{391}\u{39d}\u{39d}\u{391}", true),
+            ("user10", "user1\u{43e}", true),
+            ("力士", "カ士", true),
+            ("user1", "userl", false),
+            ("user10", "user1O", false),
+            ("jose", "josé", false),
+            ("anna", "анна", false),
+            ("李雷", "李蕾", false),
+        ] {
+            for (old, new) in [(one, other), (other, one)] {
+                let conflicting = forms(&view, new).unwrap().conflicting;
+                let is_rejected = own_forms(old).iter().any(|it| conflicting.contains(it));
+                assert_eq!(is_rejected, expected, "{new} after {old}");
+            }
+        }
+        for name in ["ADMIN", "adrnin", "\u{430}dmin", "r00t", "ａｄｍｉｎ"] {
+            assert!(is_reserved(&view, name).unwrap(), "{name}");
+        }
+        assert!(!is_reserved(&view, "badminton").unwrap());
+    }
+}

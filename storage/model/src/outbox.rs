@@ -1,0 +1,186 @@
+//! Webhooks and their replicated queues.
+//!
+//! While a webhook has a target, a command appends its notices in the same batch as its other changes. The
+//! leader delivers them in order, and then removes them with [`AckNotices`]. A notice contains only ids, so it
+//! never keeps deleted text.
+use serde::{Deserialize, Serialize};
+
+use crate::command::Reply;
+use crate::error::Fault;
+use crate::event::Event;
+use crate::id::{CommentId, UserId, VideoId};
+use crate::key::{self, Key as _};
+use crate::read::Read;
+use crate::time::Timestamp;
+use crate::transaction::{RuleResult, Transaction};
+use crate::view::View;
+
+/// Maximum length of a queue. A further notice replaces the oldest one.
+pub const QUEUED_MAX: u64 = 100_000;
+/// Maximum number of notices that one command removes.
+pub const ACKED_MAX: u64 = 1_000;
+
+/// The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Hook {
+    /// Receives new content and reports.
+    Moderation,
+    /// Receives the media that is no longer public.
+    Cdn,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    pub url: String,
+    /// The key with which requests are signed.
+    pub secret: [u8; 32],
+}
+
+/// A webhook and the bounds of its queue, which holds the numbers `first..next`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Webhook {
+    pub first: u64,
+    pub next: u64,
+    /// How many notices were lost because the queue was full.
+    pub dropped: u64,
+    pub target: Option<Target>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notice {
+    /// Log time.
+    pub created: Timestamp,
+    pub subject: Subject,
+}
+
+/// The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Subject {
+    UserCreated(UserId),
+    UserUpdated(UserId),
+    VideoCreated(VideoId),
+    VideoUpdated(VideoId),
+    CommentCreated(VideoId, CommentId),
+    VideoHidden(VideoId),
+    /// All videos and the avatar.
+    UserHidden(UserId),
+    AvatarRemoved(UserId),
+}
+
+/// The operator sets or removes the target of a webhook. Queued notices stay.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetWebhook {
+    pub hook: Hook,
+    pub target: Option<Target>,
+}
+
+/// Removes the notices with numbers below `until`, at most [`ACKED_MAX`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AckNotices {
+    pub hook: Hook,
+    pub until: u64,
+}
+
+impl Hook {
+    pub const ALL: [Self; 2] = [Self::Moderation, Self::Cdn];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Moderation => "moderation",
+            Self::Cdn => "cdn",
+        }
+    }
+
+    pub(crate) fn key(self) -> key::WebhookOf {
+        key::WebhookOf { hook: self as u64 }
+    }
+
+    pub(crate) fn notice_key(self, number: u64) -> key::Outbox {
+        let hook = self as u64;
+        key::Outbox { hook, number }
+    }
+}
+
+/// Returns the target and the queue bounds of a webhook.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn webhook(view: &impl View, hook: Hook) -> Result<Webhook, Fault> {
+    Ok(view.read(&hook.key())?.unwrap_or_default())
+}
+
+/// Returns the oldest `limit` notices of a webhook, with their numbers.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn queued(view: &impl View, hook: Hook, limit: usize) -> Result<Vec<(u64, Notice)>, Fault> {
+    // Starts after the tombstones of delivered notices.
+    let from = hook.notice_key(webhook(view, hook)?.first).encode();
+    let listed = view.list_from::<key::Outbox>(hook as u64, from).take(limit);
+    let notices = listed.map(|entry| entry.map(|(key, notice)| (key.number, notice)));
+    notices.collect()
+}
+
+/// Queues the notices for the events of the running command.
+pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    for index in 0..at.events.len() {
+        let subject = match at.events[index] {
+            Event::UserRegistered { user } => Subject::UserCreated(user),
+            Event::ProfileEdited { user } => Subject::UserUpdated(user),
+            Event::VideoPublished { video, .. } => Subject::VideoCreated(video),
+            Event::VideoEdited { video } => Subject::VideoUpdated(video),
+            Event::CommentAdded { video, comment } => Subject::CommentCreated(video, comment),
+            _ => continue,
+        };
+        push(at, Hook::Moderation, subject)?;
+    }
+    Ok(())
+}
+
+/// Appends a notice if the webhook has a target.
+pub(crate) fn push(
+    at: &mut Transaction<'_, impl View>,
+    hook: Hook,
+    subject: Subject,
+) -> Result<(), Fault> {
+    let mut webhook = webhook(&at.db, hook)?;
+    if webhook.target.is_none() {
+        return Ok(());
+    }
+    if webhook.next - webhook.first >= QUEUED_MAX {
+        at.db.delete(&hook.notice_key(webhook.first));
+        webhook.first += 1;
+        webhook.dropped += 1;
+    }
+    let created = at.now;
+    let key = hook.notice_key(webhook.next);
+    at.db.put(&key, &Notice { created, subject });
+    webhook.next += 1;
+    at.db.put(&hook.key(), &webhook);
+    Ok(())
+}
+
+impl SetWebhook {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut webhook = webhook(&at.db, self.hook)?;
+        webhook.target = self.target;
+        at.db.put(&self.hook.key(), &webhook);
+        Ok(Reply::Done)
+    }
+}
+
+impl AckNotices {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut webhook = webhook(&at.db, self.hook)?;
+        let until = self.until.min(webhook.next).min(webhook.first + ACKED_MAX);
+        if until > webhook.first {
+            for number in webhook.first..until {
+                at.db.delete(&self.hook.notice_key(number));
+            }
+            webhook.first = until;
+            at.db.put(&self.hook.key(), &webhook);
+        }
+        Ok(Reply::Done)
+    }
+}

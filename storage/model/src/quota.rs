@@ -1,0 +1,289 @@
+//! Quotas per user: stored bytes, and actions per UTC day of log time. The limits are in [`crate::site`].
+//!
+//! Stored bytes are always counted. Actions are counted only while their quota is set, so a site without
+//! quotas writes nothing for them. Imports are exempt from all quotas.
+use serde::{Deserialize, Serialize};
+
+use crate::command::Reply;
+use crate::error::{Error, Fault, Rejection};
+use crate::event::Event;
+use crate::id::{UserId, VideoId};
+use crate::read::Read;
+use crate::setting::SettingSpec;
+use crate::time::Timestamp;
+use crate::transaction::{RuleResult, Transaction};
+use crate::view::View;
+use crate::visibility::VideoState;
+use crate::{key, level, record, site, slot, text, video};
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+/// How many different comment texts of a user are remembered.
+const TEXTS_MAX: usize = 64;
+/// Maximum number of videos that one [`CountVideos`] reads.
+const COUNTED_MAX: usize = 1_000;
+
+/// An action with a daily quota. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Daily {
+    Uploads,
+    Comments,
+    Conversations,
+}
+
+/// What a user did on one day.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DailyUse {
+    /// Days since the Unix epoch.
+    pub day: u64,
+    /// Indexed by [`Daily`].
+    pub counts: [u64; 3],
+    /// Short hashes of the latest comment texts with their counts, least recently used first.
+    pub texts: Vec<(u64, u64)>,
+}
+
+/// The bytes that are counted for one video.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VideoSize {
+    /// The uploaded file, which counts against the author's quota.
+    pub uploaded: u64,
+    /// The uploaded file, its renditions and the cover.
+    pub total: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SiteStorage {
+    /// The sum of [`VideoSize::total`] over all videos that are not deleted.
+    pub bytes: u64,
+    /// Videos after this one may be uncounted, because they predate the level. `None`: all are counted.
+    pub counted_until: Option<VideoId>,
+}
+
+/// Counts the next videos from before [`level::COMMUNITY`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountVideos {}
+
+impl Daily {
+    #[must_use]
+    pub fn setting(self) -> SettingSpec {
+        match self {
+            Self::Uploads => site::UPLOADS,
+            Self::Comments => site::COMMENTS,
+            Self::Conversations => site::CONVERSATIONS,
+        }
+    }
+}
+
+impl VideoSize {
+    /// Returns `None` for a deleted video.
+    pub(crate) fn of(video: &record::Video) -> Option<Self> {
+        (video.access.state != VideoState::Deleted).then(|| Self {
+            uploaded: video.video.bytes,
+            total: video.blobs().map(|blob| blob.bytes).sum(),
+        })
+    }
+}
+
+/// Returns the size of the site's videos.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn site_storage(view: &impl View) -> Result<SiteStorage, Fault> {
+    Ok(view.read(&key::SiteStored {})?.unwrap_or(SiteStorage {
+        bytes: 0,
+        counted_until: Some(VideoId(0)),
+    }))
+}
+
+/// Returns the total size of the files that `user` has uploaded and not deleted.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn stored_bytes(view: &impl View, user: UserId) -> Result<u64, Fault> {
+    Ok(view.read(&key::StoredBy { user })?.unwrap_or_default())
+}
+
+/// Returns what `user` did on the day of `now`.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn today(view: &impl View, user: UserId, now: Timestamp) -> Result<DailyUse, Fault> {
+    let day = now.0 / DAY_MS;
+    let stored = view.read(&key::UsedToday { user })?;
+    Ok(stored.filter(|it| it.day == day).unwrap_or(DailyUse {
+        day,
+        ..DailyUse::default()
+    }))
+}
+
+/// Checks that `user` may upload a file of this size at log time `now`.
+///
+/// # Errors
+/// A rejection that names the quota, if not.
+pub fn check_upload(
+    view: &impl View,
+    user: UserId,
+    bytes: u64,
+    now: Timestamp,
+) -> Result<(), Error> {
+    if let Some(limit) = site::limit(view, &site::STORED_BYTES)? {
+        let used = stored_bytes(view, user)?;
+        if used.saturating_add(bytes) > limit {
+            return Err(Rejection::StorageQuota { limit, used }.into());
+        }
+    }
+    use_once(view, user, Daily::Uploads, now).map(drop)
+}
+
+pub(crate) fn spend_upload(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    bytes: u64,
+) -> Result<(), Error> {
+    if applies(at) {
+        check_upload(&at.db, user, bytes, at.now)?;
+    }
+    spend(at, user, Daily::Uploads)
+}
+
+/// Counts a comment. Texts that differ only in ASCII case, spaces or invisible characters are identical.
+pub(crate) fn spend_comment(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    comment: &str,
+) -> Result<(), Error> {
+    spend(at, user, Daily::Comments)?;
+    if applies(at)
+        && let Some(limit) = site::limit(&at.db, &site::IDENTICAL_COMMENTS)?
+    {
+        let plain: String = text::visible_part(comment).split_whitespace().collect();
+        let hash = slot::fnv1a(plain.to_ascii_lowercase().as_bytes()) & 0xffff_ffff;
+        let mut used = today(&at.db, user, at.now)?;
+        let place = used.texts.iter().position(|(other, _)| *other == hash);
+        let count = place.map_or(0, |place| used.texts.remove(place).1);
+        if count >= limit {
+            let retry_ms = until_tomorrow(at.now);
+            return Err(Rejection::RepeatedComment { limit, retry_ms }.into());
+        }
+        if used.texts.len() == TEXTS_MAX {
+            used.texts.remove(0);
+        }
+        used.texts.push((hash, count + 1));
+        at.db.put(&key::UsedToday { user }, &used);
+    }
+    Ok(())
+}
+
+/// Counts one action, or rejects it if the quota is used up.
+pub(crate) fn spend(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    quota: Daily,
+) -> Result<(), Error> {
+    if applies(at)
+        && let Some(used) = use_once(&at.db, user, quota, at.now)?
+    {
+        at.db.put(&key::UsedToday { user }, &used);
+    }
+    Ok(())
+}
+
+/// Updates the stored bytes of the videos that the running command has published, changed or deleted.
+pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    for index in 0..at.events.len() {
+        if let Event::VideoPublished { video, .. }
+        | Event::VideoEdited { video }
+        | Event::VideoAccessChanged { video, .. } = at.events[index]
+            && let Some(record) = video::record(&at.db, video)?
+        {
+            count(at, video, &record)?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes what is stored about a deleted user. The stored bytes end with the user's videos.
+pub(crate) fn forget_user(at: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    if at.db.has(&key::UsedToday { user })? {
+        at.db.delete(&key::UsedToday { user });
+    }
+    Ok(())
+}
+
+impl CountVideos {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Some(after) = site_storage(&at.db)?.counted_until else {
+            return Ok(Reply::Done);
+        };
+        let videos = video::records(&at.db, after).take(COUNTED_MAX);
+        let videos = videos.collect::<Result<Vec<_>, _>>()?;
+        for (video, record) in &videos {
+            count(at, *video, record)?;
+        }
+        let site = SiteStorage {
+            counted_until: videos.get(COUNTED_MAX - 1).map(|(video, _)| *video),
+            ..site_storage(&at.db)?
+        };
+        at.db.put(&key::SiteStored {}, &site);
+        Ok(Reply::Done)
+    }
+}
+
+/// Makes the sums include the video's current size. Idempotent.
+fn count(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &record::Video,
+) -> Result<(), Fault> {
+    let user = record.author;
+    let key = key::SizeOf { user, video };
+    let (old, new) = (at.db.read(&key)?, VideoSize::of(record));
+    match new {
+        _ if new == old => return Ok(()),
+        Some(size) => at.db.put(&key, &size),
+        None => at.db.delete(&key),
+    }
+    let (old, new) = (old.unwrap_or_default(), new.unwrap_or_default());
+    let changed = |sum: u64, old, new| {
+        let sum = sum.checked_sub(old).and_then(|sum| sum.checked_add(new));
+        sum.ok_or_else(|| Fault("a sum of stored bytes is wrong: run `yin verify`".to_owned()))
+    };
+    match changed(stored_bytes(&at.db, user)?, old.uploaded, new.uploaded)? {
+        0 => at.db.delete(&key::StoredBy { user }),
+        bytes => at.db.put(&key::StoredBy { user }, &bytes),
+    }
+    let mut site = site_storage(&at.db)?;
+    site.bytes = changed(site.bytes, old.total, new.total)?;
+    at.db.put(&key::SiteStored {}, &site);
+    Ok(())
+}
+
+fn applies(at: &Transaction<'_, impl View>) -> bool {
+    at.totals.level >= level::COMMUNITY && !at.is_import()
+}
+
+/// Returns the user's record after one more action; `None` if the quota is not set.
+fn use_once(
+    view: &impl View,
+    user: UserId,
+    quota: Daily,
+    now: Timestamp,
+) -> Result<Option<DailyUse>, Error> {
+    let Some(limit) = site::limit(view, &quota.setting())? else {
+        return Ok(None);
+    };
+    let mut used = today(view, user, now)?;
+    if used.counts[quota as usize] >= limit {
+        let retry_ms = until_tomorrow(now);
+        return Err(Error::Rejected(Rejection::DailyQuota {
+            quota,
+            limit,
+            retry_ms,
+        }));
+    }
+    used.counts[quota as usize] += 1;
+    Ok(Some(used))
+}
+
+fn until_tomorrow(now: Timestamp) -> u64 {
+    DAY_MS - now.0 % DAY_MS
+}

@@ -1,0 +1,78 @@
+//! Checks invitations, stored bytes, daily counts and the queues of webhooks.
+use super::Audit;
+use super::cursor::Cursor;
+use crate::error::Fault;
+use crate::key::{self, Key as _};
+use crate::outbox::{self, Hook};
+use crate::quota::{self, VideoSize};
+use crate::read::Read;
+use crate::registration::invitation_key;
+use crate::view::View;
+
+pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::Invited>((), None) {
+        let (key, it) = entry?;
+        let is_valid = key == invitation_key(it.code) && it.uses_left > 0;
+        audit.compare(|| format!("invitation {} is valid", it.id), &is_valid, &true);
+    }
+    for entry in audit.view.list::<key::UsedToday>((), None) {
+        let (key @ key::UsedToday { user }, _) = entry?;
+        audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
+    }
+    stored_bytes(audit)?;
+    queues(audit)
+}
+
+fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let site = quota::site_storage(audit.view)?;
+    let mut sizes = Cursor::<key::SizeOf, _>::new(audit.view, |key| key.user);
+    let mut sums = Cursor::<key::StoredBy, _>::new(audit.view, |key| key.user);
+    let mut total = 0_u64;
+    for entry in audit.view.list::<key::UserById>((), None) {
+        let user = entry?.0.user;
+        let (mut stored, mut uploaded) = (0, 0_u64);
+        sizes.of(&user, audit, |audit, key, size| {
+            uploaded = uploaded.saturating_add(size.uploaded);
+            total = total.saturating_add(size.total);
+            let video = key::VideoById { video: key.video };
+            audit.expect_that(&key, &video, "a video of this size", move |video| {
+                video.author == user && VideoSize::of(video) == Some(size)
+            })
+        })?;
+        sums.of(&user, audit, |_, _, bytes| {
+            stored = bytes;
+            Ok(())
+        })?;
+        audit.compare(|| format!("user {user} stored bytes"), &stored, &uploaded);
+    }
+    sizes.finish(audit)?;
+    sums.finish(audit)?;
+    audit.compare(|| "total stored bytes".to_owned(), &site.bytes, &total);
+    for entry in audit.view.list::<key::VideoById>((), None) {
+        let (key @ key::VideoById { video }, record) = entry?;
+        let is_counted = site.counted_until.is_none_or(|last| video <= last);
+        if let Some(size) = VideoSize::of(&record).filter(|_| is_counted) {
+            let user = record.author;
+            audit.expect(&key, &key::SizeOf { user, video }, size)?;
+        }
+    }
+    Ok(())
+}
+
+fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let mut notices = Cursor::<key::Outbox, _>::new(audit.view, |key| key.hook);
+    for hook in Hook::ALL {
+        let webhook = outbox::webhook(audit.view, hook)?;
+        let mut count = 0;
+        notices.of(&(hook as u64), audit, |audit, key, _| {
+            count += 1;
+            let is_queued = (webhook.first..webhook.next).contains(&key.number);
+            let what = || key::describe(&key.encode()) + " is in its queue";
+            audit.compare(what, &is_queued, &true);
+            Ok(())
+        })?;
+        let what = || format!("length of the {} webhook's queue", hook.name());
+        audit.compare(what, &webhook.next.wrapping_sub(webhook.first), &count);
+    }
+    notices.finish(audit)
+}
