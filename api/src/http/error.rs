@@ -63,6 +63,12 @@ codes! {
     2011 SessionNotFound       200 404 "no such session";
     2012 PasswordWrong         200 403 "the password is wrong";
     2013 MailDisabled          200 403 "this site does not send mail: use a recovery code, or ask the operator";
+    2060 RegistrationClosed    200 403 "registration is closed on this site";
+    2061 InvitationRequired    200 403 "this site requires an invitation: open its link, or enter its code in the web app";
+    2062 InvitationNotFound    200 404 "the invitation is unknown, used up or expired: ask for a new one";
+    2063 TooManyInvitations    200 409 "there are too many valid invitations: withdraw some first";
+    2064 NameReserved          200 409 "this user name is reserved: choose another";
+    2065 NameConfusable        200 409 "this user name looks too much like an existing one: choose another";
     3001 UserNotFound          200 404 "no such user";
     3002 VideoNotFound         200 404 "no such video";
     3003 CommentNotFound       200 404 "no such comment on this video";
@@ -77,6 +83,9 @@ codes! {
     3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
     3013 NotAnImage            200 400 "the file is not a supported image: send JPEG, PNG, WebP or GIF";
     3014 VideoTooLong          200 400 "the video is too long: shorten it and upload it again";
+    3060 StorageQuota          200 403 "this video would exceed your storage quota: delete videos or upload a smaller one";
+    3061 DailyQuota            200 429 "you have reached a daily quota: retry after 00:00 UTC";
+    3062 RepeatedComment       200 429 "identical comments count as spam: write another text, or retry after 00:00 UTC";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
@@ -226,6 +235,10 @@ impl From<Code> for ApiError {
 
 impl From<Rejection> for ApiError {
     fn from(rejection: Rejection) -> Self {
+        let until = |code, retry_ms| Self {
+            message: rejection.to_string(),
+            ..Self::after(code, Duration::from_millis(retry_ms))
+        };
         let code = match rejection {
             Rejection::InvalidToken => Code::TokenInvalid,
             Rejection::NameTaken => Code::NameTaken,
@@ -251,6 +264,14 @@ impl From<Rejection> for ApiError {
             | Rejection::JobTaken
             | Rejection::InvalidSetting(_)
             | Rejection::LeapTooLong => Code::Administration,
+            Rejection::RegistrationClosed => Code::RegistrationClosed,
+            Rejection::InvitationRequired => Code::InvitationRequired,
+            Rejection::InvitationNotFound => Code::InvitationNotFound,
+            Rejection::TooManyInvitations => Code::TooManyInvitations,
+            Rejection::NameConfusable => Code::NameConfusable,
+            Rejection::StorageQuota { .. } => return Self::new(Code::StorageQuota, rejection.to_string()),
+            Rejection::DailyQuota { retry_ms, .. } => return until(Code::DailyQuota, retry_ms),
+            Rejection::RepeatedComment { retry_ms, .. } => return until(Code::RepeatedComment, retry_ms),
         };
         code.into()
     }

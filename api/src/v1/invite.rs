@@ -80,6 +80,7 @@ pub(super) async fn create_invite(call: V1Call) -> HandlerResult {
         uses: in_range("uses", new.uses.unwrap_or(1), 100_000)?,
         lifetime_ms: in_range("expires_in_ms", lifetime_ms, 365 * DAY_MS)?,
         note,
+        is_operator: false,
     };
     let written = call.write(Some(caller.token), create.into()).await?;
     let view = call.read_after(&written).await?.view;

@@ -70,6 +70,7 @@ pub(crate) async fn invite(
         uses: request.uses,
         lifetime_ms: request.lifetime_ms,
         note: request.note,
+        is_operator: true,
     };
     admin.propose(create.into()).await?;
     tracing::info!(target: "audit", uses = request.uses, "an invitation was created");

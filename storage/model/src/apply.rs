@@ -11,12 +11,12 @@
 use crate::command::{Command, Operation, Reply};
 use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
-use crate::key;
 use crate::overlay::{Changes, Overlay};
 use crate::read::Read;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
+use crate::{key, level, outbox, quota};
 
 /// How long a reply is remembered after its request was issued, by request time, in milliseconds.
 /// No client or entry node retries for longer.
@@ -124,5 +124,13 @@ fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }
-    operation.dispatch(at)
+    let reply = operation.dispatch(at)?;
+    if at.totals.level >= level::COMMUNITY {
+        quota::follow_events(at)?;
+        // An import would overflow the queues.
+        if !matches!(reply, Reply::Imported { .. }) {
+            outbox::follow_events(at)?;
+        }
+    }
+    Ok(reply)
 }

@@ -147,6 +147,13 @@ commands! {
     // Moderation.
 
     // Registration, quotas and webhooks.
+    registration::Join since COMMUNITY,
+    registration::IndexNames since COMMUNITY,
+    registration::CreateInvitation since COMMUNITY,
+    registration::WithdrawInvitation since COMMUNITY,
+    quota::CountVideos since COMMUNITY,
+    outbox::SetWebhook since COMMUNITY,
+    outbox::AckNotices since COMMUNITY,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

@@ -12,6 +12,7 @@ use crate::event::Event;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::page::Page;
+use crate::quota;
 use crate::read::Read;
 use crate::record;
 use crate::slot;
@@ -224,7 +225,8 @@ fn post(
     author: UserId,
     text: String,
     reply_to: Option<CommentId>,
-) -> Result<PostedComment, Fault> {
+) -> Result<PostedComment, Error> {
+    quota::spend_comment(at, author, &text)?;
     let id = CommentId(at.next_id(|totals| &mut totals.comments, slot::of_id(video.0))?);
     let record = record::Comment {
         author,

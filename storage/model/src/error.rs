@@ -1,6 +1,8 @@
 //! The two ways a command can fail: the rules reject it, or this replica cannot read its state.
 use serde::{Deserialize, Serialize};
 
+use crate::quota::Daily;
+
 /// Why the rules reject a command. All replicas agree on it, so it is a reply, not a fault.
 ///
 /// The order of variants is the log's format: append only.
@@ -82,6 +84,32 @@ pub enum Rejection {
     // Moderation.
 
     // Registration, quotas and webhooks.
+    #[error("registration is closed on this site")]
+    RegistrationClosed,
+    #[error("this site requires an invitation: open its link, or enter its code in the web app")]
+    InvitationRequired,
+    #[error("the invitation is unknown, used up or expired: ask for a new one")]
+    InvitationNotFound,
+    #[error("there are too many valid invitations: withdraw some first")]
+    TooManyInvitations,
+    #[error("this user name looks too much like an existing one: choose another")]
+    NameConfusable,
+    #[error(
+        "this video would exceed your storage quota ({used} of {limit} bytes are used): delete videos or \
+         upload a smaller one"
+    )]
+    StorageQuota { limit: u64, used: u64 },
+    #[error(
+        "you have reached the quota of {limit} {} per day: retry in {}",
+        .quota.noun(), hours_and_minutes(*.retry_ms)
+    )]
+    DailyQuota { quota: Daily, limit: u64, retry_ms: u64 },
+    #[error(
+        "identical comments count as spam, and are limited to {limit} per day: write another text, or \
+         retry in {}",
+        hours_and_minutes(*.retry_ms)
+    )]
+    RepeatedComment { limit: u64, retry_ms: u64 },
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,
@@ -97,4 +125,9 @@ pub enum Error {
     Rejected(#[from] Rejection),
     #[error(transparent)]
     Fault(#[from] Fault),
+}
+
+fn hours_and_minutes(ms: u64) -> String {
+    let minutes = ms.div_ceil(60_000);
+    format!("{} h {} min", minutes / 60, minutes % 60)
 }

@@ -18,6 +18,9 @@ use crate::error::Fault;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::{IdempotencyKey, KeyedReply};
 use crate::job::{Job, Task, Transcoders};
+use crate::outbox::{Notice, Webhook};
+use crate::quota::{DailyUse, SiteStorage, VideoSize};
+use crate::registration::Invitation;
 use crate::profile::AvatarId;
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
@@ -328,6 +331,24 @@ keys! {
     0x80 LegalHold { user: UserId } => Timestamp;
 
     // Registration, quotas and webhooks.
+    /// An invitation, by the first 8 bytes of its code's hash.
+    0x90 Invited { tag: u64 } => Invitation;
+    /// A hash that look-alikes of a registered name share.
+    0x91 NameForm { form: u64 } => ();
+    /// The number of users, in the order of ids, whose names have their `NameForm` keys.
+    0x92 NamesIndexed {} => u64;
+    /// The counted size of a video that is not deleted.
+    0x93 SizeOf { user: UserId, video: VideoId } => VideoSize;
+    /// The total size of a user's uploaded files; absent: zero.
+    0x94 StoredBy { user: UserId } => u64;
+    /// The total size of all videos.
+    0x95 SiteStored {} => SiteStorage;
+    /// What a user did on the last day with an action that has a quota.
+    0x96 UsedToday { user: UserId } => DailyUse;
+    /// The target and the queue bounds of a webhook.
+    0x97 WebhookOf { hook: u64 } => Webhook;
+    /// An undelivered notice of a webhook, oldest first.
+    0x98 Outbox { hook: u64, number: u64 } => Notice;
 }
 
 /// Returns the stored form of a part of this type.

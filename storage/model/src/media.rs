@@ -10,6 +10,7 @@ use crate::event::Event;
 use crate::id::VideoId;
 use crate::job::{self, JobId, Task};
 use crate::privacy::Sharing;
+use crate::outbox::{self, Hook};
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction};
 use crate::video::{self, BlobRef, Publish};
@@ -153,6 +154,7 @@ pub(crate) fn replace(
     at.db.delete(&key::UsedBlob { key });
     at.db.put(&key::FormerFile { video, tag }, &());
     replaced::add(at, old.key);
+    outbox::push(at, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use crate::error::{Fault, Rejection};
 use crate::event::Event;
 use crate::id::{MessageId, UserId};
 use crate::key::{self, Key, Newest};
+use crate::quota::{self, Daily};
 use crate::read::Read;
 use crate::record;
 use crate::relation;
@@ -260,6 +261,9 @@ impl SendMessage {
         }
         let pair = UserPair::of(from, to);
         let head = at.db.read(&pair.head())?;
+        if head.is_none() {
+            quota::spend(at, from, Daily::Conversations)?;
+        }
 
         let watermark = head.map_or(0, |head| head.last_created.0.saturating_add(1));
         let created = Timestamp(at.stamp.0.max(watermark));

@@ -10,10 +10,12 @@ use crate::error::Fault;
 use crate::event::Event;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::key::{self, Key as _};
+use crate::moderation;
 use crate::read::Read;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
+use crate::visibility::{Standing, UserState};
 
 /// Maximum length of a queue. A further notice replaces the oldest one.
 pub const QUEUED_MAX: u64 = 100_000;
@@ -61,6 +63,9 @@ pub enum Subject {
     VideoCreated(VideoId),
     VideoUpdated(VideoId),
     CommentCreated(VideoId, CommentId),
+    ReportCreated(u64, moderation::Target),
+    AppealCreated(u64, moderation::Target),
+    /// The video is no longer public, or one of its files was replaced.
     VideoHidden(VideoId),
     /// All videos and the avatar.
     UserHidden(UserId),
@@ -124,18 +129,34 @@ pub fn queued(view: &impl View, hook: Hook, limit: usize) -> Result<Vec<(u64, No
 
 /// Queues the notices for the events of the running command.
 pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    use Hook::{Cdn, Moderation};
     for index in 0..at.events.len() {
-        let subject = match at.events[index] {
-            Event::UserRegistered { user } => Subject::UserCreated(user),
-            Event::ProfileEdited { user } => Subject::UserUpdated(user),
-            Event::VideoPublished { video, .. } => Subject::VideoCreated(video),
-            Event::VideoEdited { video } => Subject::VideoUpdated(video),
-            Event::CommentAdded { video, comment } => Subject::CommentCreated(video, comment),
+        let (hook, subject) = match at.events[index] {
+            Event::UserRegistered { user } => (Moderation, Subject::UserCreated(user)),
+            Event::ProfileEdited { user } => (Moderation, Subject::UserUpdated(user)),
+            Event::VideoPublished { video, .. } => (Moderation, Subject::VideoCreated(video)),
+            Event::VideoEdited { video } => (Moderation, Subject::VideoUpdated(video)),
+            Event::CommentAdded { video, comment } => (Moderation, Subject::CommentCreated(video, comment)),
+            Event::ReportFiled { report, target } => (Moderation, Subject::ReportCreated(report, target)),
+            Event::AppealFiled { action, target } => (Moderation, Subject::AppealCreated(action, target)),
+            Event::VideoAccessChanged { video, old, new } if old.is_published() && !new.is_published() => {
+                (Cdn, Subject::VideoHidden(video))
+            }
+            // A classifier can see the video only now.
+            Event::VideoAccessChanged { video, old, new } if old.audience != new.audience && new.is_published() => {
+                (Moderation, Subject::VideoUpdated(video))
+            }
+            Event::StandingChanged { user, old, new } if hides_media(&old, &new) => (Cdn, Subject::UserHidden(user)),
             _ => continue,
         };
-        push(at, Hook::Moderation, subject)?;
+        push(at, hook, subject)?;
     }
     Ok(())
+}
+
+fn hides_media(old: &Standing, new: &Standing) -> bool {
+    let becomes_private = new.privacy.is_private && !old.privacy.is_private;
+    old.state == UserState::Active && (new.state != UserState::Active || becomes_private)
 }
 
 /// Appends a notice if the webhook has a target.

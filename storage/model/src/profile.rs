@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::id::UserId;
 use crate::key;
 use crate::level;
+use crate::outbox::{self, Hook};
 use crate::read::Read;
 use crate::record;
 use crate::replaced;
@@ -114,6 +115,7 @@ fn release_avatars(
                 key: image.key.clone(),
             });
             replaced::add(at, image.key);
+            outbox::push(at, Hook::Cdn, outbox::Subject::AvatarRemoved(user))?;
         }
     }
     Ok(())

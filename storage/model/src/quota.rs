@@ -63,8 +63,15 @@ pub struct SiteStorage {
 pub struct CountVideos {}
 
 impl Daily {
-    #[must_use]
-    pub fn setting(self) -> SettingSpec {
+    pub(crate) fn noun(self) -> &'static str {
+        match self {
+            Self::Uploads => "uploads",
+            Self::Comments => "comments",
+            Self::Conversations => "new conversations",
+        }
+    }
+
+    fn setting(self) -> SettingSpec {
         match self {
             Self::Uploads => site::UPLOADS,
             Self::Comments => site::COMMENTS,

@@ -18,6 +18,9 @@ use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::idempotency::KeyedReply;
 use crate::job::{Job, Transcoders};
 use crate::media::Media;
+use crate::outbox::{Notice, Webhook};
+use crate::quota::{DailyUse, SiteStorage, VideoSize};
+use crate::registration::Invitation;
 use crate::profile::AvatarId;
 use crate::replaced::Holds;
 use crate::time::Timestamp;
@@ -104,6 +107,7 @@ records! {
     // Moderation.
 
     // Registration, quotas and webhooks.
+    Invitation, VideoSize, SiteStorage, DailyUse, Webhook, Notice,
 }
 
 /// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type

@@ -15,7 +15,8 @@ use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::user::{self, SignUp};
 use crate::view::View;
-use crate::{role, site};
+use crate::site;
+use crate::visibility::Role;
 
 /// Maximum number of valid invitations. It bounds the work of creating and listing them.
 pub const INVITATIONS_MAX: usize = 1_000;
@@ -55,16 +56,18 @@ pub struct IndexNames {
     pub forms: Vec<u64>,
 }
 
-/// A moderator, or without an actor the operator, creates an invitation. `uses` is at least 1.
+/// A moderator or an operator creates an invitation. `uses` is at least 1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateInvitation {
     pub code: CodeHash,
     pub uses: u64,
     pub lifetime_ms: u64,
     pub note: String,
+    /// Set only by the admin socket.
+    pub is_operator: bool,
 }
 
-/// A moderator, or without an actor the operator, withdraws an invitation.
+/// A moderator withdraws an invitation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WithdrawInvitation {
     pub id: u64,
@@ -178,7 +181,9 @@ impl IndexNames {
 
 impl CreateInvitation {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        role::require_moderator(at)?;
+        if !self.is_operator {
+            at.actor_with(Role::Moderator)?;
+        }
         let stored = invitations(&at.db, Timestamp(0))?;
         let id = stored.first().map_or(0, |it| it.id + 1).max(at.now.0);
         let (valid, expired): (Vec<_>, Vec<_>) = stored.iter().partition(|it| it.expires > at.now);
@@ -203,7 +208,7 @@ impl CreateInvitation {
 
 impl WithdrawInvitation {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        role::require_moderator(at)?;
+        at.actor_with(Role::Moderator)?;
         let mut valid = invitations(&at.db, at.now)?.into_iter();
         let found = valid.find(|it| it.id == self.id);
         let code = found.ok_or(Rejection::InvitationNotFound)?.code;

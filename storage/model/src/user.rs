@@ -16,6 +16,7 @@ use crate::marks;
 use crate::page::Page;
 use crate::read::{MultiGet, Read};
 use crate::record;
+use crate::registration;
 use crate::slot;
 use crate::text;
 use crate::time::Timestamp;
@@ -326,6 +327,11 @@ pub(crate) fn import(
 
 impl Register {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        registration::check_admission(&at.db, None, at.now)?;
+        self.create(at)
+    }
+
+    fn create(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let folded = fold_at(at.totals.level, &self.name);
         let slot = slot::of_name(&folded);
         let by_name = key::UserByName { folded };
@@ -387,8 +393,13 @@ impl Logout {
 
 impl SignUp {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        registration::check_admission(&at.db, None, at.now)?;
+        self.create(at)
+    }
+
+    pub(crate) fn create(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let token = self.register.token;
-        let reply = self.register.apply(at)?;
+        let reply = self.register.create(at)?;
         record_origin(at, token, self.user_agent);
         if let Reply::Registered { user } = reply {
             let recovery = Recovery {

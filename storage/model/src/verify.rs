@@ -10,6 +10,7 @@ mod imports;
 mod media;
 mod privacy;
 mod sessions;
+mod site;
 mod threads;
 mod totals;
 mod traffic;
@@ -80,6 +81,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;
+    site::recount(&mut audit)?;
     audit.run_lookups()?;
     Ok(audit.report)
 }

@@ -13,6 +13,7 @@ use crate::marks;
 use crate::media::{self, Media, Status};
 use crate::page::Page;
 use crate::privacy::Sharing;
+use crate::quota;
 use crate::read::{MultiGet, Read};
 use crate::record;
 use crate::slot;
@@ -297,6 +298,7 @@ impl Publish {
         for blob in [&self.video, &self.cover] {
             bucket::check_unreferenced(&at.db, &blob.key)?;
         }
+        quota::spend_upload(at, author, self.video.bytes)?;
         let standing = visibility::standing(&at.db, author)?;
         let access = sharing.applied_to(Access {
             audience: standing.privacy.default_audience,

@@ -15,6 +15,7 @@ mod bucket;
 mod clients;
 mod clocks;
 mod collectors;
+mod community;
 mod config;
 mod consequences;
 mod contract;

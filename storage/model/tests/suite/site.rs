@@ -1,0 +1,151 @@
+//! Registration, quotas and webhooks: their samples, script syntax and bounds.
+use model::account::CodeHash;
+use model::command::{Operation, Reply};
+use model::error::Rejection;
+use model::id::UserId;
+use model::outbox::{self, ACKED_MAX, AckNotices, Hook, QUEUED_MAX, SetWebhook, Target, Webhook};
+use model::quota::{self, CountVideos, Daily};
+use model::record::Record as _;
+use model::registration::{
+    CreateInvitation, INVITATIONS_MAX, IndexNames, Join, NameForms, WithdrawInvitation,
+};
+use model::setting::{ChangeSettings, SettingEdit};
+use model::user::{Register, SignUp};
+use model::{key, key::Key as _, level};
+
+use crate::scripts::line::Args;
+use crate::world::{World, token};
+
+/// One of each, in the order of variants.
+pub(crate) fn operations() -> Vec<Operation> {
+    let (hook, last, forms) = (Hook::Cdn, UserId(1025), vec![300]);
+    vec![
+        join("Al", Some("i1"), Some(300)),
+        IndexNames { last, forms }.into(),
+        invite("i1", 2, 300, true),
+        WithdrawInvitation { id: 300 }.into(),
+        CountVideos {}.into(),
+        set_webhook(hook, Some("u")),
+        AckNotices { hook, until: 300 }.into(),
+    ]
+}
+
+pub(crate) fn rejections() -> Vec<Rejection> {
+    let (quota, limit, retry_ms) = (Daily::Comments, 2, 300);
+    vec![
+        Rejection::RegistrationClosed,
+        Rejection::InvitationRequired,
+        Rejection::InvitationNotFound,
+        Rejection::TooManyInvitations,
+        Rejection::NameConfusable,
+        Rejection::StorageQuota { limit, used: 300 },
+        Rejection::DailyQuota { quota, limit, retry_ms },
+        Rejection::RepeatedComment { limit, retry_ms },
+    ]
+}
+
+/// Parses a line of a script. `user` is the one that the first word names.
+pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operation> {
+    let hook = || Hook::ALL.into_iter().find(|it| it.name() == args.word(0));
+    let form = args.number("form");
+    Some(match word {
+        "join" => join(args.word(0), args.option("invite"), form),
+        "index_names" => IndexNames { last: user, forms: vec![form?] }.into(),
+        "create_invitation" => {
+            let is_operator = args.option("by") == Some("operator");
+            invite(args.word(0), args.number("uses")?, args.number("ms")?, is_operator)
+        }
+        "withdraw_invitation" => WithdrawInvitation { id: args.number("id")? }.into(),
+        "count_videos" => CountVideos {}.into(),
+        "set_webhook" => set_webhook(hook()?, args.option("url")),
+        "ack_notices" => AckNotices { hook: hook()?, until: args.number("until")? }.into(),
+        _ => return None,
+    })
+}
+
+/// Makes a world store all keys of this area, if it then has a user and an upload.
+pub(crate) fn prepare(world: &mut World) {
+    let edits = vec![SettingEdit {
+        name: "quota.uploads_per_day".to_owned(),
+        value: "99".to_owned(),
+        seen: 0,
+    }];
+    let (author, reason) = Default::default();
+    let (last, forms) = (UserId(0), vec![300]);
+    for operation in [
+        ChangeSettings { edits, author, reason }.into(),
+        invite("i1", 2, 300, true),
+        IndexNames { last, forms }.into(),
+        CountVideos {}.into(),
+        set_webhook(Hook::Moderation, Some("u")),
+    ] {
+        assert_eq!(world.run("", operation), Reply::Done);
+    }
+}
+
+#[test]
+fn old_videos_are_counted_in_bounded_steps() {
+    let mut world = World::default();
+    let alice = world.register("alice");
+    for number in 0..1_001 {
+        world.publish("alice", &number.to_string());
+    }
+    world.run("", level::raise(level::COMMUNITY));
+    world.publish("alice", "new");
+    for (counted, is_done) in [(1_001, false), (1_002, true)] {
+        world.run("", CountVideos {}.into());
+        assert_eq!(quota::stored_bytes(&world.memory, alice), Ok(counted * 300));
+        let site = quota::site_storage(&world.memory).unwrap();
+        assert_eq!((site.bytes, site.counted_until.is_none()), (counted * 600, is_done));
+        assert_eq!(world.recount().differences, []);
+    }
+}
+
+#[test]
+fn invitations_and_queues_are_bounded() {
+    let (mut world, hook) = (World::default(), Hook::Moderation);
+    world.run("", level::raise(level::COMMUNITY));
+    for number in 0..=INVITATIONS_MAX {
+        let reply = world.run("", invite(&number.to_string(), 1, 5_000, true));
+        let is_rejected = reply == Reply::Rejected(Rejection::TooManyInvitations);
+        assert_eq!(is_rejected, number == INVITATIONS_MAX);
+    }
+    world.now += 5_000;
+    assert_eq!(world.run("", invite("i1", 1, 1, true)), Reply::Done);
+
+    world.run("", set_webhook(hook, Some("u")));
+    world.register("alice");
+    let webhook = |world: &World| outbox::webhook(&world.memory, hook).unwrap();
+    let full = Webhook { next: QUEUED_MAX, ..webhook(&world) };
+    world.memory.commit([(key::WebhookOf { hook: 0 }.encode(), Some(full.encode()))].into());
+    world.register("bob");
+    let kept = world.memory.pairs().filter(|(key, _)| key[0] == key::Outbox::TAG);
+    assert_eq!((kept.count(), webhook(&world).dropped), (1, 1));
+    world.run("", AckNotices { hook, until: u64::MAX }.into());
+    assert_eq!(webhook(&world).first, 1 + ACKED_MAX);
+}
+
+fn join(name: &str, invitation: Option<&str>, form: Option<u64>) -> Operation {
+    let sign_up = SignUp {
+        register: Register {
+            name: name.to_owned(),
+            password_hash: "$old".to_owned(),
+            token: token(name),
+        },
+        user_agent: String::new(),
+        recovery_codes: Vec::new(),
+    };
+    let invitation = invitation.map(|label| CodeHash(token(label).0));
+    let name = NameForms { own: Vec::from_iter(form), conflicting: Vec::from_iter(form) };
+    Join { sign_up, invitation, name }.into()
+}
+
+fn invite(label: &str, uses: u64, lifetime_ms: u64, is_operator: bool) -> Operation {
+    let (code, note) = (CodeHash(token(label).0), "n".to_owned());
+    CreateInvitation { code, uses, lifetime_ms, note, is_operator }.into()
+}
+
+fn set_webhook(hook: Hook, url: Option<&str>) -> Operation {
+    let target = url.map(|url| Target { url: url.to_owned(), secret: [0; 32] });
+    SetWebhook { hook, target }.into()
+}

@@ -1,0 +1,63 @@
+//! Chooses commands about registration, quotas and webhooks.
+use harness::rng::Rng;
+use model::account::CodeHash;
+use model::command::Operation;
+use model::outbox::{AckNotices, Hook, SetWebhook, Target};
+use model::quota::CountVideos;
+use model::registration::{CreateInvitation, IndexNames, Join, NameForms, WithdrawInvitation};
+use model::user::SignUp;
+
+use super::{DAY_MS, Oracle, Steps, change_setting, user};
+
+const SETTINGS: [(&str, &str); 9] = [
+    ("registration", "invite"),
+    ("registration", "invite"),
+    ("registration", "closed"),
+    ("registration", "nonsense"),
+    ("quota.stored_bytes", "60"),
+    ("quota.uploads_per_day", "1"),
+    ("quota.comments_per_day", "3"),
+    ("quota.identical_comments_per_day", "1"),
+    ("quota.conversations_per_day", "1"),
+];
+
+impl Steps {
+    /// There are so few codes and forms that they often match.
+    pub(super) fn site_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
+        let (code, forms) = (CodeHash([[1, 2][rng.index(2)]; 32]), vec![rng.below(8)]);
+        let (hook, is_so) = (Hook::ALL[rng.index(2)], rng.in_thousand(800));
+        match rng.below(14) {
+            0..3 => Join {
+                sign_up: SignUp {
+                    register: self.register(rng, oracle),
+                    user_agent: String::new(),
+                    recovery_codes: Vec::new(),
+                },
+                invitation: is_so.then_some(code),
+                name: NameForms { own: forms, conflicting: vec![rng.below(8)] },
+            }
+            .into(),
+            3 => IndexNames { last: user(rng, oracle), forms }.into(),
+            4 | 5 => CreateInvitation {
+                code,
+                uses: 1 + rng.below(2),
+                lifetime_ms: [1_000, DAY_MS][rng.index(2)],
+                note: String::new(),
+                is_operator: is_so,
+            }
+            .into(),
+            6 | 7 => WithdrawInvitation { id: rng.choose(&oracle.invitation_ids()).copied().unwrap_or(0) }.into(),
+            8 => CountVideos {}.into(),
+            9 => {
+                let (url, secret) = Default::default();
+                let target = is_so.then_some(Target { url, secret });
+                SetWebhook { hook, target }.into()
+            }
+            10 => AckNotices { hook, until: rng.below(40) }.into(),
+            _ => {
+                let (name, value) = SETTINGS[rng.index(SETTINGS.len())];
+                change_setting(rng, oracle, name, value)
+            }
+        }
+    }
+}
