@@ -22,6 +22,7 @@ pub(crate) mod password;
 pub(crate) mod precheck;
 pub mod processing;
 pub(crate) mod profile;
+pub(crate) mod role;
 pub(crate) mod session;
 pub(crate) mod signing;
 pub(crate) mod text;

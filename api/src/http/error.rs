@@ -269,9 +269,13 @@ impl From<Rejection> for ApiError {
             Rejection::InvitationNotFound => Code::InvitationNotFound,
             Rejection::TooManyInvitations => Code::TooManyInvitations,
             Rejection::NameConfusable => Code::NameConfusable,
-            Rejection::StorageQuota { .. } => return Self::new(Code::StorageQuota, rejection.to_string()),
+            Rejection::StorageQuota { .. } => {
+                return Self::new(Code::StorageQuota, rejection.to_string());
+            }
             Rejection::DailyQuota { retry_ms, .. } => return until(Code::DailyQuota, retry_ms),
-            Rejection::RepeatedComment { retry_ms, .. } => return until(Code::RepeatedComment, retry_ms),
+            Rejection::RepeatedComment { retry_ms, .. } => {
+                return until(Code::RepeatedComment, retry_ms);
+            }
         };
         code.into()
     }

@@ -10,10 +10,10 @@ use raft::interface::Written;
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
-use crate::service::{codes, names};
 use crate::service::logins::{self, PendingLogin};
 use crate::service::session::NewToken;
 use crate::service::text::{Input, check_direction, check_line, check_password};
+use crate::service::{codes, names};
 
 const NAME_CHARACTERS_MAX: usize = 32;
 pub(crate) const PASSWORD_CHARACTERS_MAX: usize = 128;
@@ -60,12 +60,14 @@ pub(crate) async fn register(
     check_line(field, name, NAME_CHARACTERS_MAX)?;
     check_password(password.field, password.value, PASSWORD_CHARACTERS_MAX)?;
     let invitation = invitation.filter(|it| !it.is_empty()).map(codes::hash);
-    call.precheck(|view| registration::check_admission(view, invitation, call.now(view)?).map(drop))
-        .await
-        .map_err(|error| match error.code {
-            Code::InvitationRequired | Code::InvitationNotFound => error.about("invite"),
-            _ => error,
-        })?;
+    call.precheck(|view| {
+        registration::check_admission(view, invitation, call.now(view)?).map(drop)
+    })
+    .await
+    .map_err(|error| match error.code {
+        Code::InvitationRequired | Code::InvitationNotFound => error.about("invite"),
+        _ => error,
+    })?;
     // Names are never released, so even a stale view can save the cost of a hash.
     let known = call.read_locally().await?;
     if user::account(&known.view, name)?.is_some() {

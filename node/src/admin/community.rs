@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use jobs::{Job, Spec};
 use metrics::{counter, gauge};
 use model::error::{Fault, Rejection};
-use model::outbox::{self, AckNotices, Hook, SetWebhook, Target};
+use model::outbox::{self, AckEvents, Hook, SetWebhook, Target};
 use model::registration::CreateInvitation;
 use model::{level, site, time};
 use raft::interface::Consistency;
@@ -94,10 +94,7 @@ pub(crate) async fn change_webhook(
     let old = outbox::webhook(&current_view(&admin).await?, hook).map_err(unavailable)?;
     let mut shown = None;
     let (operation, what) = match change {
-        WebhookChange::Set {
-            url,
-            new_secret,
-        } => {
+        WebhookChange::Set { url, new_secret } => {
             if !Url::parse(&url).is_ok_and(|url| matches!(url.scheme(), "http" | "https")) {
                 let why = "the URL is not valid: use the form https://HOST/PATH";
                 return Err(failure(StatusCode::BAD_REQUEST, why));
@@ -111,7 +108,7 @@ pub(crate) async fn change_webhook(
         WebhookChange::Remove => (SetWebhook { hook, target: None }.into(), "remove"),
         WebhookChange::Skip => {
             let until = old.next.min(old.first + 1);
-            (AckNotices { hook, until }.into(), "skip")
+            (AckEvents { hook, until }.into(), "skip")
         }
     };
     admin.propose(operation).await?;
@@ -127,7 +124,10 @@ pub(crate) async fn suggestions(replica: &Replica) -> Result<Vec<String>> {
     let view = replica.read(Consistency::Local, TIMEOUT).await?.view;
     let mut is_exposed = level::of(&view)? >= level::COMMUNITY
         && site::value(&view, &site::REGISTRATION)?.is_some_and(|it| it == "open");
-    for spec in site::SETTINGS.iter().filter(|it| it.name.starts_with("quota.")) {
+    for spec in site::SETTINGS
+        .iter()
+        .filter(|it| it.name.starts_with("quota."))
+    {
         is_exposed &= site::limit(&view, spec)?.is_none();
     }
     let text = "anybody can register, and there are no quotas. For a public site, run `yin config preset public`";

@@ -32,8 +32,8 @@ use crate::admin::page::overview::PageState;
 use crate::admin::protocol::{DifferenceInfo, ErrorResponse, PageInfo, VerifyResponse};
 use crate::admin::setting_warnings::NodeLimits;
 use crate::admin::{
-    backups, blobs, clocks, community, drain, health, imports, limits, logs, page, retire, revoke, settings,
-    show, status, tokens, traces, traffic, transfer, users,
+    backups, blobs, clocks, community, drain, health, imports, limits, logs, page, retire, revoke,
+    settings, show, status, tokens, traces, traffic, transfer, users,
 };
 use crate::backup::job::Backups;
 use crate::data::bucket::MonitoredBucket;
@@ -316,7 +316,10 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/user/reset-code", post(users::issue_reset_code))
         .route("/token/withdraw", post(tokens::withdraw))
         .route("/invite", post(community::invite))
-        .route("/webhooks", get(community::webhooks).post(community::change_webhook))
+        .route(
+            "/webhooks",
+            get(community::webhooks).post(community::change_webhook),
+        )
         .route("/transfer", post(transfer::transfer))
         .route("/drain", post(drain::begin))
         .route("/retire", post(retire::retire))

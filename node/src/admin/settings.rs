@@ -237,7 +237,8 @@ pub(crate) async fn change(
     let checked = tokio::task::spawn_blocking(move || edits(&members, &asked, &stored));
     let checked = checked.await.map_err(unavailable)?;
     let edits = checked.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
-    let is_of_site = |edit: &SettingEdit| model::site::SETTINGS.iter().any(|it| it.name == edit.name);
+    let is_of_site =
+        |edit: &SettingEdit| model::site::SETTINGS.iter().any(|it| it.name == edit.name);
     if edits.iter().any(is_of_site) {
         // Before their feature level, these would be stored without effect.
         community::current_view(&admin).await?;

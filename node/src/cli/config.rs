@@ -152,12 +152,22 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
             output::print(admin, &setting, describe)
         }
         ConfigCommand::Set(flags) => set(flags).await,
-        ConfigCommand::Preset { admin, note, preset: Preset::Public } => {
+        ConfigCommand::Preset {
+            admin,
+            note,
+            preset: Preset::Public,
+        } => {
             let all = settings(&admin.data).await?.settings.into_iter();
-            let edits = all.filter(|it| it.cluster_value.is_none()).filter_map(|it| {
-                let (_, value) = PUBLIC_PRESET.iter().find(|(name, _)| *name == it.name)?;
-                Some(EditRequest { name: it.name, value: (*value).to_owned(), seen: Some(it.revision) })
-            });
+            let edits = all
+                .filter(|it| it.cluster_value.is_none())
+                .filter_map(|it| {
+                    let (_, value) = PUBLIC_PRESET.iter().find(|(name, _)| *name == it.name)?;
+                    Some(EditRequest {
+                        name: it.name,
+                        value: (*value).to_owned(),
+                        seen: Some(it.revision),
+                    })
+                });
             change(admin, note, edits.collect()).await
         }
         ConfigCommand::Edit { admin, note } => editor::edit(admin, note).await,
@@ -308,11 +318,7 @@ fn list(all: &SettingsResponse) -> String {
         if let Some((end, _)) = value.char_indices().nth(LISTED_CHARACTERS_MAX) {
             value.replace_range(end.., "...");
         }
-        [
-            setting.name.clone(),
-            value,
-            origin(setting).to_owned(),
-        ]
+        [setting.name.clone(), value, origin(setting).to_owned()]
     });
     table(std::iter::once(header).chain(rows))
 }

@@ -9,7 +9,7 @@ use jobs::{Job, Progress, Spec};
 use metrics::counter;
 use model::id::{UserId, VideoId};
 use model::key::{self, Newest};
-use model::outbox::{self, AckNotices, Hook, Notice, Subject, Target};
+use model::outbox::{self, AckEvents, Hook, QueuedEvent, Subject, Target};
 use model::read::Read as _;
 use model::{level, moderation, visibility};
 use raft::interface::Consistency;
@@ -29,7 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Every node stops serving a hidden file within this time. After an earlier purge, a CDN could fetch it again.
 const PURGE_DELAY: Duration = Duration::from_secs(5);
-/// Maximum number of notices between two acknowledgements, and of videos in one purge request.
+/// Maximum number of events between two acknowledgements, and of videos in one purge request.
 const BATCH_MAX: usize = 100;
 
 pub(crate) struct Deliver {
@@ -38,7 +38,7 @@ pub(crate) struct Deliver {
     settings: ClusterSettings,
     /// Built on first use, because that loads the trusted certificates.
     client: Option<Client>,
-    /// Notices with lower numbers are older than [`PURGE_DELAY`].
+    /// Events with lower numbers are older than [`PURGE_DELAY`].
     settled: u64,
     is_failing: bool,
 }
@@ -86,19 +86,19 @@ impl Deliver {
         if webhook.first == webhook.next {
             return Ok(Progress::Done);
         }
-        let notices = outbox::queued(&view, hook, BATCH_MAX)?;
+        let events = outbox::queued(&view, hook, BATCH_MAX)?;
         drop(view);
         let (mut until, mut result) = (webhook.next, Ok(()));
         // Without a target, the queue is discarded.
         if let Some(target) = &webhook.target {
-            if hook == Hook::Cdn && notices.last().is_some_and(|it| it.0 >= self.settled) {
+            if hook == Hook::Cdn && events.last().is_some_and(|it| it.0 >= self.settled) {
                 sleep(PURGE_DELAY).await;
                 self.settled = webhook.next;
             }
             let started = Instant::now();
             until = webhook.first;
-            for (number, notice) in notices {
-                result = self.deliver(target, number, notice).await;
+            for (number, event) in events {
+                result = self.deliver(target, number, event).await;
                 until += u64::from(result.is_ok());
                 // A slow receiver must not delay the acknowledgement, or a change of the target, for long.
                 if result.is_err() || started.elapsed() > TIMEOUT {
@@ -107,21 +107,21 @@ impl Deliver {
             }
         }
         if until > webhook.first {
-            let ack = AckNotices { hook, until }.into();
+            let ack = AckEvents { hook, until }.into();
             let acked = self.replica.propose(ack, TIMEOUT).await;
             acked.context("removing delivered events")?;
         }
         result.map(|()| Progress::More)
     }
 
-    async fn deliver(&mut self, target: &Target, number: u64, notice: Notice) -> Result<()> {
+    async fn deliver(&mut self, target: &Target, number: u64, event: QueuedEvent) -> Result<()> {
         // A restored cluster reuses numbers, but at other times.
-        let id = format!("{}_{}_{number}", self.hook.name(), notice.created.0);
-        let timestamp = format!("{:.3}", calendar_time(notice.created.0));
+        let id = format!("{}_{}_{number}", self.hook.name(), event.created.0);
+        let timestamp = format!("{:.3}", calendar_time(event.created.0));
         let body = |(kind, data)| json!({"type": kind, "timestamp": timestamp, "data": data});
-        let first = self.describe(&self.view().await?, notice.subject)?;
+        let first = self.describe(&self.view().await?, event.subject)?;
         self.post(target, &id, &body(first)).await?;
-        let Subject::UserHidden(author) = notice.subject else {
+        let Subject::UserHidden(author) = event.subject else {
             return Ok(());
         };
         let mut after = None;
@@ -216,7 +216,7 @@ impl Deliver {
     }
 }
 
-/// Returns a page of the author's videos. Those that are deleted meanwhile have notices of their own.
+/// Returns a page of the author's videos. Those that are deleted meanwhile have events of their own.
 fn videos_of(view: &SharedView, author: UserId, after: Option<VideoId>) -> Result<Vec<VideoId>> {
     let after = after.map(Newest);
     let after = after.map(|video| key::PublishedBy { author, video });

@@ -158,10 +158,26 @@ fn describe_media() {
 }
 
 fn describe_webhooks() {
-    describe_gauge!("yin_webhook_events", Unit::Count, "Undelivered events of the cluster, by hook (moderation or cdn)");
-    describe_gauge!("yin_webhook_event_age_seconds", Unit::Seconds, "Age of the cluster's oldest undelivered event, by hook");
-    describe_counter!("yin_webhook_events_dropped_total", Unit::Count, "Events that the cluster lost because a queue was full, by hook");
-    describe_counter!("yin_webhook_requests_total", Unit::Count, "Delivery attempts of this node, by hook and result (ok or failed)");
+    describe_gauge!(
+        "yin_webhook_events",
+        Unit::Count,
+        "Undelivered events of the cluster, by hook (moderation or cdn)"
+    );
+    describe_gauge!(
+        "yin_webhook_event_age_seconds",
+        Unit::Seconds,
+        "Age of the cluster's oldest undelivered event, by hook"
+    );
+    describe_counter!(
+        "yin_webhook_events_dropped_total",
+        Unit::Count,
+        "Events that the cluster lost because a queue was full, by hook"
+    );
+    describe_counter!(
+        "yin_webhook_requests_total",
+        Unit::Count,
+        "Delivery attempts of this node, by hook and result (ok or failed)"
+    );
     for hook in model::outbox::Hook::ALL.map(model::outbox::Hook::name) {
         counter!("yin_webhook_events_dropped_total", "hook" => hook).absolute(0);
         for result in ["ok", "failed"] {

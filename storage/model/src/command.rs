@@ -145,6 +145,10 @@ commands! {
     // Erasure.
 
     // Moderation.
+    moderation::FileReport since COMMUNITY,
+    moderation::Decide since COMMUNITY,
+    moderation::FileAppeal since COMMUNITY,
+    moderation::IssueServiceToken since COMMUNITY,
 
     // Registration, quotas and webhooks.
     registration::Join since COMMUNITY,
@@ -153,7 +157,7 @@ commands! {
     registration::WithdrawInvitation since COMMUNITY,
     quota::CountVideos since COMMUNITY,
     outbox::SetWebhook since COMMUNITY,
-    outbox::AckNotices since COMMUNITY,
+    outbox::AckEvents since COMMUNITY,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.
@@ -204,5 +208,9 @@ pub enum Reply {
         comment: PostedComment,
         /// The top-level comment of the thread.
         reply_to: CommentId,
+    },
+    /// The id of a report or an action.
+    Recorded {
+        id: u64,
     },
 }

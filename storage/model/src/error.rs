@@ -82,7 +82,18 @@ pub enum Rejection {
     // Erasure.
 
     // Moderation.
-
+    #[error("your role does not allow this")]
+    RoleRequired,
+    #[error("no such message")]
+    MessageNotFound,
+    #[error("no such action")]
+    ActionNotFound,
+    #[error("this action does not apply to the target in its current state")]
+    ActionNotApplicable,
+    #[error("this action cannot be appealed, or already has an appeal")]
+    CannotAppeal,
+    #[error("this file was taken down and cannot be uploaded again")]
+    FileBarred,
     // Registration, quotas and webhooks.
     #[error("registration is closed on this site")]
     RegistrationClosed,
@@ -103,7 +114,11 @@ pub enum Rejection {
         "you have reached the quota of {limit} {} per day: retry in {}",
         .quota.noun(), hours_and_minutes(*.retry_ms)
     )]
-    DailyQuota { quota: Daily, limit: u64, retry_ms: u64 },
+    DailyQuota {
+        quota: Daily,
+        limit: u64,
+        retry_ms: u64,
+    },
     #[error(
         "identical comments count as spam, and are limited to {limit} per day: write another text, or \
          retry in {}",

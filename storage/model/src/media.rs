@@ -9,14 +9,14 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::VideoId;
 use crate::job::{self, JobId, Task};
-use crate::privacy::Sharing;
 use crate::outbox::{self, Hook};
+use crate::privacy::Sharing;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction};
 use crate::video::{self, BlobRef, Publish};
 use crate::view::View;
 use crate::visibility::Labels;
-use crate::{bucket, key, record, replaced};
+use crate::{bucket, key, moderation, record, replaced};
 
 /// The number of hash bytes in a file's [`tag`].
 pub const TAG_BYTES: usize = 6;
@@ -244,6 +244,7 @@ impl RecordCleaning {
             renditions: Vec::new(),
         });
         at.db.put(&key, &record);
+        moderation::track(at, video, &record)?;
         at.emit(Event::VideoEdited { video });
         Ok(Reply::Done)
     }

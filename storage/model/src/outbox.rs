@@ -1,7 +1,7 @@
 //! Webhooks and their replicated queues.
 //!
-//! While a webhook has a target, a command appends its notices in the same batch as its other changes. The
-//! leader delivers them in order, and then removes them with [`AckNotices`]. A notice contains only ids, so it
+//! While a webhook has a target, a command appends its events in the same batch as its other changes. The
+//! leader delivers them in order, and then removes them with [`AckEvents`]. An event contains only ids, so it
 //! never keeps deleted text.
 use serde::{Deserialize, Serialize};
 
@@ -17,9 +17,9 @@ use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 use crate::visibility::{Standing, UserState};
 
-/// Maximum length of a queue. A further notice replaces the oldest one.
+/// Maximum length of a queue. A further event replaces the oldest one.
 pub const QUEUED_MAX: u64 = 100_000;
-/// Maximum number of notices that one command removes.
+/// Maximum number of events that one command removes.
 pub const ACKED_MAX: u64 = 1_000;
 
 /// The order of variants is a stored format: append only.
@@ -43,13 +43,13 @@ pub struct Target {
 pub struct Webhook {
     pub first: u64,
     pub next: u64,
-    /// How many notices were lost because the queue was full.
+    /// How many events were lost because the queue was full.
     pub dropped: u64,
     pub target: Option<Target>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Notice {
+pub struct QueuedEvent {
     /// Log time.
     pub created: Timestamp,
     pub subject: Subject,
@@ -72,16 +72,16 @@ pub enum Subject {
     AvatarRemoved(UserId),
 }
 
-/// The operator sets or removes the target of a webhook. Queued notices stay.
+/// The operator sets or removes the target of a webhook. Queued events stay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetWebhook {
     pub hook: Hook,
     pub target: Option<Target>,
 }
 
-/// Removes the notices with numbers below `until`, at most [`ACKED_MAX`].
+/// Removes the events with numbers below `until`, at most [`ACKED_MAX`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AckNotices {
+pub struct AckEvents {
     pub hook: Hook,
     pub until: u64,
 }
@@ -101,7 +101,7 @@ impl Hook {
         key::WebhookOf { hook: self as u64 }
     }
 
-    pub(crate) fn notice_key(self, number: u64) -> key::Outbox {
+    pub(crate) fn event_key(self, number: u64) -> key::Outbox {
         let hook = self as u64;
         key::Outbox { hook, number }
     }
@@ -115,19 +115,23 @@ pub fn webhook(view: &impl View, hook: Hook) -> Result<Webhook, Fault> {
     Ok(view.read(&hook.key())?.unwrap_or_default())
 }
 
-/// Returns the oldest `limit` notices of a webhook, with their numbers.
+/// Returns the oldest `limit` events of a webhook, with their numbers.
 ///
 /// # Errors
 /// [`Fault`] if the state cannot be read.
-pub fn queued(view: &impl View, hook: Hook, limit: usize) -> Result<Vec<(u64, Notice)>, Fault> {
-    // Starts after the tombstones of delivered notices.
-    let from = hook.notice_key(webhook(view, hook)?.first).encode();
+pub fn queued(
+    view: &impl View,
+    hook: Hook,
+    limit: usize,
+) -> Result<Vec<(u64, QueuedEvent)>, Fault> {
+    // Starts after the tombstones of delivered events.
+    let from = hook.event_key(webhook(view, hook)?.first).encode();
     let listed = view.list_from::<key::Outbox>(hook as u64, from).take(limit);
-    let notices = listed.map(|entry| entry.map(|(key, notice)| (key.number, notice)));
-    notices.collect()
+    let events = listed.map(|entry| entry.map(|(key, event)| (key.number, event)));
+    events.collect()
 }
 
-/// Queues the notices for the events of the running command.
+/// Queues what the running command did for the webhooks.
 pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     use Hook::{Cdn, Moderation};
     for index in 0..at.events.len() {
@@ -136,17 +140,29 @@ pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), F
             Event::ProfileEdited { user } => (Moderation, Subject::UserUpdated(user)),
             Event::VideoPublished { video, .. } => (Moderation, Subject::VideoCreated(video)),
             Event::VideoEdited { video } => (Moderation, Subject::VideoUpdated(video)),
-            Event::CommentAdded { video, comment } => (Moderation, Subject::CommentCreated(video, comment)),
-            Event::ReportFiled { report, target } => (Moderation, Subject::ReportCreated(report, target)),
-            Event::AppealFiled { action, target } => (Moderation, Subject::AppealCreated(action, target)),
-            Event::VideoAccessChanged { video, old, new } if old.is_published() && !new.is_published() => {
+            Event::CommentAdded { video, comment } => {
+                (Moderation, Subject::CommentCreated(video, comment))
+            }
+            Event::ReportFiled { report, target } => {
+                (Moderation, Subject::ReportCreated(report, target))
+            }
+            Event::AppealFiled { action, target } => {
+                (Moderation, Subject::AppealCreated(action, target))
+            }
+            Event::VideoAccessChanged { video, old, new }
+                if old.is_published() && !new.is_published() =>
+            {
                 (Cdn, Subject::VideoHidden(video))
             }
             // A classifier can see the video only now.
-            Event::VideoAccessChanged { video, old, new } if old.audience != new.audience && new.is_published() => {
+            Event::VideoAccessChanged { video, old, new }
+                if old.audience != new.audience && new.is_published() =>
+            {
                 (Moderation, Subject::VideoUpdated(video))
             }
-            Event::StandingChanged { user, old, new } if hides_media(&old, &new) => (Cdn, Subject::UserHidden(user)),
+            Event::StandingChanged { user, old, new } if hides_media(&old, &new) => {
+                (Cdn, Subject::UserHidden(user))
+            }
             _ => continue,
         };
         push(at, hook, subject)?;
@@ -159,7 +175,7 @@ fn hides_media(old: &Standing, new: &Standing) -> bool {
     old.state == UserState::Active && (new.state != UserState::Active || becomes_private)
 }
 
-/// Appends a notice if the webhook has a target.
+/// Appends an event if the webhook has a target.
 pub(crate) fn push(
     at: &mut Transaction<'_, impl View>,
     hook: Hook,
@@ -170,13 +186,13 @@ pub(crate) fn push(
         return Ok(());
     }
     if webhook.next - webhook.first >= QUEUED_MAX {
-        at.db.delete(&hook.notice_key(webhook.first));
+        at.db.delete(&hook.event_key(webhook.first));
         webhook.first += 1;
         webhook.dropped += 1;
     }
     let created = at.now;
-    let key = hook.notice_key(webhook.next);
-    at.db.put(&key, &Notice { created, subject });
+    let key = hook.event_key(webhook.next);
+    at.db.put(&key, &QueuedEvent { created, subject });
     webhook.next += 1;
     at.db.put(&hook.key(), &webhook);
     Ok(())
@@ -191,13 +207,13 @@ impl SetWebhook {
     }
 }
 
-impl AckNotices {
+impl AckEvents {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let mut webhook = webhook(&at.db, self.hook)?;
         let until = self.until.min(webhook.next).min(webhook.first + ACKED_MAX);
         if until > webhook.first {
             for number in webhook.first..until {
-                at.db.delete(&self.hook.notice_key(number));
+                at.db.delete(&self.hook.event_key(number));
             }
             webhook.first = until;
             at.db.put(&self.hook.key(), &webhook);

@@ -18,10 +18,13 @@ use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::idempotency::KeyedReply;
 use crate::job::{Job, Transcoders};
 use crate::media::Media;
-use crate::outbox::{Notice, Webhook};
+use crate::moderation::Progress;
+use crate::moderation::action::{Action, Appeal};
+use crate::moderation::report::{Case, Report};
+use crate::outbox::{QueuedEvent, Webhook};
+use crate::profile::AvatarId;
 use crate::quota::{DailyUse, SiteStorage, VideoSize};
 use crate::registration::Invitation;
-use crate::profile::AvatarId;
 use crate::replaced::Holds;
 use crate::time::Timestamp;
 use crate::timeline::Timeline;
@@ -105,9 +108,10 @@ records! {
     // Erasure.
 
     // Moderation.
+    Action, Appeal, Case, Progress, Report, String,
 
     // Registration, quotas and webhooks.
-    Invitation, VideoSize, SiteStorage, DailyUse, Webhook, Notice,
+    Invitation, VideoSize, SiteStorage, DailyUse, Webhook, QueuedEvent,
 }
 
 /// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type

@@ -11,11 +11,11 @@ use crate::error::{Error, Fault, Rejection};
 use crate::id::{SLOT_BITS, UserId};
 use crate::key::{self, Key as _};
 use crate::read::Read;
+use crate::site;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::user::{self, SignUp};
 use crate::view::View;
-use crate::site;
 use crate::visibility::Role;
 
 /// Maximum number of valid invitations. It bounds the work of creating and listing them.
@@ -174,7 +174,8 @@ impl IndexNames {
             at.db.put(&key::NameForm { form }, &());
         }
         let last = (self.last.0 >> SLOT_BITS).min(at.totals.users);
-        at.db.put(&key::NamesIndexed {}, &indexed(&at.db)?.max(last));
+        at.db
+            .put(&key::NamesIndexed {}, &indexed(&at.db)?.max(last));
         Ok(Reply::Done)
     }
 }

@@ -49,7 +49,10 @@ async fn receive(mut stream: BufReader<TcpStream>, receiver: &Mutex<Receiver>) -
     }
     let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
     stream.read_exact(&mut body).await.ok()?;
-    let (id, body) = (headers.remove("webhook-id")?, serde_json::from_slice(&body).ok()?);
+    let (id, body) = (
+        headers.remove("webhook-id")?,
+        serde_json::from_slice(&body).ok()?,
+    );
     let status = match &mut *receiver.lock() {
         it if it.is_up => {
             it.accepted.insert(id, body);
@@ -73,7 +76,11 @@ async fn v1(node: &Node, token: &str, route: &str, body: Value) -> Value {
     let (method, path) = route.split_once(' ').expect("a method and a path");
     let method: Method = method.parse().expect("a method");
     let request = node.client().raw(method, &format!("/v1{path}"));
-    let response = request.bearer_auth(token).body(body.to_string()).send().await;
+    let response = request
+        .bearer_auth(token)
+        .body(body.to_string())
+        .send()
+        .await;
     response.expect("a response").json().await.expect("JSON")
 }
 
@@ -92,7 +99,9 @@ async fn admit_one(nodes: &[Node]) -> Login {
     });
     let mut admitted = join_all(attempts).await;
     admitted.retain(|it| it["name"] != "invitation_not_found");
-    let [admitted] = &admitted[..] else { panic!("{admitted:?}") };
+    let [admitted] = &admitted[..] else {
+        panic!("{admitted:?}")
+    };
     let text = |value: &Value| value.as_str().expect("a string").to_owned();
     Login {
         id: text(&admitted["user"]["id"]).parse().expect("an id"),
@@ -104,7 +113,9 @@ async fn admit_one(nodes: &[Node]) -> Login {
 async fn fill_the_quota(nodes: &[Node], user: &Login) {
     let upload = async |n: usize| {
         let outcome = nodes[n % 3].client().publish(user, "a clip", clip()).await;
-        answered("an upload", outcome)["status_code"].as_u64().expect("a code")
+        answered("an upload", outcome)["status_code"]
+            .as_u64()
+            .expect("a code")
     };
     let stored = async || {
         let usage = v1(&nodes[0], &user.token, "GET /me/usage", json!({})).await;
@@ -125,22 +136,47 @@ async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
     let mut cluster = Cluster::start(3).await;
     let first = &cluster.nodes[0];
     let is_suggested = || Some(first.ask("status").ok()?["suggestions"][0].is_string());
-    wait::until("the suggestion", PATIENCE, || async { is_suggested()?.then_some(()) }).await;
+    wait::until("the suggestion", PATIENCE, || async {
+        is_suggested()?.then_some(())
+    })
+    .await;
     yin(first, &["config", "preset", "public"]).await;
     assert_eq!(is_suggested(), Some(false));
     let receiver = Arc::<Mutex<Receiver>>::default();
     let url = format!("http://{}/", listen(receiver.clone()).await);
     for hook in ["moderation", "cdn"] {
-        assert!(yin(first, &["webhook", "set", hook, &url]).await.starts_with("whsec_"));
+        assert!(
+            yin(first, &["webhook", "set", hook, &url])
+                .await
+                .starts_with("whsec_")
+        );
     }
     let user = admit_one(&cluster.nodes).await;
     fill_the_quota(&cluster.nodes, &user).await;
-    let videos = v1(first, &user.token, &format!("GET /users/{}/videos", user.id), json!({})).await;
+    let videos = v1(
+        first,
+        &user.token,
+        &format!("GET /users/{}/videos", user.id),
+        json!({}),
+    )
+    .await;
     let videos = videos["items"].as_array().expect("videos").iter();
     let videos: Vec<_> = videos.map(|it| it["id"].as_str().expect("an id")).collect();
     let hide = json!({"audience": "private"});
-    v1(first, &user.token, &format!("PATCH /videos/{}", videos[0]), hide).await;
-    v1(first, &user.token, "PATCH /me/privacy", json!({"private": true})).await;
+    v1(
+        first,
+        &user.token,
+        &format!("PATCH /videos/{}", videos[0]),
+        hide,
+    )
+    .await;
+    v1(
+        first,
+        &user.token,
+        "PATCH /me/privacy",
+        json!({"private": true}),
+    )
+    .await;
     let attempted = || async { (receiver.lock().rejected.len() == 2).then_some(()) };
     wait::until("an attempt of each webhook", PATIENCE, attempted).await;
 
@@ -156,15 +192,26 @@ async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
         (list.matches("\"queued\": 0").count() == 2).then_some(())
     })
     .await;
-    let Receiver { rejected, accepted, .. } = std::mem::take(&mut *receiver.lock());
+    let Receiver {
+        rejected, accepted, ..
+    } = std::mem::take(&mut *receiver.lock());
     for (id, body) in &rejected {
         assert_eq!(accepted.get(id), Some(body), "{id}");
     }
     let count = |kind: &str| accepted.values().filter(|it| it["type"] == kind).count();
-    assert_eq!(["user.created", "video.created", "media.removed"].map(count), [1, 3, 3]);
-    let prefixes = accepted.values().filter_map(|it| it["data"]["prefixes"].as_array());
-    let prefixes = prefixes.flatten().filter_map(|it| Some(it.as_str()?.to_owned()));
-    let files = videos.iter().flat_map(|id| ["video", "cover"].map(|it| format!("/media/{it}/{id}-")));
+    assert_eq!(
+        ["user.created", "video.created", "media.removed"].map(count),
+        [1, 3, 3]
+    );
+    let prefixes = accepted
+        .values()
+        .filter_map(|it| it["data"]["prefixes"].as_array());
+    let prefixes = prefixes
+        .flatten()
+        .filter_map(|it| Some(it.as_str()?.to_owned()));
+    let files = videos
+        .iter()
+        .flat_map(|id| ["video", "cover"].map(|it| format!("/media/{it}/{id}-")));
     let expected = files.chain([format!("/media/avatar/{}-", user.id)]);
     assert_eq!(BTreeSet::from_iter(prefixes), BTreeSet::from_iter(expected));
     cluster.verify().await;

@@ -14,8 +14,8 @@ use model::outbox::Hook;
 use raft::leader_placement::LeaderPlacement;
 
 use super::RunningNode;
-use crate::admin::{community, media};
 use crate::admin::server::AdminContext;
+use crate::admin::{community, media};
 use crate::backup::job::BackupJob;
 use crate::backup::source::BackupSource;
 use crate::config::settings::Config;

@@ -13,7 +13,11 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::Invited>((), None) {
         let (key, it) = entry?;
         let is_valid = key == invitation_key(it.code) && it.uses_left > 0;
-        audit.compare(|| format!("invitation {} is valid", it.id), &is_valid, &true);
+        audit.compare(
+            || format!("invitation {} is valid", it.id),
+            &is_valid,
+            &true,
+        );
     }
     for entry in audit.view.list::<key::UsedToday>((), None) {
         let (key @ key::UsedToday { user }, _) = entry?;
@@ -60,11 +64,11 @@ fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 }
 
 fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
-    let mut notices = Cursor::<key::Outbox, _>::new(audit.view, |key| key.hook);
+    let mut events = Cursor::<key::Outbox, _>::new(audit.view, |key| key.hook);
     for hook in Hook::ALL {
         let webhook = outbox::webhook(audit.view, hook)?;
         let mut count = 0;
-        notices.of(&(hook as u64), audit, |audit, key, _| {
+        events.of(&(hook as u64), audit, |audit, key, _| {
             count += 1;
             let is_queued = (webhook.first..webhook.next).contains(&key.number);
             let what = || key::describe(&key.encode()) + " is in its queue";
@@ -74,5 +78,5 @@ fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let what = || format!("length of the {} webhook's queue", hook.name());
         audit.compare(what, &webhook.next.wrapping_sub(webhook.first), &count);
     }
-    notices.finish(audit)
+    events.finish(audit)
 }

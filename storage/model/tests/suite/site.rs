@@ -3,7 +3,7 @@ use model::account::CodeHash;
 use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
-use model::outbox::{self, ACKED_MAX, AckNotices, Hook, QUEUED_MAX, SetWebhook, Target, Webhook};
+use model::outbox::{self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, SetWebhook, Target, Webhook};
 use model::quota::{self, CountVideos, Daily};
 use model::record::Record as _;
 use model::registration::{
@@ -26,7 +26,7 @@ pub(crate) fn operations() -> Vec<Operation> {
         WithdrawInvitation { id: 300 }.into(),
         CountVideos {}.into(),
         set_webhook(hook, Some("u")),
-        AckNotices { hook, until: 300 }.into(),
+        AckEvents { hook, until: 300 }.into(),
     ]
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
         "withdraw_invitation" => WithdrawInvitation { id: args.number("id")? }.into(),
         "count_videos" => CountVideos {}.into(),
         "set_webhook" => set_webhook(hook()?, args.option("url")),
-        "ack_notices" => AckNotices { hook: hook()?, until: args.number("until")? }.into(),
+        "ack_events" => AckEvents { hook: hook()?, until: args.number("until")? }.into(),
         _ => return None,
     })
 }
@@ -121,7 +121,7 @@ fn invitations_and_queues_are_bounded() {
     world.register("bob");
     let kept = world.memory.pairs().filter(|(key, _)| key[0] == key::Outbox::TAG);
     assert_eq!((kept.count(), webhook(&world).dropped), (1, 1));
-    world.run("", AckNotices { hook, until: u64::MAX }.into());
+    world.run("", AckEvents { hook, until: u64::MAX }.into());
     assert_eq!(webhook(&world).first, 1 + ACKED_MAX);
 }
 

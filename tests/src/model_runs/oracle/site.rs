@@ -57,7 +57,7 @@ impl Oracle {
                 self.site.counted = self.videos.iter().map(|video| video.id).collect();
                 Ok(Reply::Done)
             }
-            Operation::SetWebhook(_) | Operation::AckNotices(_) => Ok(Reply::Done),
+            Operation::SetWebhook(_) | Operation::AckEvents(_) => Ok(Reply::Done),
             _ => return None,
         })
     }

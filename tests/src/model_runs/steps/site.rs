@@ -2,7 +2,7 @@
 use harness::rng::Rng;
 use model::account::CodeHash;
 use model::command::Operation;
-use model::outbox::{AckNotices, Hook, SetWebhook, Target};
+use model::outbox::{AckEvents, Hook, SetWebhook, Target};
 use model::quota::CountVideos;
 use model::registration::{CreateInvitation, IndexNames, Join, NameForms, WithdrawInvitation};
 use model::user::SignUp;
@@ -53,7 +53,7 @@ impl Steps {
                 let target = is_so.then_some(Target { url, secret });
                 SetWebhook { hook, target }.into()
             }
-            10 => AckNotices { hook, until: rng.below(40) }.into(),
+            10 => AckEvents { hook, until: rng.below(40) }.into(),
             _ => {
                 let (name, value) = SETTINGS[rng.index(SETTINGS.len())];
                 change_setting(rng, oracle, name, value)
