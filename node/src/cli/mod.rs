@@ -17,6 +17,7 @@ mod limits;
 mod log_level;
 mod logs;
 mod members;
+mod moderation;
 mod output;
 mod recover;
 #[cfg(test)]
@@ -34,6 +35,7 @@ mod transfer;
 mod user;
 mod verify;
 mod webhook;
+mod video;
 
 use std::process::ExitCode;
 
@@ -70,6 +72,9 @@ pub(crate) enum CliCommand {
     /// Manages the webhooks for moderation and for purging a CDN.
     #[command(subcommand)]
     Webhook(webhook::WebhookCommand),
+    /// Manages videos.
+    #[command(subcommand)]
+    Video(video::VideoCommand),
     /// Shows the state of this node and the cluster. Exits with 3 if there is a warning.
     Status(status::StatusArgs),
     /// Lists the members as this node sees them.
@@ -155,6 +160,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         }
         CliCommand::Token(flags) => token::run(&flags).await?,
         CliCommand::User(command) => user::run(&command).await?,
+        CliCommand::Video(command) => video::run(&command).await?,
         CliCommand::Tokens(flags) => tokens::run(&flags).await?,
         CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
         CliCommand::Invite(flags) => invite::run(&flags).await?,

@@ -202,39 +202,29 @@ pub(crate) fn sweep(at: &mut Transaction<'_, impl View>) -> Result<(), Error> {
     decide::end_due_suspensions(at)
 }
 
-/// Removes the texts of a deleted user, and the user's link to its reports. The audit log stays. Returns the
-/// number of keys visited, which is less than `limit` once nothing is left.
-pub(crate) fn forget_user(
+/// Removes the text and the reporter from a report of a deleted user.
+pub(crate) fn forget_report(
     at: &mut Transaction<'_, impl View>,
-    user: UserId,
-    limit: usize,
-) -> Result<usize, Fault> {
-    let copies = first(at.db.list::<key::CopiedText>(user, None), limit)?;
-    let mut visited = copies.len();
-    let reports = first(at.db.list::<key::ReportBy>(user, None), limit - visited)?;
-    visited += reports.len();
-    let notices = first(at.db.list::<key::Notice>(user, None), limit - visited)?;
-    visited += notices.len();
+    key: &key::ReportBy,
+    report: u64,
+) -> Result<(), Fault> {
+    at.db.delete(key);
+    let key = key::ReportById { report };
+    let mut report = named(&at.db, &key)?;
+    (report.reporter, report.text) = (None, String::new());
+    at.db.put(&key, &report);
+    Ok(())
+}
 
-    for (key, _) in copies {
-        at.db.delete(&key);
-    }
-    for (key, report) in reports {
-        at.db.delete(&key);
-        let key = key::ReportById { report };
-        let mut report = named(&at.db, &key)?;
-        (report.reporter, report.text) = (None, String::new());
-        at.db.put(&key, &report);
-    }
-    for (key, ()) in notices {
-        at.db.delete(&key);
-        let action = key.action.0;
-        if at.db.has(&key::AppealOf { action })? {
-            at.db.delete(&key::AppealOf { action });
-            set(at, &Queue::Appeals.key(action), false)?;
-        }
-    }
-    Ok(visited)
+/// Removes a notice of a deleted user, and its appeal. The audit log stays.
+pub(crate) fn forget_notice(
+    at: &mut Transaction<'_, impl View>,
+    key: &key::Notice,
+) -> Result<(), Fault> {
+    let action = key.action.0;
+    at.db.delete(key);
+    at.db.delete(&key::AppealOf { action });
+    set(at, &Queue::Appeals.key(action), false)
 }
 
 fn next_id(at: &mut Transaction<'_, impl View>) -> Result<u64, Fault> {

@@ -104,6 +104,7 @@ records! {
     Barrier,
 
     // Deletion.
+    crate::purge::Pending,
 
     // Erasure.
 

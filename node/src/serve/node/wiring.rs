@@ -8,6 +8,7 @@ use api::seam::SystemRandom;
 use jobs::Job;
 use jobs::backfill::Backfill;
 use jobs::media::MediaJobs;
+use jobs::purge::Purger;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
 use model::outbox::Hook;
@@ -131,6 +132,7 @@ impl RunningNode {
                 interval: Duration::from_secs(30),
                 limit: 1_000,
             }),
+            Box::new(Purger::new(replica(), Duration::from_secs(1), 200)),
             self.bucket.sweep_job(self.sweeper.clone()),
             ReportTraffic::job(me, replica(), feeds()),
             report::track_hour(me, replica(), self.clock.clone(), feeds()),

@@ -1,0 +1,95 @@
+//! The handlers behind the moderation commands of `yin user` and `yin video`. They need no admin account.
+use api::seam::SystemRandom;
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::Response;
+use model::command::Reply;
+use model::moderation::action::Measure;
+use model::moderation::{Decide, Subject};
+use model::{level, text};
+use serde::{Deserialize, Serialize};
+
+use crate::admin::server::{ReadyNode, failure, unavailable};
+use crate::admin::users;
+
+/// An operator's decision.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Decision {
+    pub(crate) about: About,
+    pub(crate) measure: Measure,
+    pub(crate) reason: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum About {
+    Name(String),
+    Id(Subject),
+}
+
+/// The entry in the audit log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Decided {
+    pub(crate) action_id: u64,
+}
+
+/// A new service token. It is shown only once.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ServiceToken {
+    pub(crate) token: String,
+}
+
+pub(crate) async fn decide(
+    ReadyNode(admin): ReadyNode,
+    Json(decision): Json<Decision>,
+) -> Result<Json<Decided>, Response> {
+    let subject = match decision.about {
+        About::Name(name) => {
+            Subject::User(users::named(&admin, name.trim(), level::COMMUNITY).await?)
+        }
+        About::Id(subject) => {
+            users::view_at(&admin, level::COMMUNITY).await?;
+            subject
+        }
+    };
+    if !is_line(&decision.reason, 1000) {
+        let why = "the reason must be one line of 1 to 1,000 characters";
+        return Err(failure(StatusCode::BAD_REQUEST, why));
+    }
+    let decide = Decide {
+        subject: Some(subject),
+        appeal: None,
+        measure: decision.measure,
+        reason: decision.reason,
+        is_operator: true,
+    };
+    let Reply::Recorded { id } = admin.write(decide.into()).await? else {
+        return Err(unavailable("the cluster returned an unexpected reply"));
+    };
+    let kind = decision.measure.name();
+    tracing::info!(target: "audit", action = id, kind, ?subject, "an operator took a moderation action");
+    Ok(Json(Decided { action_id: id }))
+}
+
+pub(crate) async fn issue_service_token(
+    ReadyNode(admin): ReadyNode,
+    Json(name): Json<String>,
+) -> Result<Json<ServiceToken>, Response> {
+    let name = name.trim();
+    if !is_line(name, 32) {
+        let why = "the name must have 1 to 32 characters";
+        return Err(failure(StatusCode::BAD_REQUEST, why));
+    }
+    users::view_at(&admin, level::COMMUNITY).await?;
+    let (issue, token) = api::service_token(name.to_owned(), &SystemRandom);
+    admin.propose(issue.into()).await?;
+    tracing::info!(target: "audit", name, "a service token was issued");
+    // This node has applied the command by then.
+    users::view_at(&admin, level::COMMUNITY).await?;
+    let token = token(admin.replica.status().applied_index);
+    Ok(Json(ServiceToken { token }))
+}
+
+fn is_line(line: &str, characters_max: usize) -> bool {
+    let is_short = line.chars().count() <= characters_max;
+    is_short && text::is_visible(line) && !line.contains(char::is_control)
+}

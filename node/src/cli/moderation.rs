@@ -1,0 +1,139 @@
+//! The moderation commands of `yin user` and `yin video`.
+use anyhow::{Context as _, Result};
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use clap::{Args, Subcommand};
+use model::id::{UserId, VideoId};
+use model::moderation::Subject;
+use model::moderation::action::Measure;
+use model::visibility::Role;
+
+use crate::admin::moderation::{About, Decided, Decision, ServiceToken};
+use crate::cli::client::{self, AdminArgs};
+use crate::cli::output;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UserAction {
+    /// Sets the role of a user. Use it to name the first admin.
+    Role {
+        #[command(flatten)]
+        user: UserTarget,
+        /// The new role.
+        #[arg(value_parser = PossibleValuesParser::new(Role::ALL.map(Role::name)).try_map(|name| role(&name)))]
+        role: Role,
+    },
+    /// Hides a user and their content. The user can still log in to appeal, export or delete the account.
+    Suspend {
+        #[command(flatten)]
+        user: UserTarget,
+        /// Ends the suspension after this many hours. By default it does not end.
+        #[arg(long, value_parser = clap::value_parser!(u64).range(1..=87_600))]
+        hours: Option<u64>,
+    },
+    /// Ends a suspension.
+    Unsuspend(UserTarget),
+    /// Preserves all data of an account, even if it is deleted. The user is not told.
+    LegalHold(UserTarget),
+    /// Ends a legal hold. Deleted data is then purged.
+    ReleaseHold(UserTarget),
+    /// Prints a token for an outside classifier, and creates its account if necessary. Earlier tokens of the account
+    /// stop working.
+    ServiceToken {
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// The name of the service account. It must not be the name of a person's account.
+        name: String,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum VideoAction {
+    /// Hides a video, and rejects further uploads of its file.
+    TakeDown(VideoTarget),
+    /// Reverses a takedown.
+    Restore(VideoTarget),
+    /// Preserves all data of the video's author, even if it is deleted. The author is not told.
+    LegalHold(VideoTarget),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct UserTarget {
+    #[command(flatten)]
+    common: Common,
+    /// The name with which the user logs in.
+    name: String,
+    /// NAME is the id of the user. A deleted account has no name.
+    #[arg(long)]
+    by_id: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct VideoTarget {
+    #[command(flatten)]
+    common: Common,
+    /// The id of the video, as in its address `/v/ID`.
+    id: u64,
+}
+
+#[derive(Debug, Args)]
+struct Common {
+    #[command(flatten)]
+    admin: AdminArgs,
+    /// The reason, for the audit log. The user reads it, unless it concerns a legal hold.
+    #[arg(long, default_value = "a decision of the site's operator")]
+    reason: String,
+}
+
+/// # Errors
+/// When there is no such user, the action does not apply, or the cluster is unavailable.
+pub(crate) async fn run_for_user(action: &UserAction) -> Result<()> {
+    let (user, measure) = match action {
+        UserAction::Role { user, role } => (user, Measure::SetRole(*role)),
+        UserAction::Suspend { user, hours } => {
+            (user, Measure::Suspend(hours.map(|it| it * 3_600_000)))
+        }
+        UserAction::Unsuspend(user) => (user, Measure::Unsuspend),
+        UserAction::LegalHold(user) => (user, Measure::LegalHold),
+        UserAction::ReleaseHold(user) => (user, Measure::ReleaseHold),
+        UserAction::ServiceToken { admin, name } => {
+            let issued: ServiceToken =
+                client::post(&admin.data, "/user/service-token", name).await?;
+            return output::print(admin, &issued, |it| it.token.clone());
+        }
+    };
+    let about = if user.by_id {
+        let id = user.name.parse().context("--by-id needs a number")?;
+        About::Id(Subject::User(UserId(id)))
+    } else {
+        About::Name(user.name.clone())
+    };
+    decide(&user.common, about, measure).await
+}
+
+/// # Errors
+/// When there is no such video, the action does not apply, or the cluster is unavailable.
+pub(crate) async fn run_for_video(action: &VideoAction) -> Result<()> {
+    let (video, measure) = match action {
+        VideoAction::TakeDown(video) => (video, Measure::TakeDown),
+        VideoAction::Restore(video) => (video, Measure::Restore),
+        VideoAction::LegalHold(video) => (video, Measure::LegalHold),
+    };
+    let about = About::Id(Subject::Video(VideoId(video.id)));
+    decide(&video.common, about, measure).await
+}
+
+async fn decide(Common { admin, reason }: &Common, about: About, measure: Measure) -> Result<()> {
+    let decision = Decision {
+        about,
+        measure,
+        reason: reason.clone(),
+    };
+    let decided: Decided = client::post(&admin.data, "/moderation/action", &decision).await?;
+    output::print(admin, &decided, |it| {
+        format!("done: action {} in the audit log", it.action_id)
+    })
+}
+
+fn role(name: &str) -> Result<Role, &'static str> {
+    let found = Role::ALL.into_iter().find(|role| role.name() == name);
+    found.ok_or("no such role")
+}
