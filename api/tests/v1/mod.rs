@@ -4,6 +4,7 @@ mod conventions;
 mod cursors;
 mod deletion;
 mod renditions;
+mod site;
 mod stories;
 
 use model::level;

@@ -36,7 +36,7 @@ impl Job for Backfill {
             let forms = names.iter().flat_map(|it| api::names::own_forms(&it.1));
             let forms = forms.collect();
             IndexNames { last, forms }.into()
-        } else if quota::site_storage(&view)?.counted_until.is_some() {
+        } else if quota::counted_until(&view)?.is_some() {
             CountVideos {}.into()
         } else {
             return Ok(Progress::Done);

@@ -34,8 +34,8 @@ mod traffic;
 mod transfer;
 mod user;
 mod verify;
-mod webhook;
 mod video;
+mod webhook;
 
 use std::process::ExitCode;
 

@@ -23,8 +23,8 @@ use crate::moderation::report::{Case, Report};
 use crate::moderation::{FileHash, Progress};
 use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
-use crate::quota::{DailyUse, SiteStorage, VideoSize};
 use crate::purge::{Part, Pending};
+use crate::quota::DailyUse;
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
     SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
@@ -380,11 +380,11 @@ keys! {
     /// The number of users, in the order of ids, whose names have their `NameForm` keys.
     0x92 NamesIndexed {} => u64;
     /// The counted size of a video that is not deleted.
-    0x93 SizeOf { user: UserId, video: VideoId } => VideoSize;
+    0x93 SizeOf { user: UserId, video: VideoId } => u64;
     /// The total size of a user's uploaded files; absent: zero.
     0x94 StoredBy { user: UserId } => u64;
-    /// The total size of all videos.
-    0x95 SiteStored {} => SiteStorage;
+    /// The videos up to this one have their `SizeOf` keys.
+    0x95 VideosCounted {} => VideoId;
     /// What a user did on the last day with an action that has a quota.
     0x96 UsedToday { user: UserId } => DailyUse;
     /// The target and the queue bounds of a webhook.

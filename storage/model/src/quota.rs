@@ -21,6 +21,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 const TEXTS_MAX: usize = 64;
 /// Maximum number of videos that one [`CountVideos`] reads.
 const COUNTED_MAX: usize = 1_000;
+const ALL_COUNTED: VideoId = VideoId(u64::MAX);
 
 /// An action with a daily quota. The order of variants is a stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,23 +40,6 @@ pub struct DailyUse {
     pub counts: [u64; 3],
     /// Short hashes of the latest comment texts with their counts, least recently used first.
     pub texts: Vec<(u64, u64)>,
-}
-
-/// The bytes that are counted for one video.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VideoSize {
-    /// The uploaded file, which counts against the author's quota.
-    pub uploaded: u64,
-    /// The uploaded file, its renditions and the cover.
-    pub total: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SiteStorage {
-    /// The sum of [`VideoSize::total`] over all videos that are not deleted.
-    pub bytes: u64,
-    /// Videos after this one may be uncounted, because they predate the level. `None`: all are counted.
-    pub counted_until: Option<VideoId>,
 }
 
 /// Counts the next videos from before [`level::COMMUNITY`].
@@ -80,25 +64,14 @@ impl Daily {
     }
 }
 
-impl VideoSize {
-    /// Returns `None` for a deleted video.
-    pub(crate) fn of(video: &record::Video) -> Option<Self> {
-        (video.access.state != VideoState::Deleted).then(|| Self {
-            uploaded: video.video.bytes,
-            total: video.blobs().map(|blob| blob.bytes).sum(),
-        })
-    }
-}
-
-/// Returns the size of the site's videos.
+/// Returns the video after which videos may be uncounted, because they predate the level; `None` if all are
+/// counted.
 ///
 /// # Errors
 /// [`Fault`] if the state cannot be read.
-pub fn site_storage(view: &impl View) -> Result<SiteStorage, Fault> {
-    Ok(view.read(&key::SiteStored {})?.unwrap_or(SiteStorage {
-        bytes: 0,
-        counted_until: Some(VideoId(0)),
-    }))
+pub fn counted_until(view: &impl View) -> Result<Option<VideoId>, Fault> {
+    let last = view.read(&key::VideosCounted {})?.unwrap_or(VideoId(0));
+    Ok(Some(last).filter(|last| *last != ALL_COUNTED))
 }
 
 /// Returns the total size of the files that `user` has uploaded and not deleted.
@@ -218,7 +191,7 @@ pub(crate) fn forget_user(at: &mut Transaction<'_, impl View>, user: UserId) -> 
 
 impl CountVideos {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Some(after) = site_storage(&at.db)?.counted_until else {
+        let Some(after) = counted_until(&at.db)? else {
             return Ok(Reply::Done);
         };
         let videos = video::records(&at.db, after).take(COUNTED_MAX);
@@ -226,16 +199,18 @@ impl CountVideos {
         for (video, record) in &videos {
             count(at, *video, record)?;
         }
-        let site = SiteStorage {
-            counted_until: videos.get(COUNTED_MAX - 1).map(|(video, _)| *video),
-            ..site_storage(&at.db)?
-        };
-        at.db.put(&key::SiteStored {}, &site);
+        let last = videos.get(COUNTED_MAX - 1).map_or(ALL_COUNTED, |it| it.0);
+        at.db.put(&key::VideosCounted {}, &last);
         Ok(Reply::Done)
     }
 }
 
-/// Makes the sums include the video's current size. Idempotent.
+/// Returns the bytes that count against the author's quota; `None` for a deleted video.
+pub(crate) fn counted_size(video: &record::Video) -> Option<u64> {
+    (video.access.state != VideoState::Deleted).then_some(video.video.bytes)
+}
+
+/// Makes the author's sum include the video's current size. Idempotent.
 fn count(
     at: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -243,24 +218,18 @@ fn count(
 ) -> Result<(), Fault> {
     let user = record.author;
     let key = key::SizeOf { user, video };
-    let (old, new) = (at.db.read(&key)?, VideoSize::of(record));
+    let (old, new) = (at.db.read(&key)?, counted_size(record));
     match new {
         _ if new == old => return Ok(()),
         Some(size) => at.db.put(&key, &size),
         None => at.db.delete(&key),
     }
-    let (old, new) = (old.unwrap_or_default(), new.unwrap_or_default());
-    let changed = |sum: u64, old, new| {
-        let sum = sum.checked_sub(old).and_then(|sum| sum.checked_add(new));
-        sum.ok_or_else(|| Fault("a sum of stored bytes is wrong: run `yin verify`".to_owned()))
-    };
-    match changed(stored_bytes(&at.db, user)?, old.uploaded, new.uploaded)? {
+    let rest = stored_bytes(&at.db, user)?.checked_sub(old.unwrap_or(0));
+    let wrong = || Fault("a sum of stored bytes would become negative: run `yin verify`".to_owned());
+    match rest.ok_or_else(wrong)?.saturating_add(new.unwrap_or(0)) {
         0 => at.db.delete(&key::StoredBy { user }),
         bytes => at.db.put(&key::StoredBy { user }, &bytes),
     }
-    let mut site = site_storage(&at.db)?;
-    site.bytes = changed(site.bytes, old.total, new.total)?;
-    at.db.put(&key::SiteStored {}, &site);
     Ok(())
 }
 

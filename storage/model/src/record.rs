@@ -23,7 +23,7 @@ use crate::moderation::action::{Action, Appeal};
 use crate::moderation::report::{Case, Report};
 use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
-use crate::quota::{DailyUse, SiteStorage, VideoSize};
+use crate::quota::DailyUse;
 use crate::registration::Invitation;
 use crate::replaced::Holds;
 use crate::time::Timestamp;
@@ -112,7 +112,7 @@ records! {
     Action, Appeal, Case, Progress, Report, String,
 
     // Registration, quotas and webhooks.
-    Invitation, VideoSize, SiteStorage, DailyUse, Webhook, QueuedEvent,
+    Invitation, DailyUse, Webhook, QueuedEvent,
 }
 
 /// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type

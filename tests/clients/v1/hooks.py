@@ -59,6 +59,10 @@ def comment():
     return owner.call("POST", f"/videos/{video}/comments", json={"text": "hello"})["id"]
 
 
+def invitation():
+    return owner.call("POST", "/invites", json={})["id"]
+
+
 @schemathesis.hook
 def before_call(_context, case, _kwargs):
     path = case.operation.path
@@ -66,7 +70,7 @@ def before_call(_context, case, _kwargs):
     account = Account() if re.search("session|password|recovery|email", path) else owner
     case.headers.update(account.headers)
     valid = {
-        "id": lambda: {"users": peer.id, "videos": video, "me": "current"}[path.split("/")[2]],
+        "id": lambda: invitation() if "invites" in path else {"users": peer.id, "videos": video, "me": "current"}[path.split("/")[2]],
         "user_id": lambda: peer.id,
         "comment_id": comment,
         "reply_to": comment,

@@ -220,6 +220,7 @@ impl<V: View> Step<'_, '_, V> {
         let record = self.referenced(&key::UserById { user })?;
         self.at.db.put(&key::UserById { user }, &record.stub());
         self.at.db.delete(&key::RecoveryOf { user });
+        crate::quota::forget_user(self.at, user)?;
         Ok(true)
     }
 

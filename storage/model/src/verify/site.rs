@@ -4,7 +4,7 @@ use super::cursor::Cursor;
 use crate::error::Fault;
 use crate::key::{self, Key as _};
 use crate::outbox::{self, Hook};
-use crate::quota::{self, VideoSize};
+use crate::quota::{self, counted_size};
 use crate::read::Read;
 use crate::registration::invitation_key;
 use crate::view::View;
@@ -28,19 +28,17 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 }
 
 fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
-    let site = quota::site_storage(audit.view)?;
+    let counted_until = quota::counted_until(audit.view)?;
     let mut sizes = Cursor::<key::SizeOf, _>::new(audit.view, |key| key.user);
     let mut sums = Cursor::<key::StoredBy, _>::new(audit.view, |key| key.user);
-    let mut total = 0_u64;
     for entry in audit.view.list::<key::UserById>((), None) {
         let user = entry?.0.user;
         let (mut stored, mut uploaded) = (0, 0_u64);
         sizes.of(&user, audit, |audit, key, size| {
-            uploaded = uploaded.saturating_add(size.uploaded);
-            total = total.saturating_add(size.total);
+            uploaded = uploaded.saturating_add(size);
             let video = key::VideoById { video: key.video };
             audit.expect_that(&key, &video, "a video of this size", move |video| {
-                video.author == user && VideoSize::of(video) == Some(size)
+                video.author == user && counted_size(video) == Some(size)
             })
         })?;
         sums.of(&user, audit, |_, _, bytes| {
@@ -51,11 +49,10 @@ fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     sizes.finish(audit)?;
     sums.finish(audit)?;
-    audit.compare(|| "total stored bytes".to_owned(), &site.bytes, &total);
     for entry in audit.view.list::<key::VideoById>((), None) {
         let (key @ key::VideoById { video }, record) = entry?;
-        let is_counted = site.counted_until.is_none_or(|last| video <= last);
-        if let Some(size) = VideoSize::of(&record).filter(|_| is_counted) {
+        let is_counted = counted_until.is_none_or(|last| video <= last);
+        if let Some(size) = counted_size(&record).filter(|_| is_counted) {
             let user = record.author;
             audit.expect(&key, &key::SizeOf { user, video }, size)?;
         }

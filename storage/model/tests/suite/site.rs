@@ -95,8 +95,7 @@ fn old_videos_are_counted_in_bounded_steps() {
     for (counted, is_done) in [(1_001, false), (1_002, true)] {
         world.run("", CountVideos {}.into());
         assert_eq!(quota::stored_bytes(&world.memory, alice), Ok(counted * 300));
-        let site = quota::site_storage(&world.memory).unwrap();
-        assert_eq!((site.bytes, site.counted_until.is_none()), (counted * 600, is_done));
+        assert_eq!(quota::counted_until(&world.memory).unwrap().is_none(), is_done);
         assert_eq!(world.recount().differences, []);
     }
 }
