@@ -5,11 +5,13 @@
 )]
 
 mod corruption;
+mod deletion;
 mod formats;
 mod keys;
 mod laws;
 mod limits;
 mod marks;
+mod moderation;
 mod names;
 mod overlay;
 mod refounding;

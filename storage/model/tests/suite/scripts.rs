@@ -19,8 +19,10 @@ use model::key;
 
 use crate::samples;
 
+mod deletion;
 mod line;
 mod media;
+mod moderation;
 mod player;
 
 use line::Line;
