@@ -61,6 +61,11 @@ fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 }
 
 fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::WebhookOf>((), None) {
+        let hook = entry?.0.hook;
+        let is_known = hook < Hook::ALL.len() as u64;
+        audit.compare(|| format!("webhook {hook} is known"), &is_known, &true);
+    }
     let mut events = Cursor::<key::Outbox, _>::new(audit.view, |key| key.hook);
     for hook in Hook::ALL {
         let webhook = outbox::webhook(audit.view, hook)?;

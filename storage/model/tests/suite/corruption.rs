@@ -33,6 +33,7 @@ use crate::world::{World, idempotency_key, token};
 fn world() -> World {
     let mut world = World::at(1000);
     found_and_configure(&mut world);
+    crate::site::prepare(&mut world);
     let names = ["alice", "bob", "carol"];
     let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
     let mut videos = Vec::new();
@@ -206,7 +207,7 @@ fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
 
 /// Kinds that the recount has nothing to compare with: facts that are stored only once, and what is
 /// remembered for an hour.
-const ALONE: [&str; 16] = [
+const ALONE: &[&str] = &[
     "Backups",
     "BlobHolds",
     "BucketKnown",
@@ -216,6 +217,8 @@ const ALONE: [&str; 16] = [
     "FormerFile",
     "Founded",
     "Imported",
+    "NameForm",
+    "NamesIndexed",
     "OwnBackup",
     "Renewed",
     "ReplacedBlob",
@@ -223,10 +226,11 @@ const ALONE: [&str; 16] = [
     "RetiredBlob",
     "Transcoding",
     "UsedKey",
+    "VideosCounted",
 ];
 
 /// Kinds that may be absent, and whose first number is stored only once.
-const OPTIONAL: [&str; 3] = ["RecoveryOf", "SessionStart", "UnreadFrom"];
+const OPTIONAL: &[&str] = &["Invited", "RecoveryOf", "SessionStart", "UnreadFrom", "UsedToday"];
 
 fn found(memory: &Memory, change: (Vec<u8>, Option<Vec<u8>>)) -> Option<Report> {
     let mut damaged = memory.clone();
@@ -300,6 +304,7 @@ fn every_changed_number_is_found() {
         "Renewal",
         "KeyedReply",
         "Job",
+        "QueuedEvent",
     ];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();
@@ -370,7 +375,7 @@ fn an_import_that_leads_nowhere_is_found() {
 #[test]
 fn every_stray_key_is_found() {
     let memory = world().memory;
-    let unknown = ["Configured", "Node"];
+    let unknown = ["Configured", "Node", "WebhookOf"];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();
         if ALONE.contains(&row.name) || unknown.contains(&row.name) || row.parts.is_empty() {

@@ -103,6 +103,7 @@ fn records_are_encoded_as_ever() {
     level_8(&mut out);
     line(&mut out, "Pending", &crate::deletion::pending());
     crate::moderation::records(&mut out);
+    crate::site::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()

@@ -17,5 +17,6 @@ mod overlay;
 mod refounding;
 mod samples;
 mod scripts;
+mod site;
 mod time;
 mod world;

@@ -182,6 +182,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(media_operations());
     operations.extend(crate::deletion::operations());
     operations.extend(crate::moderation::operations());
+    operations.extend(crate::site::operations());
     operations
 }
 
@@ -569,6 +570,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     ]
     .into_iter()
     .chain(crate::moderation::REJECTIONS)
+    .chain(crate::site::rejections())
     .collect()
 }
 

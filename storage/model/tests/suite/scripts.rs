@@ -20,7 +20,7 @@ use model::key;
 use crate::samples;
 
 mod deletion;
-mod line;
+pub(crate) mod line;
 mod media;
 mod moderation;
 mod player;
@@ -80,8 +80,8 @@ fn every_operation_has_a_script() {
 #[test]
 fn every_rejection_has_a_script() {
     let all: String = scripts().into_iter().map(|(_, text)| text).collect();
-    // A full thread is too long for a script: see `limits.rs`.
-    let is_scripted = |it: &Rejection| *it != Rejection::ThreadFull;
+    // These limits are too high for a script: see `limits.rs` and `site.rs`.
+    let is_scripted = |it: &Rejection| !matches!(it, Rejection::ThreadFull | Rejection::TooManyInvitations);
     for rejection in samples::rejections().into_iter().filter(is_scripted) {
         let name = format!("{rejection:?}");
         let name = name.split(['(', ' ']).next().unwrap();

@@ -3,16 +3,18 @@ use model::account::CodeHash;
 use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
-use model::outbox::{self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, SetWebhook, Target, Webhook};
-use model::quota::{self, CountVideos, Daily};
+use model::outbox::{self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, QueuedEvent, SetWebhook, Subject, Target, Webhook};
+use model::quota::{self, CountVideos, Daily, DailyUse};
 use model::record::Record as _;
 use model::registration::{
-    CreateInvitation, INVITATIONS_MAX, IndexNames, Join, NameForms, WithdrawInvitation,
+    CreateInvitation, INVITATIONS_MAX, IndexNames, Invitation, Join, NameForms, WithdrawInvitation,
 };
 use model::setting::{ChangeSettings, SettingEdit};
+use model::time::Timestamp;
 use model::user::{Register, SignUp};
 use model::{key, key::Key as _, level};
 
+use crate::formats::line;
 use crate::scripts::line::Args;
 use crate::world::{World, token};
 
@@ -42,6 +44,16 @@ pub(crate) fn rejections() -> Vec<Rejection> {
         Rejection::DailyQuota { quota, limit, retry_ms },
         Rejection::RepeatedComment { limit, retry_ms },
     ]
+}
+
+pub(crate) fn records(out: &mut String) {
+    let (code, time, note) = (CodeHash([1; 32]), Timestamp(9), "n".to_owned());
+    line(out, "Invitation", &Invitation { code, id: 300, uses_left: 2, expires: time, note });
+    line(out, "DailyUse", &DailyUse { day: 300, counts: [1, 2, 3], texts: vec![(4, 5)] });
+    let target = Some(Target { url: "u".to_owned(), secret: [1; 32] });
+    line(out, "Webhook", &Webhook { first: 1, next: 300, dropped: 2, target });
+    let subject = Subject::AvatarRemoved(UserId(1025));
+    line(out, "QueuedEvent", &QueuedEvent { created: time, subject });
 }
 
 /// Parses a line of a script. `user` is the one that the first word names.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use model::account::CodeHash;
 use model::command::{Command, Operation, Reply};
 use model::error::Rejection;
-use model::id::UserId;
+use model::id::{UserId, VideoId};
 use model::quota::Daily;
 use model::registration::{Invitation, Join};
 use model::time::Timestamp;
@@ -18,8 +18,8 @@ pub(super) struct Site {
     pub(super) now: u64,
     invitations: Vec<Invitation>,
     forms: BTreeSet<u64>,
-    /// The files whose videos count against the quota for stored bytes.
-    counted: BTreeSet<model::id::VideoId>,
+    /// The videos that count against the quota for stored bytes.
+    counted: BTreeSet<VideoId>,
     /// Each counted action: its user, its day, and the setting or the comment text that limits it.
     actions: Vec<(UserId, u64, String)>,
 }
@@ -28,7 +28,7 @@ impl Oracle {
     pub(super) fn act_on_site(&mut self, command: &Command, now: u64) -> Option<Expected> {
         let moderator = self.actor(command.actor, now).and_then(|user| self.moderator(user));
         Some(match &command.operation {
-            Operation::Join(it) => self.join(command, it, now),
+            Operation::Join(it) => self.join(it, now),
             Operation::IndexNames(it) => {
                 self.site.forms.extend(&it.forms);
                 Ok(Reply::Done)
@@ -74,6 +74,68 @@ impl Oracle {
             }
             _ => Ok(None),
         }
+    }
+
+    /// Counts a video against its author's quota, once the level allows.
+    pub(super) fn count_video(&mut self, video: VideoId) {
+        if self.level >= 9 {
+            self.site.counted.insert(video);
+        }
+    }
+
+    pub(super) fn spend_upload(&mut self, user: UserId, bytes: u64) -> Result<(), Rejection> {
+        let own = self.videos.iter().filter(|it| it.author == user && self.site.counted.contains(&it.id));
+        // A file's size is the number in its key.
+        let used = own.filter_map(|it| it.file.strip_prefix("v/")?.parse::<u64>().ok()).sum();
+        match self.limit("quota.stored_bytes") {
+            Some(limit) if used + bytes > limit => Err(Rejection::StorageQuota { limit, used }),
+            _ => self.spend(user, Daily::Uploads, None),
+        }
+    }
+
+    /// Call it after all other checks of the command.
+    pub(super) fn spend(&mut self, user: UserId, quota: Daily, text: Option<&str>) -> Result<(), Rejection> {
+        let (day, retry_ms) = (self.site.now / DAY_MS, DAY_MS - self.site.now % DAY_MS);
+        let name = ["uploads", "comments", "conversations"][quota as usize];
+        let daily = self.limit(&format!("quota.{name}_per_day"));
+        let daily = daily.map(|limit| (name, limit, Rejection::DailyQuota { quota, limit, retry_ms }));
+        let repeated = text.zip(self.limit("quota.identical_comments_per_day"));
+        let repeated = repeated.map(|(text, limit)| (text, limit, Rejection::RepeatedComment { limit, retry_ms }));
+        let mut actions = Vec::new();
+        for (what, limit, rejection) in daily.into_iter().chain(repeated) {
+            let action = (user, day, what.to_owned());
+            if self.site.actions.iter().filter(|it| **it == action).count() as u64 >= limit {
+                return Err(rejection);
+            }
+            actions.push(action);
+        }
+        self.site.actions.extend(actions);
+        Ok(())
+    }
+
+    fn join(&mut self, it: &Join, now: u64) -> Expected {
+        let invitation = self.admission(it.invitation)?;
+        let name = fold_name(&it.sign_up.register.name);
+        let is_taken = self.users.iter().any(|user| fold_name(&user.name) == name);
+        if !is_taken && it.name.conflicting.iter().any(|form| self.site.forms.contains(form)) {
+            return Err(Rejection::NameConfusable);
+        }
+        let reply = self.register(&it.sign_up.register, now)?;
+        self.agents.insert(it.sign_up.register.token, String::new());
+        self.site.forms.extend(&it.name.own);
+        if let Some(place) = invitation {
+            self.site.invitations[place].uses_left -= 1;
+        }
+        self.site.invitations.retain(|it| it.uses_left > 0);
+        Ok(reply)
+    }
+
+    fn site_setting(&self, name: &str) -> Option<&str> {
+        self.settings.get(name).filter(|_| self.level >= 9).map(String::as_str)
+    }
+
+    fn limit(&self, name: &str) -> Option<u64> {
+        self.site_setting(name)?.parse().ok()
     }
 
     pub(in super::super) fn invitation_ids(&self) -> Vec<u64> {

@@ -77,7 +77,7 @@ impl Player {
         let own = args
             .words
             .first()
-            .filter(|_| ["register", "login", "sign_up"].contains(&word));
+            .filter(|_| ["register", "login", "sign_up", "join"].contains(&word));
         let labels = actor.into_iter().chain(args.option("token"));
         for label in labels.chain(own.map(String::as_str)) {
             self.name(format!("{:?}", token_of(label)), format!("token({label})"));
@@ -111,7 +111,7 @@ impl Player {
     /// Names the objects that a command created.
     fn meet(&mut self, word: &str, args: &Args, reply: &Reply) {
         match reply {
-            Reply::Registered { user } if word == "register" || word == "sign_up" => {
+            Reply::Registered { user } if ["register", "sign_up", "join"].contains(&word) => {
                 self.users.insert(args.word(0).to_owned(), *user);
                 self.name(format!("{user:?}"), args.word(0).to_owned());
             }
@@ -356,6 +356,7 @@ impl Player {
                     .or_else(|| {
                         super::deletion::operation(word, args, self.user(name), video, author)
                     })
+                    .or_else(|| crate::site::operation(word, args, self.user(name)))
                     .unwrap_or_else(|| self.cluster_operation(word, args))
             }
         }
