@@ -5,6 +5,7 @@ mod cursors;
 mod deletion;
 mod moderation;
 mod renditions;
+mod site;
 mod stories;
 mod visibility;
 

@@ -11,6 +11,7 @@ mod dev;
 mod drain;
 mod import;
 mod init;
+mod invite;
 mod jobs;
 mod limits;
 mod log_level;
@@ -34,6 +35,7 @@ mod transfer;
 mod user;
 mod verify;
 mod video;
+mod webhook;
 
 use std::process::ExitCode;
 
@@ -65,6 +67,11 @@ pub(crate) enum CliCommand {
     /// Manages the accounts of users.
     #[command(subcommand)]
     User(user::UserCommand),
+    /// Creates an invitation, with which users can register while the setting `registration` is `invite`.
+    Invite(invite::InviteArgs),
+    /// Manages the webhooks for moderation and for purging a CDN.
+    #[command(subcommand)]
+    Webhook(webhook::WebhookCommand),
     /// Manages videos.
     #[command(subcommand)]
     Video(video::VideoCommand),
@@ -156,6 +163,8 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Video(command) => video::run(&command).await?,
         CliCommand::Tokens(flags) => tokens::run(&flags).await?,
         CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
+        CliCommand::Invite(flags) => invite::run(&flags).await?,
+        CliCommand::Webhook(command) => webhook::run(command).await?,
         CliCommand::Members(flags) => members::run(&flags).await?,
         CliCommand::Jobs(flags) => jobs::run(&flags).await?,
         CliCommand::Logs(flags) => logs::run(&flags).await?,

@@ -23,12 +23,15 @@ use crate::journal::JournalEntry;
 use crate::moderation::action::{Action, Appeal};
 use crate::moderation::report::{Case, Report};
 use crate::moderation::{FileHash, Progress};
+use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
 use crate::purge::{Part, Pending};
+use crate::quota::DailyUse;
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
     SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
 };
+use crate::registration::Invitation;
 use crate::replaced::Holds;
 use crate::time::Timestamp;
 use crate::timeline::Timeline;
@@ -376,6 +379,24 @@ keys! {
     0x8f BarredFile { sha256: FileHash, video: VideoId } => ();
 
     // Registration, quotas and webhooks.
+    /// An invitation, by the first 8 bytes of its code's hash.
+    0x90 Invited { tag: u64 } => Invitation;
+    /// A hash that look-alikes of a registered name share.
+    0x91 NameForm { form: u64 } => ();
+    /// The number of users, in the order of ids, whose names have their `NameForm` keys.
+    0x92 NamesIndexed {} => u64;
+    /// The counted size of a video that is not deleted.
+    0x93 SizeOf { user: UserId, video: VideoId } => u64;
+    /// The total size of a user's uploaded files; absent: zero.
+    0x94 StoredBy { user: UserId } => u64;
+    /// The videos up to this one have their `SizeOf` keys.
+    0x95 VideosCounted {} => VideoId;
+    /// What a user did on the last day with an action that has a quota.
+    0x96 UsedToday { user: UserId } => DailyUse;
+    /// The target and the queue bounds of a webhook.
+    0x97 WebhookOf { hook: u64 } => Webhook;
+    /// An undelivered event of a webhook, oldest first.
+    0x98 Outbox { hook: u64, number: u64 } => QueuedEvent;
 }
 
 /// Returns the stored form of a part of this type.

@@ -9,6 +9,7 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::VideoId;
 use crate::job::{self, JobId, Task};
+use crate::outbox::{self, Hook};
 use crate::privacy::Sharing;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction};
@@ -160,6 +161,7 @@ pub(crate) fn replace(
     at.db.delete(&key::UsedBlob { key });
     at.db.put(&key::FormerFile { video, tag }, &());
     replaced::add(at, old.key);
+    outbox::push(at, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
     Ok(())
 }
 

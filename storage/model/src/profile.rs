@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::id::UserId;
 use crate::key;
 use crate::level;
+use crate::outbox::{self, Hook};
 use crate::read::Read;
 use crate::record;
 use crate::replaced;
@@ -109,6 +110,7 @@ pub(crate) fn release_avatars(
     let avatars = at.db.list::<key::AvatarOf>(user, None).take(RELEASED_MAX);
     for (key, image) in avatars.collect::<Result<Vec<_>, _>>()? {
         if Some(key.tag) != current {
+            outbox::push(at, Hook::Cdn, outbox::Subject::AvatarRemoved(user))?;
             release_avatar(at, &key, image);
         }
     }

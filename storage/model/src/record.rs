@@ -23,7 +23,10 @@ use crate::media::Media;
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
 use crate::moderation::report::{Case, Report};
+use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
+use crate::quota::DailyUse;
+use crate::registration::Invitation;
 use crate::replaced::Holds;
 use crate::time::Timestamp;
 use crate::timeline::Timeline;
@@ -112,6 +115,7 @@ records! {
     Action, Appeal, Case, Progress, Report, String,
 
     // Registration, quotas and webhooks.
+    Invitation, DailyUse, Webhook, QueuedEvent,
 }
 
 /// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type

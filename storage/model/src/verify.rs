@@ -12,6 +12,7 @@ mod media;
 mod moderation;
 mod privacy;
 mod sessions;
+mod site;
 mod threads;
 mod totals;
 mod traffic;
@@ -84,6 +85,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;
+    site::recount(&mut audit)?;
     audit.run_lookups()?;
     Ok(audit.report)
 }

@@ -67,6 +67,10 @@ def comment():
     return owner.call("POST", f"/videos/{video}/comments", json={"text": "hello"})["id"]
 
 
+def invitation():
+    return owner.call("POST", "/invites", json={})["id"]
+
+
 @schemathesis.hook
 def before_call(_context, case, _kwargs):
     path = case.operation.path
@@ -75,6 +79,7 @@ def before_call(_context, case, _kwargs):
     case.headers.update(account.headers)
     valid = {
         "id": lambda: {"users": peer.id, "videos": video, "me": "current", "moderation": peer.id, "reports": report["id"]}[path.split("/")[2]],
+        **({"id": invitation} if "invites" in path else {}),
         "user_id": lambda: peer.id,
         "comment_id": comment,
         "reply_to": comment,

@@ -6,15 +6,17 @@ use std::time::Duration;
 use api::Https;
 use api::seam::SystemRandom;
 use jobs::Job;
+use jobs::backfill::Backfill;
 use jobs::media::MediaJobs;
 use jobs::purge::Purger;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
+use model::outbox::Hook;
 use raft::leader_placement::LeaderPlacement;
 
 use super::RunningNode;
 use crate::admin::server::AdminContext;
-use crate::admin::{erasure, media};
+use crate::admin::{community, erasure, media};
 use crate::backup::job::BackupJob;
 use crate::backup::source::BackupSource;
 use crate::config::settings::Config;
@@ -24,6 +26,7 @@ use crate::serve::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
 use crate::serve::leadership::PlaceLeader;
 use crate::serve::membership_jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
+use crate::serve::webhooks::Deliver;
 use crate::telemetry::traffic::report::{self, ReportTraffic};
 
 impl RunningNode {
@@ -148,6 +151,10 @@ impl RunningNode {
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
+        jobs.push(Box::new(Backfill { replica: replica() }));
+        let settings = &self.services.settings;
+        jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
+        jobs.push(community::metrics_job(replica()));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
         jobs

@@ -33,6 +33,7 @@ use crate::world::{World, idempotency_key, token};
 fn world() -> World {
     let mut world = World::at(1000);
     found_and_configure(&mut world);
+    crate::site::prepare(&mut world);
     let names = ["alice", "bob", "carol"];
     let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
     let mut videos = Vec::new();
@@ -221,6 +222,8 @@ const ALONE: &[&str] = &[
     "Founded",
     "Imported",
     "Journal",
+    "NameForm",
+    "NamesIndexed",
     "OwnBackup",
     "Renewed",
     "ReplacedBlob",
@@ -228,10 +231,11 @@ const ALONE: &[&str] = &[
     "RetiredBlob",
     "Transcoding",
     "UsedKey",
+    "VideosCounted",
 ];
 
 /// Kinds that may be absent, and whose first number is stored only once.
-const OPTIONAL: &[&str] = &["RecoveryOf", "SessionStart", "UnreadFrom"];
+const OPTIONAL: &[&str] = &["Invited", "RecoveryOf", "SessionStart", "UnreadFrom", "UsedToday"];
 
 fn found(memory: &Memory, change: (Vec<u8>, Option<Vec<u8>>)) -> Option<Report> {
     let mut damaged = memory.clone();
@@ -306,6 +310,7 @@ fn every_changed_number_is_found() {
         "KeyedReply",
         "Job",
         "Pending",
+        "QueuedEvent",
     ];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();
@@ -376,7 +381,7 @@ fn an_import_that_leads_nowhere_is_found() {
 #[test]
 fn every_stray_key_is_found() {
     let memory = world().memory;
-    let unknown = ["BarredName", "Configured", "Node"];
+    let unknown = ["BarredName", "Configured", "Node", "WebhookOf"];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();
         if ALONE.contains(&row.name) || unknown.contains(&row.name) || row.parts.is_empty() {

@@ -19,5 +19,6 @@ mod privacy;
 mod refounding;
 mod samples;
 mod scripts;
+mod site;
 mod time;
 mod world;

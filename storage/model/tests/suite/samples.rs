@@ -184,6 +184,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::deletion::operations());
     operations.push(crate::erasure::report());
     operations.extend(crate::moderation::operations());
+    operations.extend(crate::site::operations());
     operations
 }
 
@@ -571,6 +572,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     ];
     all.extend(crate::privacy::REJECTIONS);
     all.extend(crate::moderation::REJECTIONS);
+    all.extend(crate::site::rejections());
     all
 }
 
