@@ -139,6 +139,8 @@ fn action(action: &Action) -> (&'static str, String) {
         | Action::Login { .. }
         | Action::ReadPages { .. }
         | Action::Upload { .. }
+        | Action::Restrict { .. }
+        | Action::ReadVideo { .. }
         | Action::Download { .. } => named(action),
     }
 }
@@ -188,7 +190,7 @@ fn named(action: &Action) -> (&'static str, String) {
     }
 }
 
-/// Actions on pages and uploads.
+/// Actions on pages, uploads and the visibility of videos.
 fn listed(action: &Action) -> (&'static str, String) {
     match action {
         Action::ReadPages {
@@ -226,6 +228,29 @@ fn listed(action: &Action) -> (&'static str, String) {
                 ("digest", maybe(digest.as_ref())),
             ];
             map("download", &fields)
+        }
+        Action::Restrict { video, by, is_on } => {
+            let by = format!(":{by:?}").to_lowercase();
+            let fields = [
+                ("video", string(video)),
+                ("by", by),
+                ("on", is_on.to_string()),
+            ];
+            map("restrict", &fields)
+        }
+        Action::ReadVideo {
+            video,
+            route,
+            is_guest,
+            is_shown,
+        } => {
+            let fields = [
+                ("video", string(video)),
+                ("route", string(route)),
+                ("guest", is_guest.to_string()),
+                ("shown", is_shown.map_or("nil".into(), |it| it.to_string())),
+            ];
+            map("read-video", &fields)
         }
         _ => ("other", "nil".into()),
     }

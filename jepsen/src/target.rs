@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use checkers::visibility::requests;
 use harness::client::{Exchange, Outcome, send, upload};
 use serde_json::Value;
 
@@ -40,6 +41,14 @@ pub(crate) struct Body {
     pub(crate) json: Value,
     /// The position that the node gave the client (`X-Yin-Session`).
     pub(crate) position: Option<String>,
+}
+
+/// An HTTP response that is not interpreted.
+pub(crate) struct Response {
+    pub(crate) status: u16,
+    /// Whether the node states that the write had no effect.
+    pub(crate) is_not_applied: bool,
+    pub(crate) body: Vec<u8>,
 }
 
 pub(crate) const POSITION: &str = "x-yin-session";
@@ -199,6 +208,38 @@ impl Target {
             }
             let bytes = answer.bytes().await.context("reading the content")?;
             Ok(Some(bytes.to_vec()))
+        })
+        .await
+    }
+
+    /// Sends a request with any method, to any route.
+    pub(crate) async fn exchange(
+        &self,
+        node: usize,
+        request: &requests::Request,
+    ) -> reqwest::Result<Response> {
+        let method = request.method.parse().expect("a standard method");
+        let within = if method == reqwest::Method::GET {
+            READ_MAX
+        } else {
+            WRITE_MAX
+        };
+        let url = format!("{}{}", self.url(node), request.path);
+        let mut sent = self.http.request(method, url).timeout(within);
+        sent = sent
+            .header(CONSISTENCY, "linearizable")
+            .body(request.body.clone());
+        if let Some(token) = &request.token {
+            sent = sent.bearer_auth(token);
+        }
+        self.watched(node, async {
+            let response = sent.send().await?;
+            let outcome = response.headers().get("x-yin-outcome");
+            Ok(Response {
+                status: response.status().as_u16(),
+                is_not_applied: outcome.is_some_and(|outcome| outcome == "not_applied"),
+                body: response.bytes().await?.into(),
+            })
         })
         .await
     }

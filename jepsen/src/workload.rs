@@ -15,6 +15,7 @@ mod pace;
 mod session;
 mod stage;
 mod unique;
+mod visibility;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -75,15 +76,21 @@ struct Kind {
 /// They add up to 1,000. Cheap operations are frequent, uploads and password checks are rare.
 const KINDS: &[Kind] = &[
     kind("blob", 6, blob::make, blob::check),
-    kind("chat", 190, chat::make, chat::check),
+    kind("chat", 170, chat::make, chat::check),
     kind("comments", 140, comments::make, comments::check),
-    kind("favorite", 170, favorite::make, favorite::check),
+    kind("favorite", 150, favorite::make, favorite::check),
     kind("favorites", 120, favorites::make, favorites::check),
     kind("feed", 10, feed::make, feed::check),
     kind("followers", 110, followers::make, followers::check),
     kind("graph", 130, graph::make, graph::check),
     kind("session", 120, session::make, session::check),
     kind("unique", 4, unique::make, unique::check),
+    kind(
+        "visibility",
+        40,
+        visibility::make,
+        checkers::visibility::check,
+    ),
 ];
 
 const fn kind(name: &'static str, weight: u32, make: Make, check: fn(&[Call]) -> Verdict) -> Kind {

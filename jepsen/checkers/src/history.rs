@@ -132,6 +132,32 @@ pub enum Action {
         part: String,
         digest: Option<String>,
     },
+    /// Imposes a restriction on a video, or lifts it.
+    Restrict {
+        video: String,
+        by: Restriction,
+        is_on: bool,
+    },
+    /// Asks whether `route` returns a video, to its one viewer or to a guest. The read must see all acknowledged
+    /// writes. `is_shown` stays `None` if the response allows no conclusion.
+    ReadVideo {
+        video: String,
+        route: String,
+        is_guest: bool,
+        is_shown: Option<bool>,
+    },
+}
+
+/// A reason why a video is hidden.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Restriction {
+    /// The video or its author's account is deleted.
+    Deletion,
+    /// The video is private, or for followers only.
+    Audience,
+    /// The author has blocked the viewer. Guests still see the video.
+    Block,
 }
 
 /// Stands for the digest of bytes that certainly do not exist.
@@ -184,6 +210,7 @@ impl Action {
             | Self::ReadDegree { .. }
             | Self::Login { .. }
             | Self::ReadPages { .. }
+            | Self::ReadVideo { .. }
             | Self::Download { .. } => true,
             Self::Add { .. }
             | Self::Remove { .. }
@@ -193,6 +220,7 @@ impl Action {
             | Self::Follow { .. }
             | Self::Unfollow { .. }
             | Self::Register { .. }
+            | Self::Restrict { .. }
             | Self::Upload { .. } => false,
         }
     }

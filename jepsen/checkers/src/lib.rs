@@ -11,6 +11,7 @@
 //! - [`unique`]: one winner per name;
 //! - [`pages`]: pagination returns each element once;
 //! - [`blob`]: every listed file has the right content;
+//! - [`visibility`]: a deleted, private or blocked video is not returned;
 //! - [`newest_first`]: the order of a list;
 //! - [`refusals`]: no valid request is rejected.
 pub mod blob;
@@ -29,3 +30,4 @@ pub mod set_full;
 mod shrink;
 pub mod unique;
 pub mod verdict;
+pub mod visibility;

@@ -28,10 +28,10 @@ pub(crate) struct Stage {
 }
 
 const POOL: usize = 8;
-const PASSWORD: &str = "jepsen-1";
+pub(crate) const PASSWORD: &str = "jepsen-1";
 
 /// How often an operation is tried that must work on a healthy cluster.
-const TRIES: usize = 5;
+pub(crate) const TRIES: usize = 5;
 
 impl Stage {
     /// Registers the pool.

@@ -186,6 +186,7 @@ impl World {
             watch: watch.clone(),
             shape: Arc::clone(&shape),
             is_over: Arc::default(),
+            subjects: Arc::default(),
             blobs: blobs.clone(),
         };
         let ground = Ground {

@@ -86,6 +86,7 @@ fn fixed_seeds_pass() {
         total(&told, "transcodes") > count,
         "hardly any job finished"
     );
+    assert!(total(&told, "deletions") > count, "hardly any deletions");
     let machines = passed(&sim(&[
         "--seed",
         "1",

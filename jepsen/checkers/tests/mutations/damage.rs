@@ -1,7 +1,9 @@
 //! Corrupts histories in ways that no correct store could produce. Each corruption must be detected.
 use std::collections::BTreeMap;
 
-use checkers::history::{ABSENT, Action, Call, Event, Grant, Kind, Level, Outcome, calls};
+use checkers::history::{
+    ABSENT, Action, Call, Event, Grant, Kind, Level, Outcome, Restriction, calls,
+};
 use checkers::verdict::Verdict;
 use harness::rng::Rng;
 
@@ -72,6 +74,21 @@ fn damages(subject: Subject) -> Vec<(&'static str, Damage)> {
             ("show what failed", show_failed),
             ("other bytes", other_bytes),
             ("no bytes", no_bytes),
+        ],
+        Subject::Visibility => vec![
+            ("show a deleted video", |wreck, _| {
+                invert(wreck, &[Restriction::Deletion], true)
+            }),
+            ("show a private video", |wreck, _| {
+                invert(wreck, &[Restriction::Audience], true)
+            }),
+            ("show it despite a block", |wreck, _| {
+                invert(wreck, &[Restriction::Block], false)
+            }),
+            ("hide it from a guest by a block", |wreck, _| {
+                invert(wreck, &[Restriction::Block], true)
+            }),
+            ("hide a public video", |wreck, _| invert(wreck, &[], false)),
         ],
     }
 }
@@ -421,6 +438,39 @@ fn digest(wreck: &mut Wreck, altered: &str) -> Option<()> {
     let is_fetch = |action: &Action| matches!(action, Action::Download { .. });
     if let Action::Download { digest, .. } = wreck.last(is_fetch)? {
         *digest = Some(altered.to_owned());
+    }
+    Some(())
+}
+
+/// Inverts a final read of a video that has exactly these restrictions, all acknowledged and never lifted.
+fn invert(wreck: &mut Wreck, restrictions: &[Restriction], as_guest: bool) -> Option<()> {
+    let calls = wreck.calls.clone();
+    let fits = |read: &&Call| {
+        let Action::ReadVideo {
+            video: read_video,
+            is_guest,
+            ..
+        } = &read.action
+        else {
+            return false;
+        };
+        let mut imposed = Vec::new();
+        for write in calls.iter().filter(|call| call.outcome != Outcome::Fail) {
+            if let Action::Restrict { video, by, is_on } = &write.action
+                && video == read_video
+            {
+                if !is_on || write.ended.is_none_or(|ended| ended > read.invoked) {
+                    return false;
+                }
+                imposed.push(*by);
+            }
+        }
+        imposed.dedup();
+        read.outcome == Outcome::Ok && *is_guest == as_guest && imposed == restrictions
+    };
+    let ended = calls.iter().rev().find(fits)?.ended?;
+    if let Action::ReadVideo { is_shown, .. } = &mut wreck.events[ended].action {
+        *is_shown = is_shown.map(|is_shown| !is_shown);
     }
     Some(())
 }

@@ -18,6 +18,7 @@ use checkers::history::{Call, Event, calls};
 use checkers::verdict::Verdict;
 use checkers::{
     blob, counter, graph, members, ordered_log, pages, register, session, set_full, unique,
+    visibility,
 };
 
 /// The kind of history.
@@ -34,6 +35,7 @@ pub(crate) enum Subject {
     Unique,
     Pages,
     Blob,
+    Visibility,
 }
 
 /// Far less than a real limit, so that short histories reach it.
@@ -41,7 +43,7 @@ pub(crate) const SHOWN_MAX: usize = 8;
 
 /// All whose correct histories are always decided. [`Subject::LongLog`] is missing: more texts may
 /// come between two reads than one read shows, and then their order is not known.
-pub(crate) const SUBJECTS: [Subject; 9] = [
+pub(crate) const SUBJECTS: [Subject; 10] = [
     Subject::Set,
     Subject::Members,
     Subject::Register,
@@ -51,6 +53,7 @@ pub(crate) const SUBJECTS: [Subject; 9] = [
     Subject::Unique,
     Subject::Pages,
     Subject::Blob,
+    Subject::Visibility,
 ];
 
 pub(crate) fn judge(subject: Subject, history: &[Event]) -> Verdict {
@@ -66,5 +69,6 @@ pub(crate) fn judge(subject: Subject, history: &[Event]) -> Verdict {
         Subject::Unique => unique::check(&calls),
         Subject::Pages => pages::check(&calls),
         Subject::Blob => blob::check(&calls),
+        Subject::Visibility => visibility::check(&calls),
     }
 }

@@ -9,7 +9,7 @@ use harness::rng::Rng;
 use crate::models::logs::Log;
 use crate::models::people::{Graph, Unique};
 use crate::models::sets::{Register, Set};
-use crate::models::videos::{Blob, Pages};
+use crate::models::videos::{Blob, Pages, Visibility};
 use crate::store::Model;
 use crate::{SHOWN_MAX, Subject};
 
@@ -30,6 +30,7 @@ pub(crate) fn of(subject: Subject) -> Box<dyn Model> {
         Subject::Unique => Box::new(Unique::default()),
         Subject::Pages => Box::new(Pages::default()),
         Subject::Blob => Box::new(Blob::default()),
+        Subject::Visibility => Box::new(Visibility::default()),
     }
 }
 

@@ -53,6 +53,8 @@ fn rename(action: &mut Action, part: u64) {
         | Action::ReadLog { key, .. }
         | Action::ReadPages { key, .. }
         | Action::Upload { key, .. }
+        | Action::Restrict { video: key, .. }
+        | Action::ReadVideo { video: key, .. }
         | Action::Download { key, .. } => to(key),
         Action::SessionAppend { key, session, .. } | Action::SessionRead { key, session, .. } => {
             to(key);

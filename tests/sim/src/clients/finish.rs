@@ -42,5 +42,6 @@ impl Client {
             self.read_likes(node).await;
             self.read_follows(node).await;
         }
+        self.read_subjects(node).await;
     }
 }

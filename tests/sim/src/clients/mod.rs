@@ -10,6 +10,7 @@ mod names;
 mod settings;
 pub(crate) mod stage;
 mod videos;
+mod visibility;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,9 +18,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use checkers::visibility::requests::Subject;
 use harness::rng::Rng;
 use http::{HeaderMap, HeaderValue, Method, Request};
 use http_body_util::Full;
+use parking_lot::Mutex;
 use serde_json::Value;
 use storage::blob::memory::MemoryBlobs;
 use tokio::time::sleep;
@@ -46,6 +49,8 @@ pub(crate) struct Lobby {
     pub(crate) shape: Arc<Shape>,
     pub(crate) is_over: Arc<AtomicBool>,
     pub(crate) blobs: MemoryBlobs,
+    /// The videos that clients restrict and delete, oldest first.
+    pub(crate) subjects: Arc<Mutex<Vec<Subject>>>,
 }
 
 /// The result of a request.
@@ -140,7 +145,7 @@ impl Client {
             let Some(node) = self.node() else {
                 continue;
             };
-            match self.rng.below(24) {
+            match self.rng.below(27) {
                 0..=2 => self.like(node).await,
                 3..=4 => self.follow(node).await,
                 5..=8 => self.comment(node).await,
@@ -154,6 +159,8 @@ impl Client {
                 20 => self.claim_name(node).await,
                 21 => self.change_settings(node).await,
                 22 => self.listen(node).await,
+                23 => self.restrict(node).await,
+                24..=25 => self.read_subject(node).await,
                 _ => self.glance(node).await,
             }
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use checkers::history::{self, Action, Event, Kind};
 use checkers::verdict::Verdict as Judged;
-use checkers::{counter, graph, ordered_log, register, set_full, unique};
+use checkers::{counter, graph, ordered_log, register, set_full, unique, visibility};
 use harness::rng::Rng;
 use model::level::{self, LATEST};
 use raft::interface::Role;
@@ -208,6 +208,7 @@ impl World {
             ("counts are possible", counter::check(&calls)),
             ("a name has one winner", unique::check(&calls)),
             ("both ends of an edge agree", graph::check(&calls)),
+            ("restricted videos are hidden", visibility::check(&calls)),
         ];
         for (invariant, verdict) in verdicts {
             if let Judged::Invalid { why, operations } = verdict {

@@ -1,7 +1,7 @@
-//! A feed that clients page through, and uploads with their bytes.
-use std::collections::BTreeMap;
+//! A feed that clients page through, uploads with their bytes, and videos with restrictions.
+use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::history::{ABSENT, Action};
+use checkers::history::{ABSENT, Action, Restriction};
 use harness::rng::Rng;
 
 use crate::store::Model;
@@ -140,5 +140,63 @@ impl Model for Blob {
             digest: None,
         });
         std::iter::once(list).chain(plays).collect()
+    }
+}
+
+const VIDEOS: usize = 8;
+
+#[derive(Default)]
+pub(super) struct Visibility(BTreeSet<(String, Restriction)>);
+
+fn read_video(video: usize, is_guest: bool) -> Action {
+    Action::ReadVideo {
+        video: video.to_string(),
+        route: "/".into(),
+        is_guest,
+        is_shown: None,
+    }
+}
+
+impl Model for Visibility {
+    fn propose(&mut self, _: usize, rng: &mut Rng) -> Action {
+        let video = rng.index(VIDEOS);
+        let (by, is_on) = match rng.index(12) {
+            0..2 => (Restriction::Deletion, true),
+            2..5 => (Restriction::Audience, rng.index(3) > 0),
+            5..8 => (Restriction::Block, rng.index(3) > 0),
+            _ => return read_video(video, rng.index(2) == 0),
+        };
+        let video = video.to_string();
+        Action::Restrict { video, by, is_on }
+    }
+
+    fn apply(&mut self, action: &Action, _: &mut Rng) -> Action {
+        let mut action = action.clone();
+        match &mut action {
+            Action::Restrict {
+                video,
+                by,
+                is_on: true,
+            } => drop(self.0.insert((video.clone(), *by))),
+            Action::Restrict { video, by, .. } => drop(self.0.remove(&(video.clone(), *by))),
+            Action::ReadVideo {
+                video,
+                is_guest,
+                is_shown,
+                ..
+            } => {
+                let has = |by| self.0.contains(&(video.clone(), by));
+                let is_blocked = has(Restriction::Block) && !*is_guest;
+                *is_shown =
+                    Some(!(has(Restriction::Deletion) || has(Restriction::Audience) || is_blocked));
+            }
+            other => panic!("{other:?}"),
+        }
+        action
+    }
+
+    fn last(&self) -> Vec<Action> {
+        let both = |video| [read_video(video, false), read_video(video, true)];
+        (0..VIDEOS).flat_map(both).collect()
     }
 }

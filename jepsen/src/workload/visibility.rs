@@ -1,0 +1,170 @@
+//! Deletes videos and accounts, blocks a viewer and changes audiences. After such a change is acknowledged, no
+//! node returns the video to a read that must see the change: in neither API, and not as media.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::{Context, Result, bail};
+use async_trait::async_trait;
+use checkers::history::Kind;
+use checkers::visibility::requests::{Account, Probe, Subject, is_conclusive};
+
+use crate::target::{Answer, Request};
+use crate::workload::Workload;
+use crate::workload::client::{Boxed, Client, id};
+use crate::workload::stage::{PASSWORD, Rotation, Stage, TRIES, User};
+
+/// The number of changes after which the next video is used.
+const CHANGES_MAX: u64 = 10;
+/// The number of videos that the final reads cover.
+const LAST_SUBJECTS: usize = 8;
+
+struct Visibility {
+    studio: Studio,
+    subjects: Rotation<Subject>,
+}
+
+/// Creates the subjects.
+struct Studio {
+    stage: Stage,
+    viewer: User,
+    attempts: AtomicUsize,
+}
+
+pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+    Box::pin(async move {
+        let studio = Studio {
+            stage: stage.clone(),
+            viewer: stage.user("viewer").await?,
+            attempts: AtomicUsize::new(0),
+        };
+        let mut first = studio.subject().await;
+        for _ in 1..TRIES {
+            if first.is_err() {
+                first = studio.subject().await;
+            }
+        }
+        let subjects = Rotation::new(first?, CHANGES_MAX);
+        let made: Arc<dyn Workload> = Arc::new(Visibility { studio, subjects });
+        Ok(made)
+    })
+}
+
+#[async_trait]
+impl Workload for Visibility {
+    async fn step(&self, client: &mut Client) {
+        client.roam();
+        if client.rng.below(4) == 0 {
+            let subject = self.subjects.take(|_| self.studio.subject()).await;
+            return change(client, &subject).await;
+        }
+        let subject = self.subjects.any(&mut client.rng);
+        let probe = subject.probe(client.rng.index(Subject::PROBES));
+        read(client, &probe).await;
+    }
+
+    async fn last_reads(&self, client: &mut Client) -> bool {
+        for subject in self.subjects.all().iter().rev().take(LAST_SUBJECTS) {
+            for number in 0..Subject::PROBES {
+                if !read(client, &subject.probe(number)).await {
+                    return false;
+                }
+            }
+        }
+        true
+    }
+}
+
+impl Studio {
+    /// Each attempt has a new author and uploads once, because an author must have exactly one video.
+    async fn subject(&self) -> Result<Subject> {
+        let (stage, target) = (&self.stage, &self.stage.target);
+        let attempt = self.attempts.fetch_add(1, Ordering::Relaxed);
+        let node = attempt % target.node_count();
+        let name = format!("visibility-{attempt}");
+        let author = stage.user(&name).await?;
+        let sent = target.publish(node, &author.token, &name, stage.clip.clone(), None);
+        let published = sent.await;
+        let list = Request::new("/douyin/publish/list/")
+            .with("user_id", &author.id)
+            .with("token", &author.token);
+        let Answer::Done(listed) = target.get(node, &list).await else {
+            bail!("listing the videos of {name} failed");
+        };
+        let video = listed.json["video_list"].get(0);
+        let video = video.with_context(|| format!("publishing {name}: {published:?}"))?;
+        let account = |User { id, token }| Account { id, token };
+        let subject = Subject {
+            video: id(&video["id"]),
+            author: account(author),
+            password: PASSWORD,
+            viewer: account(self.viewer.clone()),
+            media: ["play_url", "cover_url"]
+                .map(|url| video[url].as_str().unwrap_or_default().into()),
+        };
+        target
+            .exchange(node, &subject.change(Subject::LIKE).0)
+            .await?;
+        Ok(subject)
+    }
+}
+
+async fn change(client: &mut Client, subject: &Subject) {
+    let (request, action) = subject.change(client.rng.index(Subject::CHANGES));
+    if let Some(action) = &action {
+        client.invoke(action.clone());
+    }
+    let exchanged = client.target.exchange(client.node, &request).await;
+    let Some(action) = action else {
+        return;
+    };
+    let response = match exchanged {
+        Ok(response) if response.status < 300 => return client.end(Kind::Ok, action, None),
+        Ok(response) => response,
+        Err(error) => {
+            let kind = if error.is_connect() {
+                Kind::Fail
+            } else {
+                Kind::Info
+            };
+            return client.end(kind, action, Some(format!("{error:?}")));
+        }
+    };
+    let why = format!(
+        "{}: {}",
+        response.status,
+        String::from_utf8_lossy(&response.body)
+    );
+    let is_deleted = ["token_invalid", "video_not_found"]
+        .iter()
+        .any(|name| why.contains(name));
+    let answer = match response.status {
+        status @ 400..429 if !is_deleted => Answer::Refused(status.into(), why),
+        _ if response.is_not_applied => Answer::NotDone(why),
+        _ => Answer::Unknown(why),
+    };
+    client.wrote(answer, action);
+}
+
+/// Returns whether the node responded.
+async fn read(client: &mut Client, probe: &Probe) -> bool {
+    client.invoke(probe.action(None));
+    let mut action = probe.action(None);
+    for request in probe.barrier.iter().chain([&probe.request]) {
+        let why = match client.target.exchange(client.node, request).await {
+            Ok(response) if is_conclusive(response.status) => {
+                action = probe.action(Some((response.status, &response.body)));
+                continue;
+            }
+            Ok(response) => format!(
+                "{}: {}",
+                response.status,
+                String::from_utf8_lossy(&response.body)
+            ),
+            Err(error) => format!("{error:?}"),
+        };
+        client.end(Kind::Fail, probe.action(None), Some(why));
+        return false;
+    }
+    client.end(Kind::Ok, action, None);
+    true
+}

@@ -1,0 +1,149 @@
+//! Deletes videos and accounts, blocks viewers and changes audiences, while other clients read those videos.
+use std::time::Duration;
+
+use checkers::history::{Action, Restriction};
+use checkers::visibility::requests::{Account, Probe, Request, Subject, is_conclusive};
+use http::Method;
+use http_body_util::Full;
+use raft::interface::Proposal;
+
+use super::stage::{proposal, token_hash};
+use super::{CONSISTENCY, Client, Fresh, OUTCOME, Reply, header};
+use crate::doors::Heard;
+use crate::host::CLUSTER;
+
+const PASSWORD: &str = "a-long-secret";
+/// The average number of changes to one video.
+const CHANGES: u64 = 10;
+/// The number of videos that the final reads cover.
+const LAST_SUBJECTS: usize = 3;
+
+impl Client {
+    /// Changes the newest subject, or creates the next one.
+    pub(super) async fn restrict(&mut self, node: u64) {
+        let newest = self.lobby.subjects.lock().last().cloned();
+        let Some(subject) = newest.filter(|_| self.rng.below(CHANGES) > 0) else {
+            let created = self.create_subject(node).await;
+            return self.lobby.subjects.lock().extend(created);
+        };
+        let (request, action) = subject.change(self.rng.index(Subject::CHANGES));
+        let is_deletion = matches!(
+            action,
+            Some(Action::Restrict {
+                by: Restriction::Deletion,
+                ..
+            })
+        );
+        let record = &self.lobby.record;
+        let begun = action.map(|action| record.begin(node, action));
+        let heard = self.send(node, &request).await;
+        let Some(begun) = begun else {
+            return;
+        };
+        match heard {
+            Heard::Answer(answer) if answer.status.is_success() => {
+                self.lobby
+                    .watch
+                    .count(|it| it.deletions += u64::from(is_deletion));
+                record.ok(begun);
+            }
+            Heard::Answer(answer) if header(&answer.headers, OUTCOME) == Some("not_applied") => {
+                record.fail(begun);
+            }
+            Heard::Refused => record.fail(begun),
+            Heard::Answer(_) | Heard::Nothing => record.unknown(begun),
+        }
+    }
+
+    /// Reads the newest subject, or sometimes an older one, in one way.
+    pub(super) async fn read_subject(&mut self, node: u64) {
+        let subject = {
+            let subjects = self.lobby.subjects.lock();
+            match self.rng.below(4) {
+                0 => self.rng.pick(&subjects).cloned(),
+                _ => subjects.last().cloned(),
+            }
+        };
+        if let Some(subject) = subject {
+            let probe = subject.probe(self.rng.index(Subject::PROBES));
+            self.probe(node, &probe).await;
+        }
+    }
+
+    /// Reads the newest subjects in every way.
+    pub(super) async fn read_subjects(&self, node: u64) {
+        let subjects = self.lobby.subjects.lock().clone();
+        for subject in subjects.iter().rev().take(LAST_SUBJECTS) {
+            for number in 0..Subject::PROBES {
+                self.probe(node, &subject.probe(number)).await;
+            }
+        }
+    }
+
+    async fn probe(&self, node: u64, probe: &Probe) {
+        let mut action = probe.action(None);
+        let begun = self.lobby.record.begin(node, action.clone());
+        for request in probe.barrier.iter().chain([&probe.request]) {
+            match self.send(node, request).await {
+                Heard::Answer(answer) if is_conclusive(answer.status.as_u16()) => {
+                    action = probe.action(Some((answer.status.as_u16(), &answer.body)));
+                }
+                _ => return self.lobby.record.fail(begun),
+            }
+        }
+        self.lobby.record.ok_with(begun, action);
+    }
+
+    /// Registers an author and a viewer, who likes the author's video. Returns `None` if a step fails.
+    async fn create_subject(&mut self, node: u64) -> Option<Subject> {
+        let (author, viewer) = (self.account(node).await?, self.account(node).await?);
+        let (folder, title) = (format!("{CLUSTER}/"), self.text());
+        let operation = self.lobby.upload(&folder, &title).await.ok()?;
+        let publish = Proposal {
+            actor: token_hash(&author.token).ok(),
+            ..proposal(&mut self.rng, operation)
+        };
+        self.propose(node, publish).await?.ok()?;
+        let list = format!("/douyin/publish/list/?user_id={}", author.id);
+        let Reply::Done(body) = self.ask(node, Method::GET, &list, Fresh::Newest).await else {
+            return None;
+        };
+        let video = body["video_list"].get(0)?;
+        let subject = Subject {
+            video: video["id"].to_string(),
+            author,
+            password: PASSWORD,
+            viewer,
+            media: [video["play_url"].as_str()?, video["cover_url"].as_str()?].map(str::to_owned),
+        };
+        self.send(node, &subject.change(Subject::LIKE).0).await;
+        Some(subject)
+    }
+
+    async fn account(&mut self, node: u64) -> Option<Account> {
+        let name = self.text();
+        let path = format!("/douyin/user/register/?username=s{name}&password={PASSWORD}");
+        let Reply::Done(body) = self.ask(node, Method::POST, &path, Fresh::Newest).await else {
+            return None;
+        };
+        Some(Account {
+            id: body["user_id"].to_string(),
+            token: body["token"].as_str()?.to_owned(),
+        })
+    }
+
+    async fn send(&self, node: u64, request: &Request) -> Heard {
+        let mut builder = http::Request::builder()
+            .method(request.method)
+            .uri(&request.path)
+            .header("host", "yin.test")
+            .header(CONSISTENCY, "linearizable");
+        if let Some(token) = &request.token {
+            builder = builder.header("authorization", format!("Bearer {token}"));
+        }
+        let request = builder.body(Full::from(request.body.clone()));
+        let request = request.expect("the workload's requests are well formed");
+        let patience = Duration::from_millis(self.lobby.shape.write_timeout_ms + 1_000);
+        self.lobby.doors.ask(node, request, patience).await
+    }
+}
