@@ -2,6 +2,7 @@
 mod accounts;
 mod conventions;
 mod cursors;
+mod export;
 mod renditions;
 mod stories;
 

@@ -1,0 +1,224 @@
+//! What an export contains: the stored data of one user, as JSON.
+//!
+//! Lists are read in pages, each from a newer view. They are ordered by keys that never change, so an element
+//! that exists throughout the download appears exactly once.
+use std::fmt::Debug;
+
+use model::error::Fault;
+use model::id::{CommentId, UserId, VideoId};
+use model::key::{self, Key, KeyPart, Newest};
+use model::profile::{self, AvatarId};
+use model::read::Read;
+use model::video::BlobRef;
+use model::visibility::{self, Context, VideoState};
+use model::{account, block, record, token};
+use serde_json::{Value, json};
+use storage::state::SharedView;
+
+use crate::delivery::url;
+use crate::v1::scalar::{Id, Time};
+
+/// The number of keys that one page visits.
+const PAGE_KEYS: usize = 500;
+
+/// Reads the page of a user's list that begins at an encoded key, which is empty for the first page.
+pub(super) type List = fn(&SharedView, UserId, Vec<u8>) -> Result<Page<Value>, Fault>;
+
+pub(super) struct Page<T> {
+    pub(super) items: Vec<T>,
+    /// The first key of the next page, if there is one.
+    pub(super) next: Option<Vec<u8>>,
+}
+
+/// A JSON object, and the media files that belong to it with their names.
+pub(super) type Document = (Value, Vec<(String, BlobRef)>);
+
+/// The files that are JSON arrays.
+pub(super) const LISTS: &[(&str, List)] = &[
+    ("sessions.json", sessions),
+    ("likes.json", |view, user, from| {
+        page::<key::FavoriteBy, _>(view, user, from, |_, video| {
+            Ok(Some(json!({"video_id": Id(video.0)})))
+        })
+    }),
+    ("comments.json", comments),
+    ("following.json", |view, user, from| {
+        users::<key::Following>(view, user, from, |_, other| Some(other))
+    }),
+    ("followers.json", |view, user, from| {
+        users::<key::Follower>(view, user, from, |_, other| Some(other))
+    }),
+    ("requests-sent.json", |view, user, from| {
+        users::<key::Requested>(view, user, from, |key, _| Some(key.followee))
+    }),
+    ("requests-received.json", |view, user, from| {
+        users::<key::FollowRequest>(view, user, from, |key, _| Some(key.follower))
+    }),
+    // A barrier also records who blocks and mutes this user, which must stay secret.
+    ("blocks.json", |view, user, from| {
+        users::<key::BarrierOf>(view, user, from, |key, it| it.blocks.then_some(key.other))
+    }),
+    ("mutes.json", |view, user, from| {
+        users::<key::BarrierOf>(view, user, from, |key, it| it.mutes.then_some(key.other))
+    }),
+];
+
+pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault> {
+    let missing = || Fault(format!("user {user} has an account but no record"));
+    let record = view.read(&key::UserById { user })?.ok_or_else(missing)?;
+    let (recovery, privacy) = (account::recovery(view, user)?, record.standing.privacy);
+    let account = json!({
+        "id": Id(user.0),
+        "name": record.name,
+        "display_name": record.display_name,
+        "bio": record.bio,
+        "created_at": Time(record.registered),
+        "status": name(record.standing.state),
+        "role": name(record.standing.role),
+        "email": recovery.email,
+        "pending_email": recovery.pending_email,
+        "recovery_code_count": recovery.codes.len(),
+        "privacy": {
+            "private": privacy.is_private,
+            "hide_likes": privacy.hides_likes,
+            "messages_from": name(privacy.messages_from),
+            "default_audience": name(privacy.default_audience),
+            "hide_sensitive": privacy.hidden_labels.is_sensitive,
+            "hide_ai_generated": privacy.hidden_labels.is_ai_generated,
+        },
+    });
+    let avatar = record.avatar.map(|tag| view.read(&key::AvatarOf { user, tag }));
+    let avatar = avatar.transpose()?.flatten();
+    Ok((account, avatar.map(|blob| file("avatar", blob)).into_iter().collect()))
+}
+
+pub(super) fn videos(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<VideoId>, Fault> {
+    page::<key::PublishedBy, _>(view, user, from, |key, ()| Ok(Some(key.video.0)))
+}
+
+/// Returns one of the user's videos, unless it has been deleted meanwhile.
+pub(super) fn video(view: &SharedView, user: UserId, video: VideoId) -> Result<Option<Document>, Fault> {
+    let Some(record) = visibility::video(view, Some(user), video, Context::Direct)? else {
+        return Ok(None);
+    };
+    let counts = view.read(&key::VideoCount { video })?.unwrap_or_default();
+    let details = json!({
+        "id": Id(video.0),
+        "title": record.title,
+        "created_at": Time(record.published),
+        "status": name(record.access.state),
+        "audience": name(record.access.audience),
+        "comments_enabled": !record.access.comments_off,
+        "sensitive": record.access.labels.is_sensitive,
+        "ai_generated": record.access.labels.is_ai_generated,
+        "like_count": counts.favorite_count,
+        "comment_count": counts.comment_count,
+    });
+    let playable = visibility::video(view, Some(user), video, Context::Media)?;
+    let files = playable.map(|it| vec![file("video", it.video), file("cover", it.cover)]);
+    Ok(Some((details, files.unwrap_or_default())))
+}
+
+/// Returns all users with whom `user` has a conversation. They come from one view, because each new message
+/// reorders the inbox.
+pub(super) fn peers(view: &SharedView, user: UserId) -> Result<Vec<UserId>, Fault> {
+    let inbox = view.list::<key::Inbox>(user, None);
+    inbox.map(|entry| entry.map(|(_, peer)| peer)).collect()
+}
+
+/// Returns a page of a conversation, oldest first. The messages of a hidden peer are omitted.
+pub(super) fn messages(view: &SharedView, user: UserId, peer: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
+    let peer_name = visibility::user(view, Some(user), peer)?.map(|it| it.name);
+    let unread = view.read(&key::UnreadFrom { user, peer })?;
+    let pair = (user.min(peer), user.max(peer));
+    page::<key::MessageIn, _>(view, pair, from, |key, message| {
+        let is_sent = message.from == user;
+        Ok((is_sent || peer_name.is_some()).then(|| {
+            json!({
+                "id": Id(message.id.0),
+                if is_sent { "to" } else { "from" }: {"id": Id(peer.0), "name": peer_name},
+                "text": message.text,
+                "created_at": Time(message.created),
+                "unread": !is_sent && unread.is_some_and(|it| key.number >= it.first),
+            })
+        }))
+    })
+}
+
+fn sessions(view: &SharedView, user: UserId, _: Vec<u8>) -> Result<Page<Value>, Fault> {
+    // The number of sessions per user is limited.
+    let sessions = token::sessions(view, user, None, usize::MAX)?.into_iter();
+    let items = sessions.map(|session| {
+        json!({
+            "expires_at": Time(session.expires),
+            "created_at": session.origin.as_ref().map(|it| Time(it.created)),
+            "user_agent": session.origin.map(|it| it.user_agent),
+        })
+    });
+    Ok(Page { items: items.collect(), next: None })
+}
+
+fn comments(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
+    let describe = |video: VideoId, id: CommentId, comment: record::Comment| {
+        json!({
+            "id": Id(id.0),
+            "video_id": Id(video.0),
+            "reply_to": comment.reply_to.map(|it| Id(it.0)),
+            "text": comment.text,
+            "created_at": Time(comment.created),
+        })
+    };
+    // After an upgrade, the index is incomplete for a while. A list that began without it also ends without it.
+    if from.first() == Some(&key::CommentOn::TAG) || !model::purge::are_comments_indexed(view)? {
+        return page::<key::CommentOn, _>(view, (), from, |key, comment| {
+            Ok((comment.author == user).then(|| describe(key.video, key.comment.0, comment)))
+        });
+    }
+    page::<key::CommentBy, _>(view, user, from, |key, video| {
+        let comment = Newest(key.comment);
+        let stored = view.read(&key::CommentOn { video, comment })?;
+        Ok(stored.map(|comment| describe(video, key.comment, comment)))
+    })
+}
+
+/// Returns a page of the users that `other` finds in the keys under `user`. Hidden users have no name.
+fn users<K: Key>(
+    view: &SharedView,
+    user: UserId,
+    from: Vec<u8>,
+    other: fn(K, K::Value) -> Option<UserId>,
+) -> Result<Page<Value>, Fault> {
+    page::<K, _>(view, user, from, |key, value| {
+        let Some(other) = other(key, value) else {
+            return Ok(None);
+        };
+        let name = visibility::user(view, Some(user), other)?.map(|it| it.name);
+        Ok(Some(json!({"id": Id(other.0), "name": name})))
+    })
+}
+
+/// Visits up to [`PAGE_KEYS`] keys that begin with `parts`, and collects the items that `item` returns.
+fn page<K: Key, T>(
+    view: &SharedView,
+    parts: impl KeyPart,
+    from: Vec<u8>,
+    item: impl Fn(K, K::Value) -> Result<Option<T>, Fault>,
+) -> Result<Page<T>, Fault> {
+    let mut entries = view.list_from::<K>(parts, from);
+    let mut items = Vec::new();
+    for entry in entries.by_ref().take(PAGE_KEYS) {
+        let (key, value) = entry?;
+        items.extend(item(key, value)?);
+    }
+    let next = entries.next().transpose()?.map(|(key, _)| key.encode());
+    Ok(Page { items, next })
+}
+
+fn file(stem: &str, blob: BlobRef) -> (String, BlobRef) {
+    (format!("{stem}.{}", url::extension(&blob.content_type)), blob)
+}
+
+/// Returns the name of an enum's variant in `snake_case`.
+fn name(variant: impl Debug) -> String {
+    snake_case(&format!("{variant:?}"))
+}

@@ -1,0 +1,184 @@
+//! The export of a user's data. Python's `zipfile` reads the archives.
+use std::process::Command;
+
+use reqwest::Response;
+use serde_json::{Value, json};
+use storage::blob::Blobs;
+use tempfile::TempDir;
+
+use super::{Api, id, start};
+
+/// An extracted archive.
+struct Export(TempDir);
+
+impl Api {
+    async fn export_url(&self, password: &str) -> String {
+        let created = self.send("POST /me/exports", json!({"password": password}));
+        created.await.is(201)["url"].as_str().unwrap().to_owned()
+    }
+
+    /// Starts a download from this client's node, without a token.
+    async fn download(&self, url: &str) -> reqwest::Result<Response> {
+        let route = format!("GET {}", url.split_once("/v1").unwrap().1);
+        Self::new(self.client.clone()).request(&route).send().await
+    }
+}
+
+impl Export {
+    /// Returns `None` if the archive is rejected.
+    async fn extract(archive: &[u8]) -> Option<Self> {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("zip"), archive).unwrap();
+        let mut python = Command::new("python3");
+        python.args(["-m", "zipfile", "-e", "zip", "."]).current_dir(&dir);
+        let output = tokio::task::spawn_blocking(move || python.output());
+        output.await.unwrap().unwrap().status.success().then_some(Self(dir))
+    }
+
+    async fn of(api: &Api, url: &str) -> Self {
+        let response = api.download(url).await.unwrap();
+        assert_eq!(response.headers()["content-type"], "application/zip");
+        assert_eq!(response.headers()["cache-control"], "no-store");
+        Self::extract(&response.bytes().await.unwrap()).await.unwrap()
+    }
+
+    fn file(&self, path: &str) -> Option<Vec<u8>> {
+        std::fs::read(self.0.path().join(path)).ok()
+    }
+
+    #[track_caller]
+    fn json(&self, path: &str) -> Value {
+        serde_json::from_slice(&self.file(path).expect(path)).unwrap()
+    }
+
+    /// Returns the value at `pointer` in each element of a list.
+    #[track_caller]
+    fn column(&self, path: &str, pointer: &str) -> Value {
+        let list = self.json(path);
+        let items = list.as_array().unwrap().iter();
+        items.map(|item| item.pointer(pointer).cloned()).collect()
+    }
+}
+
+/// Asserts that the download fails, and that what it received is not an archive.
+async fn assert_aborted(response: reqwest::Result<Response>) {
+    let Ok(mut response) = response else { return };
+    assert_eq!(response.status(), 200);
+    let mut received = Vec::new();
+    while let Ok(chunk) = response.chunk().await {
+        received.extend(chunk.expect("the response must not end normally"));
+    }
+    assert!(Export::extract(&received).await.is_none());
+}
+
+#[tokio::test]
+async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
+    let (cluster, guest) = start(2).await;
+    let (anna, friend) = (guest.register("anna").await, guest.register("friend").await);
+    let (pest, shy) = (guest.register("pest").await, guest.register("shy").await);
+    let put = async |api: &Api, user: &Api, what: &str| {
+        api.call(&format!("PUT /users/{}/{what}", user.id())).await.is(204);
+    };
+    let post = async |api: &Api, path: &str, text: &str| {
+        api.send(&format!("POST {path}"), json!({"text": text})).await.is(201)
+    };
+    let (own, other) = (anna.publish("mine").await, friend.publish("theirs").await);
+    let avatar = anna.get(&own).await["cover_url"].clone();
+    let cover = reqwest::get(avatar.as_str().unwrap()).await.unwrap().bytes().await.unwrap();
+    let set_avatar = anna.request("PUT /me/avatar").body(cover.clone());
+    anna.client.send(set_avatar).await.is(200);
+    anna.call(&format!("PUT {other}/like")).await.is(204);
+    let comment = post(&anna, &format!("{other}/comments"), "\"nice\" 好").await;
+    post(&friend, &format!("{own}/comments"), "not anna's").await;
+    put(&anna, &friend, "follow").await;
+    put(&friend, &anna, "follow").await;
+    for peer in [&friend, &pest] {
+        post(&anna, &format!("/conversations/{}/messages", peer.id()), "hi").await;
+        post(peer, &format!("/conversations/{}/messages", anna.id()), "ho").await;
+    }
+    for (api, user) in [(&anna, &shy), (&shy, &anna)] {
+        user.send("PATCH /me/privacy", json!({"private": true})).await.is(200);
+        put(api, user, "follow").await;
+    }
+    put(&anna, &friend, "mute").await;
+    put(&shy, &anna, "mute").await;
+    put(&pest, &anna, "block").await;
+    anna.send(&format!("PATCH {own}"), json!({"audience": "private"})).await.is(200);
+
+    let url = anna.export_url("secret-anna").await;
+    let export = Export::of(&Api::new(cluster.nodes[1].client()), &url).await;
+
+    let (account, me) = (export.json("account.json"), anna.get("/me").await);
+    for field in ["id", "name", "role", "privacy", "recovery_code_count"] {
+        assert_eq!(account[field], me[field], "{field}");
+    }
+    let video = export.json(&format!(".{own}/video.json"));
+    assert_eq!([&video["title"], &video["audience"]], ["mine", "private"]);
+    let play_url = anna.get(&own).await["play_url"].clone();
+    let played = reqwest::get(play_url.as_str().unwrap()).await.unwrap();
+    assert_eq!(export.file(&format!(".{own}/video.mp4")).unwrap(), played.bytes().await.unwrap());
+    assert_eq!(export.file(&format!(".{own}/cover.jpg")).unwrap(), cover);
+    assert!(export.file("avatar.jpg").is_some() && export.file(&format!(".{other}/video.json")).is_none());
+    let [with_friend, with_pest] = [&friend, &pest].map(|peer| format!("messages/{}.json", peer.id()));
+    let expires = &anna.get("/me/sessions").await["items"][0]["expires_at"];
+    for (path, pointer, expected) in [
+        ("sessions.json", "/expires_at", json!([expires])),
+        ("likes.json", "/video_id", json!([other.strip_prefix("/videos/")])),
+        ("comments.json", "/id", json!([id(&comment)])),
+        ("comments.json", "/text", json!(["\"nice\" 好"])),
+        ("following.json", "/name", json!(["friend"])),
+        ("followers.json", "/name", json!(["friend"])),
+        ("requests-sent.json", "/name", json!(["shy"])),
+        ("requests-received.json", "/name", json!(["shy"])),
+        ("blocks.json", "/id", json!([])),
+        ("mutes.json", "/name", json!(["friend"])),
+        (&with_friend, "/text", json!(["hi", "ho"])),
+        (&with_friend, "/from/name", json!([null, "friend"])),
+        (&with_pest, "/to", json!([{"id": pest.id(), "name": null}])),
+    ] {
+        assert_eq!(export.column(path, pointer), expected, "{path}");
+    }
+    let export = Export::of(&pest, &pest.export_url("secret-pest").await).await;
+    assert_eq!(export.column("blocks.json", "/name"), json!(["anna"]));
+}
+
+#[tokio::test]
+async fn an_export_url_needs_the_password_and_can_be_revoked() {
+    let (cluster, guest) = start(1).await;
+    let (anna, bob) = (guest.register("anna").await, guest.register("bob").await);
+    let status = async |url: &str| guest.download(url).await.unwrap().status();
+    let wrong = anna.send("POST /me/exports", json!({"password": "secret-bob"}));
+    wrong.await.problem(403, "password_wrong", "password");
+    anna.publish("one").await;
+    anna.publish("two").await;
+    let url = anna.export_url("secret-anna").await;
+    for forged in [
+        url.replace(&format!("/{}?", anna.id()), &format!("/{}?", bob.id())),
+        url.replace("expires=1", "expires=2"),
+        url.split_once("&signature").unwrap().0.to_owned(),
+    ] {
+        assert_eq!(status(&forged).await, 404, "{forged}");
+    }
+
+    // The downloads wait for the bucket, and occupy all slots of this address.
+    cluster.blobs.set_down(true);
+    let mut downloads = Vec::new();
+    for _ in 0..8 {
+        downloads.push(guest.download(&url).await.unwrap());
+    }
+    assert_eq!(status(&url).await, 503);
+    let change = json!({"old_password": "secret-anna", "new_password": "secret-new"});
+    anna.send("PUT /me/password", change).await.is(204);
+    cluster.blobs.set_down(false);
+    for download in downloads {
+        assert_aborted(Ok(download)).await;
+    }
+    assert_eq!(status(&url).await, 404);
+
+    let url = anna.export_url("secret-new").await;
+    Export::of(&guest, &url).await;
+    for key in cluster.blobs.keys() {
+        cluster.blobs.delete(&key).await.unwrap();
+    }
+    assert_aborted(guest.download(&url).await).await;
+}
