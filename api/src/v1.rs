@@ -6,6 +6,7 @@ mod call;
 mod comment;
 mod conversation;
 mod docs;
+mod export;
 mod feed;
 mod me;
 mod openapi;
@@ -18,6 +19,7 @@ mod source;
 mod user;
 mod video;
 
+use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
 use http::Method;
@@ -27,6 +29,7 @@ use self::openapi::Auth::{Optional, Public, Required};
 use self::openapi::{Endpoint, endpoint};
 use crate::http::route::RouteClass::{File, Login, Read, Upload, Write};
 use crate::http::route::{Row, Tag, row};
+use crate::limits::fair_share::Pool;
 use crate::service::app::App;
 
 /// The state of this API's handlers.
@@ -35,6 +38,8 @@ pub(crate) type V1 = Arc<V1State>;
 pub(crate) struct V1State {
     app: App,
     first_pages: feed::FirstPages,
+    /// Exports that are being sent.
+    downloads: Pool<IpAddr>,
 }
 
 /// The route table: limit class, authentication and handler. Method and path come from the handler's
@@ -50,6 +55,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Login,  Required, routes!(account::change_password)),
     endpoint(Login,  Required, routes!(account::create_recovery_codes)),
     endpoint(Login,  Required, routes!(account::set_email)),
+    endpoint(Login,  Required, routes!(export::create_export)),
     endpoint(Login,  Public,   routes!(account::verify_email)),
     endpoint(Login,  Public,   routes!(account::request_password_reset)),
     endpoint(Login,  Public,   routes!(account::reset_password)),
@@ -82,20 +88,24 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
 ]);
 
 pub(crate) fn routes() -> Vec<Row<V1>> {
-    let description = [
+    let files = [
         row(File, Method::GET, "/v1/openapi.json", openapi::serve),
         row(File, Method::GET, "/v1/docs", docs::serve),
+        row(File, Method::GET, "/v1/exports/{id}", export::download),
     ];
     ENDPOINTS
         .iter()
         .map(Endpoint::row)
-        .chain(description)
+        .chain(files)
         .collect()
 }
 
 pub(crate) fn state(app: App) -> V1 {
-    let first_pages = feed::FirstPages::default();
-    Arc::new(V1State { app, first_pages })
+    Arc::new(V1State {
+        app,
+        first_pages: feed::FirstPages::default(),
+        downloads: Pool::new(export::DOWNLOADS_MAX),
+    })
 }
 
 /// Returns whether `path` belongs to this API, even if it has no route.

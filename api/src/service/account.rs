@@ -174,7 +174,7 @@ async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), A
 }
 
 /// Verifies the caller's password, and returns the stored hash that it matched.
-async fn confirm_password(
+pub(crate) async fn confirm_password(
     call: &Call,
     caller: Caller,
     password: Input<'_>,

@@ -40,8 +40,8 @@ struct PasswordChange {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct PasswordConfirmation {
-    password: String,
+pub(super) struct PasswordConfirmation {
+    pub(super) password: String,
 }
 
 #[derive(Serialize, ToSchema)]

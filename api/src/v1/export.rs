@@ -4,6 +4,8 @@
 //! or the account is deleted. It is in the query, which access logs omit.
 mod archive;
 mod contents;
+#[cfg(test)]
+mod coverage;
 
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -37,7 +39,7 @@ use crate::limits::rate_limit::LimitScope;
 use crate::seam;
 use crate::service::account::confirm_password;
 use crate::service::app::App;
-use crate::service::signing;
+use crate::service::signing::SigningKey;
 use crate::service::text::Input;
 use crate::v1::account::PasswordConfirmation;
 use crate::v1::call::{V1Call, created};
@@ -47,6 +49,7 @@ use crate::v1::scalar::Time;
 pub(super) const DOWNLOADS_MAX: u64 = 16;
 /// How long a download can be started. It may then take as long as it needs.
 const URL_LIFETIME_MS: u64 = 15 * 60 * 1_000;
+const PURPOSE: &str = "exports";
 /// How long a download waits for its turn to read a page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -84,7 +87,7 @@ pub(super) async fn create_export(call: V1Call) -> HandlerResult {
     let password_hash = confirm_password(&call, caller, Input::new("password", &password)).await?;
     let (user, expires) = (caller.user, call.app.parts.clock.now().0 + URL_LIFETIME_MS);
     let view = call.read_locally().await?.view;
-    let signature = signing::sign(&view, &signed_text(user, expires, &password_hash))?;
+    let signature = SigningKey::of(&view, PURPOSE)?.sign(&message(user, expires, &password_hash));
     tracing::info!(target: "audit", user = user.0, "an export was requested");
     let site = call.site().as_str();
     Ok(created(&Export {
@@ -107,7 +110,7 @@ pub(super) async fn download(method: Method, call: V1Call) -> HandlerResult {
     // The password may have been changed through another node.
     let view = call.read_behind_barrier().await?.view;
     let password_hash = current_hash(&view, user)?.ok_or_else(invalid)?;
-    if !signing::verify(&view, &signed_text(user, expires, &password_hash), signature)? {
+    if !SigningKey::of(&view, PURPOSE)?.verify(&message(user, expires, &password_hash), signature) {
         return Err(invalid());
     }
     let slot = call.api.downloads.slot(call.origin.client);
@@ -133,8 +136,9 @@ pub(super) async fn download(method: Method, call: V1Call) -> HandlerResult {
     Ok(response)
 }
 
-fn signed_text(user: UserId, expires: u64, password_hash: &str) -> String {
-    format!("export {user} {expires} {password_hash}")
+/// Returns what a URL's signature covers.
+fn message(user: UserId, expires: u64, password_hash: &str) -> Vec<u8> {
+    format!("{user} {expires} {password_hash}").into_bytes()
 }
 
 /// Returns the password hash of `user`, unless the account is missing or deleted.

@@ -2,20 +2,18 @@
 //!
 //! Lists are read in pages, each from a newer view. They are ordered by keys that never change, so an element
 //! that exists throughout the download appears exactly once.
-use std::fmt::Debug;
-
 use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
 use model::key::{self, Key, KeyPart, Newest};
-use model::profile::{self, AvatarId};
 use model::read::Read;
 use model::video::BlobRef;
-use model::visibility::{self, Context, VideoState};
-use model::{account, block, record, token};
+use model::visibility::{self, Context};
+use model::{account, record, token};
 use serde_json::{Value, json};
 use storage::state::SharedView;
 
 use crate::delivery::url;
+use crate::http::response::variant_name;
 use crate::v1::scalar::{Id, Time};
 
 /// The number of keys that one page visits.
@@ -73,16 +71,16 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "display_name": record.display_name,
         "bio": record.bio,
         "created_at": Time(record.registered),
-        "status": name(record.standing.state),
-        "role": name(record.standing.role),
+        "status": variant_name(record.standing.state),
+        "role": variant_name(record.standing.role),
         "email": recovery.email,
         "pending_email": recovery.pending_email,
         "recovery_code_count": recovery.codes.len(),
         "privacy": {
             "private": privacy.is_private,
             "hide_likes": privacy.hides_likes,
-            "messages_from": name(privacy.messages_from),
-            "default_audience": name(privacy.default_audience),
+            "messages_from": variant_name(privacy.messages_from),
+            "default_audience": variant_name(privacy.default_audience),
             "hide_sensitive": privacy.hidden_labels.is_sensitive,
             "hide_ai_generated": privacy.hidden_labels.is_ai_generated,
         },
@@ -106,8 +104,8 @@ pub(super) fn video(view: &SharedView, user: UserId, video: VideoId) -> Result<O
         "id": Id(video.0),
         "title": record.title,
         "created_at": Time(record.published),
-        "status": name(record.access.state),
-        "audience": name(record.access.audience),
+        "status": variant_name(record.access.state),
+        "audience": variant_name(record.access.audience),
         "comments_enabled": !record.access.comments_off,
         "sensitive": record.access.labels.is_sensitive,
         "ai_generated": record.access.labels.is_ai_generated,
@@ -218,7 +216,61 @@ fn file(stem: &str, blob: BlobRef) -> (String, BlobRef) {
     (format!("{stem}.{}", url::extension(&blob.content_type)), blob)
 }
 
-/// Returns the name of an enum's variant in `snake_case`.
-fn name(variant: impl Debug) -> String {
-    snake_case(&format!("{variant:?}"))
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use model::memory::Memory;
+    use model::purge::PurgeId;
+    use model::record::Record;
+    use model::time::Timestamp;
+
+    use super::*;
+
+    const COMMENTS: u64 = 1_200;
+
+    /// Returns a state in which users 0 and 1 have commented in turn. Without `is_indexed`, the backfill of the
+    /// index has not begun.
+    fn state(is_indexed: bool) -> SharedView {
+        let mut pairs = Vec::new();
+        for number in 0..COMMENTS {
+            let (author, video, id) = (UserId(number % 2), VideoId(number % 7), CommentId(number));
+            let comment = record::Comment {
+                author,
+                text: number.to_string(),
+                created: Timestamp(1),
+                reply_to: None,
+                reply_count: 0,
+            };
+            pairs.push((key::CommentOn { video, comment: Newest(id) }.encode(), comment.encode()));
+            if is_indexed {
+                pairs.push((key::CommentBy { author, comment: id }.encode(), video.encode()));
+            }
+        }
+        if !is_indexed {
+            let PurgeId { part, owner, video } = PurgeId::COMMENT_INDEX;
+            pairs.push((key::QueuedPurge { part, owner, video }.encode(), Vec::new()));
+        }
+        let mut memory = Memory::default();
+        memory.commit(pairs.into_iter().map(|(key, value)| (key, Some(value))).collect());
+        Arc::new(memory)
+    }
+
+    #[test]
+    fn all_comments_are_listed_once_before_during_and_after_the_backfill() {
+        for indexed in [[false, false], [false, true], [true, true]] {
+            let [first, later] = indexed.map(state);
+            let mut page = comments(&first, UserId(0), Vec::new()).unwrap();
+            let mut items = page.items;
+            assert!(page.next.is_some());
+            while let Some(from) = page.next {
+                page = comments(&later, UserId(0), from).unwrap();
+                items.extend(page.items);
+            }
+            let texts = items.iter().map(|item| item["text"].as_str().unwrap());
+            let mut numbers: Vec<u64> = texts.map(|text| text.parse().unwrap()).collect();
+            numbers.sort_unstable();
+            assert!(numbers.into_iter().eq((0..COMMENTS).step_by(2)), "{indexed:?}");
+        }
+    }
 }

@@ -7,6 +7,7 @@ use checkers::verdict::Verdict as Judged;
 use checkers::{counter, graph, ordered_log, register, set_full, unique, visibility};
 use harness::rng::Rng;
 use model::level::{self, LATEST};
+use model::purge;
 use raft::interface::Role;
 use storage::state::StateStore;
 
@@ -143,6 +144,7 @@ impl World {
 
     /// Checks what only a finished run can show.
     pub(super) fn judge_all(&mut self) -> Go {
+        self.finish_purges()?;
         self.level_out()?;
         for id in self.members() {
             self.recount(id);
@@ -153,6 +155,23 @@ impl World {
             Some(_) => Err(Stop::Violated),
             None => Ok(()),
         }
+    }
+
+    /// Waits until the data of all deleted videos and accounts is purged.
+    fn finish_purges(&mut self) -> Go {
+        let until = clock::now_ms() + CONVERGE_WITHIN_MS;
+        while clock::now_ms() < until {
+            let state = self.leader().map(|id| self.hosts[&id].disk.state.read());
+            if matches!(state, Some(Ok(it)) if purge::pending(&it.view).next().is_none()) {
+                return Ok(());
+            }
+            for _ in 0..50 {
+                self.tick()?;
+            }
+        }
+        let why = format!("a purge is unfinished after {CONVERGE_WITHIN_MS} ms without faults");
+        self.watch.judge("liveness", Err(why));
+        Err(Stop::Violated)
     }
 
     /// Waits until all members have applied the same index.
