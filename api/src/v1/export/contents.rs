@@ -5,10 +5,13 @@
 use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
 use model::key::{self, Key, KeyPart, Newest};
+use model::moderation::action::{self, ActionItem};
+use model::moderation::{Target, report};
+use model::quota::{self, Daily};
 use model::read::Read;
 use model::video::BlobRef;
 use model::visibility::{self, Context};
-use model::{account, record, token};
+use model::{account, record, time, token};
 use serde_json::{Value, json};
 use storage::state::SharedView;
 
@@ -59,12 +62,15 @@ pub(super) const LISTS: &[(&str, List)] = &[
     ("mutes.json", |view, user, from| {
         users::<key::BarrierOf>(view, user, from, |key, it| it.mutes.then_some(key.other))
     }),
+    ("reports.json", reports),
+    ("decisions.json", decisions),
 ];
 
 pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault> {
     let missing = || Fault(format!("user {user} has an account but no record"));
     let record = view.read(&key::UserById { user })?.ok_or_else(missing)?;
     let (recovery, privacy) = (account::recovery(view, user)?, record.standing.privacy);
+    let today = quota::today(view, user, time::log_time(view)?)?.counts;
     let account = json!({
         "id": Id(user.0),
         "name": record.name,
@@ -83,6 +89,12 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
             "default_audience": variant_name(privacy.default_audience),
             "hide_sensitive": privacy.hidden_labels.is_sensitive,
             "hide_ai_generated": privacy.hidden_labels.is_ai_generated,
+        },
+        "usage": {
+            "stored_bytes": quota::stored_bytes(view, user)?,
+            "uploads_per_day": today[Daily::Uploads as usize],
+            "comments_per_day": today[Daily::Comments as usize],
+            "conversations_per_day": today[Daily::Conversations as usize],
         },
     });
     let avatar = record.avatar.map(|tag| view.read(&key::AvatarOf { user, tag }));
@@ -176,6 +188,49 @@ fn comments(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value
         let comment = Newest(key.comment);
         let stored = view.read(&key::CommentOn { video, comment })?;
         Ok(stored.map(|comment| describe(video, key.comment, comment)))
+    })
+}
+
+fn reports(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
+    page::<key::ReportBy, _>(view, user, from, |_, id| {
+        Ok(report::get(view, id)?.map(|item| {
+            json!({
+                "id": Id(id),
+                "target": target(item.target),
+                "category": item.report.category.name(),
+                "text": item.report.text,
+                "status": item.status.name(),
+                "created_at": Time(item.report.created),
+            })
+        }))
+    })
+}
+
+fn decisions(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
+    page::<key::Notice, _>(view, user, from, |key, ()| {
+        let ActionItem { id, action, appeal, .. } = action::get(view, key.action.0)?;
+        let appeal = appeal.map(|it| json!({"text": it.text, "status": it.status.name(), "created_at": Time(it.created)}));
+        Ok(Some(json!({
+            "id": Id(id),
+            "kind": action.measure.name(),
+            "target": target(action.target),
+            "reason": action.reason,
+            "automated": action.is_automated,
+            "created_at": Time(action.created),
+            "expires_at": action.expires.map(Time),
+            "appeal": appeal,
+        })))
+    })
+}
+
+fn target(Target { user, subject }: Target) -> Value {
+    let (video, comment, message) = subject.ids();
+    json!({
+        "kind": subject.name(),
+        "user_id": Id(user.0),
+        "video_id": video.map(|it| Id(it.0)),
+        "comment_id": comment.map(|it| Id(it.0)),
+        "message_id": message.map(|it| Id(it.0)),
     })
 }
 

@@ -4,7 +4,7 @@ use model::key::TABLE;
 /// The kinds of keys whose content is exported, by the path that `README.txt` names.
 #[rustfmt::skip]
 const EXPORTED: &[(&str, &str)] = &[
-    ("account.json", "UserById RecoveryOf"),
+    ("account.json", "UserById RecoveryOf StoredBy UsedToday"),
     ("avatar.jpg", "AvatarOf"),
     ("sessions.json", "SessionOf SessionStart"),
     ("likes.json", "FavoriteBy"),
@@ -14,6 +14,8 @@ const EXPORTED: &[(&str, &str)] = &[
     ("requests-sent.json", "Requested"),
     ("requests-received.json", "FollowRequest"),
     ("blocks.json", "BarrierOf"),
+    ("reports.json", "ReportBy ReportById CaseById"),
+    ("decisions.json", "Notice ActionById AppealOf"),
     ("messages/", "Inbox MessageIn UnreadFrom"),
     ("videos/", "PublishedBy VideoById VideoCount"),
 ];
@@ -23,13 +25,16 @@ const EXPORTED: &[(&str, &str)] = &[
 #[rustfmt::skip]
 const EXEMPT: &[(&str, &str)] = &[
     ("names no user", "Watermarks Founded Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
-        Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic"),
+        Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
+        Invited NamesIndexed SiteStored WebhookOf"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
-        ReplyTo Follows Friend ConversationOf"),
+        ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd"),
     ("a secret", "AccountOf"),
-    ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge"),
+    ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox"),
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
-    ("must not be revealed to the user", "LegalHold"),
+    ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \
+        Waiting BarredFile ServiceAccount"),
+    ("concerns only deleted accounts", "BarredName"),
 ];
 
 #[test]
