@@ -2,16 +2,20 @@
 //!
 //! There is one file of handlers and types per resource. `docs/reference/v1.md` describes the conventions.
 mod account;
+mod action;
 mod call;
 mod comment;
 mod conversation;
 mod docs;
 mod export;
 mod feed;
+mod invite;
 mod me;
+mod moderation;
 mod openapi;
 mod paging;
 pub(crate) mod problem;
+mod report;
 mod scalar;
 mod session;
 mod site;
@@ -25,11 +29,14 @@ use std::sync::{Arc, LazyLock};
 use http::Method;
 use utoipa_axum::routes;
 
-use self::openapi::Auth::{Optional, Public, Required};
+use self::openapi::Auth::{Admin, Moderator, Optional, Public, Required};
 use self::openapi::{Endpoint, endpoint};
 use crate::http::route::RouteClass::{File, Login, Read, Upload, Write};
 use crate::http::route::{Row, Tag, row};
 use crate::limits::fair_share::Pool;
+use crate::limits::rate_limit::LimitKey;
+use crate::limits::refusals::REPORTS;
+use crate::limits::slow_limit::SlowLimit;
 use crate::service::app::App;
 
 /// The state of this API's handlers.
@@ -40,6 +47,8 @@ pub(crate) struct V1State {
     first_pages: feed::FirstPages,
     /// Exports that are being sent.
     downloads: Pool<IpAddr>,
+    reporters: SlowLimit<LimitKey>,
+    census: moderation::LatestCensus,
 }
 
 /// The route table: limit class, authentication and handler. Method and path come from the handler's
@@ -48,6 +57,11 @@ pub(crate) struct V1State {
 static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Public,   routes!(site::get_site)),
     endpoint(Login,  Public,   routes!(account::create_user)).tag(Tag::Registration),
+    // Not `Write`: an Idempotency-Key could not repeat the code, which is not stored.
+    endpoint(Login,  Moderator, routes!(invite::create_invite)),
+    endpoint(Read,   Moderator, routes!(invite::list_invites)),
+    endpoint(Write,  Moderator, routes!(invite::delete_invite)),
+    endpoint(Read,   Required, routes!(site::get_usage)),
     endpoint(Read,   Required, routes!(me::get_me)),
     endpoint(Write,  Required, routes!(me::update_me)),
     endpoint(Upload, Required, routes!(me::set_avatar)),
@@ -56,6 +70,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Login,  Required, routes!(account::create_recovery_codes)),
     endpoint(Login,  Required, routes!(account::set_email)),
     endpoint(Login,  Required, routes!(export::create_export)),
+    endpoint(Login,  Required, routes!(account::delete_account)),
     endpoint(Login,  Public,   routes!(account::verify_email)),
     endpoint(Login,  Public,   routes!(account::request_password_reset)),
     endpoint(Login,  Public,   routes!(account::reset_password)),
@@ -71,6 +86,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Upload, Required, routes!(video::upload_video)),
     endpoint(Read,   Optional, routes!(video::get_video)),
     endpoint(Write,  Required, routes!(video::update_video)),
+    endpoint(Write,  Required, routes!(video::delete_video)),
     endpoint(Write,  Required, routes!(video::choose_cover)),
     endpoint(Write,  Required, routes!(video::like_video)),
     endpoint(Write,  Required, routes!(video::unlike_video)),
@@ -81,6 +97,17 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Optional, routes!(comment::list_replies)),
     endpoint(Write,  Required, routes!(comment::delete_comment)),
     endpoint(Read,   Optional, routes!(feed::latest_feed)).tag(Tag::Feed),
+    endpoint(Write,  Optional, routes!(report::create_report)),
+    endpoint(Read,   Public,   routes!(report::get_report)),
+    endpoint(Read,   Required, routes!(report::list_my_reports)),
+    endpoint(Read,   Required, routes!(action::list_my_actions)),
+    endpoint(Write,  Required, routes!(action::create_appeal)),
+    endpoint(Write,  Moderator, routes!(action::create_action)),
+    endpoint(Read,   Moderator, routes!(action::list_actions)),
+    endpoint(Write,  Admin,    routes!(action::set_role)),
+    endpoint(Read,   Moderator, routes!(moderation::list_cases)),
+    endpoint(Read,   Moderator, routes!(moderation::get_standing)),
+    endpoint(Read,   Moderator, routes!(moderation::get_stats)),
     endpoint(Read,   Required, routes!(conversation::list_conversations)),
     endpoint(Read,   Required, routes!(conversation::list_messages)),
     endpoint(Write,  Required, routes!(conversation::send_message)),
@@ -93,11 +120,7 @@ pub(crate) fn routes() -> Vec<Row<V1>> {
         row(File, Method::GET, "/v1/docs", docs::serve),
         row(File, Method::GET, "/v1/exports/{id}", export::download),
     ];
-    ENDPOINTS
-        .iter()
-        .map(Endpoint::row)
-        .chain(files)
-        .collect()
+    ENDPOINTS.iter().map(Endpoint::row).chain(files).collect()
 }
 
 pub(crate) fn state(app: App) -> V1 {
@@ -105,6 +128,8 @@ pub(crate) fn state(app: App) -> V1 {
         app,
         first_pages: feed::FirstPages::default(),
         downloads: Pool::new(export::DOWNLOADS_MAX),
+        reporters: SlowLimit::new(REPORTS, report::RATE),
+        census: moderation::LatestCensus::default(),
     })
 }
 

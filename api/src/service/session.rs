@@ -42,11 +42,11 @@ impl NewToken {
     /// The token for the client. It names the log entry that creates it, so a node without that
     /// entry catches up before it calls the token invalid.
     pub(crate) fn text(&self, birth: Position) -> String {
-        format!(
-            "yin1.{}.{}",
-            birth.index,
-            URL_SAFE_NO_PAD.encode(self.secret)
-        )
+        self.text_at(birth.index)
+    }
+
+    pub(crate) fn text_at(&self, index: u64) -> String {
+        format!("yin1.{index}.{}", URL_SAFE_NO_PAD.encode(self.secret))
     }
 }
 

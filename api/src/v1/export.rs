@@ -144,7 +144,9 @@ fn message(user: UserId, expires: u64, password_hash: &str) -> Vec<u8> {
 /// Returns the password hash of `user`, unless the account is missing or deleted.
 fn current_hash(view: &SharedView, user: UserId) -> Result<Option<String>, Fault> {
     match account::password_hash(view, user)? {
-        Some(hash) if visibility::standing(view, user)?.state != UserState::Deleted => Ok(Some(hash)),
+        Some(hash) if visibility::standing(view, user)?.state != UserState::Deleted => {
+            Ok(Some(hash))
+        }
         _ => Ok(None),
     }
 }
@@ -154,21 +156,30 @@ impl Download {
         let readme = include_str!("export/README.txt").to_owned();
         archive.add_text("README.txt", readme).await?;
         let account = self.read(contents::account).await?;
-        self.add_document(&mut archive, "", "account.json", account).await?;
+        self.add_document(&mut archive, "", "account.json", account)
+            .await?;
         for &(path, list) in LISTS {
             self.add_list(&mut archive, path, list).await?;
         }
         for peer in self.read(contents::peers).await? {
-            let list = move |view: &SharedView, user, from| contents::messages(view, user, peer, from);
-            self.add_list(&mut archive, &format!("messages/{peer}.json"), list).await?;
+            let list =
+                move |view: &SharedView, user, from| contents::messages(view, user, peer, from);
+            self.add_list(&mut archive, &format!("messages/{peer}.json"), list)
+                .await?;
         }
         let mut next = Some(Vec::new());
         while let Some(from) = next {
-            let page = self.read(|view, user| contents::videos(view, user, from)).await?;
+            let page = self
+                .read(|view, user| contents::videos(view, user, from))
+                .await?;
             for id in page.items {
                 // Read only now, because the video may have been taken down since the download began.
-                if let Some(video) = self.read(move |view, user| contents::video(view, user, id)).await? {
-                    self.add_document(&mut archive, &format!("videos/{id}/"), "video.json", video).await?;
+                if let Some(video) = self
+                    .read(move |view, user| contents::video(view, user, id))
+                    .await?
+                {
+                    self.add_document(&mut archive, &format!("videos/{id}/"), "video.json", video)
+                        .await?;
                 }
             }
             next = page.next;
@@ -181,30 +192,46 @@ impl Download {
     where
         L: Fn(&SharedView, UserId, Vec<u8>) -> Result<Page<Value>, Fault> + Copy + Send + 'static,
     {
-        let pages = stream::try_unfold((Some(Vec::new()), ""), move |(from, mut comma)| async move {
-            let Some(from) = from else {
-                return Ok(None);
-            };
-            let page = self.read(move |view, user| list(view, user, from)).await?;
-            let mut text = Vec::new();
-            for item in page.items {
-                write!(text, "{comma}\n{item}")?;
-                comma = ",";
-            }
-            Ok(Some((text.into(), (page.next, comma))))
-        });
+        let pages = stream::try_unfold(
+            (Some(Vec::new()), ""),
+            move |(from, mut comma)| async move {
+                let Some(from) = from else {
+                    return Ok(None);
+                };
+                let page = self.read(move |view, user| list(view, user, from)).await?;
+                let mut text = Vec::new();
+                for item in page.items {
+                    write!(text, "{comma}\n{item}")?;
+                    comma = ",";
+                }
+                Ok(Some((text.into(), (page.next, comma))))
+            },
+        );
         let literal = |text: &'static str| stream::iter([Ok(Bytes::from(text))]);
         let array = literal("[").chain(pages).chain(literal("\n]\n"));
         archive.add(path, Compression::fast(), array).await
     }
 
-    async fn add_document(&self, archive: &mut Archive, folder: &str, name: &str, (json, files): Document) -> io::Result<()> {
-        archive.add_text(&format!("{folder}{name}"), format!("{json:#}\n")).await?;
+    async fn add_document(
+        &self,
+        archive: &mut Archive,
+        folder: &str,
+        name: &str,
+        (json, files): Document,
+    ) -> io::Result<()> {
+        archive
+            .add_text(&format!("{folder}{name}"), format!("{json:#}\n"))
+            .await?;
         for (name, blob) in files {
             let (players, blobs) = (&self.app.players, &self.app.parts.blobs);
             let content = players.play(self.origin.client, blobs, &blob.key, 0..blob.bytes);
-            let content = content.await.map_err(io::Error::other)?.map_err(io::Error::other);
-            archive.add(&format!("{folder}{name}"), Compression::none(), content).await?;
+            let content = content
+                .await
+                .map_err(io::Error::other)?
+                .map_err(io::Error::other);
+            archive
+                .add(&format!("{folder}{name}"), Compression::none(), content)
+                .await?;
         }
         Ok(())
     }
@@ -216,9 +243,16 @@ impl Download {
         query: impl FnOnce(&SharedView, UserId) -> Result<T, Fault> + Send + 'static,
     ) -> io::Result<T> {
         let (app, user) = (&self.app, self.user);
-        let permit = app.list_scheduler.next(self.origin.address, PAGE_TIMEOUT).await;
+        let permit = app
+            .list_scheduler
+            .next(self.origin.address, PAGE_TIMEOUT)
+            .await;
         let permit = permit.ok_or_else(|| io::Error::other("this node is overloaded"))?;
-        let reading = app.parts.replica.read(Consistency::Local, PAGE_TIMEOUT).await;
+        let reading = app
+            .parts
+            .replica
+            .read(Consistency::Local, PAGE_TIMEOUT)
+            .await;
         let view = reading.map_err(io::Error::other)?.view;
         let signed = self.password_hash.clone();
         let work = move || {
@@ -226,7 +260,9 @@ impl Download {
             let is_valid = current_hash(&view, user)? == Some(signed);
             is_valid.then(|| query(&view, user)).transpose()
         };
-        let result = seam::run(&app.parts.hashing, work).await.map_err(io::Error::other)?;
+        let result = seam::run(&app.parts.hashing, work)
+            .await
+            .map_err(io::Error::other)?;
         let revoked = || io::Error::other("the password was changed or the account was deleted");
         result.map_err(io::Error::other)?.ok_or_else(revoked)
     }

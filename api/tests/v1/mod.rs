@@ -2,8 +2,10 @@
 mod accounts;
 mod conventions;
 mod cursors;
+mod deletion;
 mod export;
 mod renditions;
+mod site;
 mod stories;
 
 use model::level;

@@ -141,12 +141,27 @@ commands! {
     relation::RemoveFollower since COMMUNITY,
 
     // Deletion.
+    deletion::DeleteVideo since COMMUNITY,
+    deletion::DeleteAccount since COMMUNITY,
+    deletion::ForceDelete since COMMUNITY,
+    purge::Purge since COMMUNITY,
 
     // Erasure.
 
     // Moderation.
+    moderation::FileReport since COMMUNITY,
+    moderation::Decide since COMMUNITY,
+    moderation::FileAppeal since COMMUNITY,
+    moderation::IssueServiceToken since COMMUNITY,
 
     // Registration, quotas and webhooks.
+    registration::Join since COMMUNITY,
+    registration::IndexNames since COMMUNITY,
+    registration::CreateInvitation since COMMUNITY,
+    registration::WithdrawInvitation since COMMUNITY,
+    quota::CountVideos since COMMUNITY,
+    outbox::SetWebhook since COMMUNITY,
+    outbox::AckEvents since COMMUNITY,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.
@@ -197,5 +212,9 @@ pub enum Reply {
         comment: PostedComment,
         /// The top-level comment of the thread.
         reply_to: CommentId,
+    },
+    /// The id of a report or an action.
+    Recorded {
+        id: u64,
     },
 }

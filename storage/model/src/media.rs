@@ -9,13 +9,14 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::VideoId;
 use crate::job::{self, JobId, Task};
+use crate::outbox::{self, Hook};
 use crate::privacy::Sharing;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction};
 use crate::video::{self, BlobRef, Publish};
 use crate::view::View;
-use crate::visibility::Labels;
-use crate::{bucket, key, record, replaced};
+use crate::visibility::{Labels, VideoState};
+use crate::{bucket, key, moderation, record, replaced};
 
 /// The number of hash bytes in a file's [`tag`].
 pub const TAG_BYTES: usize = 6;
@@ -122,9 +123,16 @@ impl record::Video {
         std::iter::once(&self.video).chain(renditions.map(|it| &it.file))
     }
 
-    /// Returns every blob that the video references.
+    /// Returns every blob that the video references. A stub references none.
     pub fn blobs(&self) -> impl Iterator<Item = &BlobRef> {
-        self.sources().chain([&self.cover])
+        let all = self.sources().chain([&self.cover]);
+        all.filter(|blob| !blob.key.is_empty())
+    }
+
+    /// Returns whether the video awaits a [`RecordCleaning`].
+    #[must_use]
+    pub fn needs_cleaning(&self) -> bool {
+        self.media.is_none() && self.access.state != VideoState::Deleted
     }
 }
 
@@ -153,6 +161,7 @@ pub(crate) fn replace(
     at.db.delete(&key::UsedBlob { key });
     at.db.put(&key::FormerFile { video, tag }, &());
     replaced::add(at, old.key);
+    outbox::push(at, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
     Ok(())
 }
 
@@ -208,7 +217,11 @@ impl RecordCleaning {
             properties,
         } = self;
         let key = key::VideoById { video };
-        let mut record = at.db.read(&key)?.ok_or(Rejection::VideoNotFound)?;
+        let record = at
+            .db
+            .read(&key)?
+            .filter(|it| it.access.state != VideoState::Deleted);
+        let mut record = record.ok_or(Rejection::VideoNotFound)?;
         if record.media.is_some() {
             return Err(Rejection::JobTaken.into());
         }
@@ -242,6 +255,7 @@ impl RecordCleaning {
             renditions: Vec::new(),
         });
         at.db.put(&key, &record);
+        moderation::track(at, video, &record)?;
         at.emit(Event::VideoEdited { video });
         Ok(Reply::Done)
     }

@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::id::UserId;
 use crate::key;
 use crate::level;
+use crate::outbox::{self, Hook};
 use crate::read::Read;
 use crate::record;
 use crate::replaced;
@@ -101,7 +102,7 @@ impl SetAvatar {
 }
 
 /// Marks the user's avatars other than `current` as replaced. Only level 7 left more than one.
-fn release_avatars(
+pub(crate) fn release_avatars(
     at: &mut Transaction<'_, impl View>,
     user: UserId,
     current: Option<u64>,
@@ -109,14 +110,23 @@ fn release_avatars(
     let avatars = at.db.list::<key::AvatarOf>(user, None).take(RELEASED_MAX);
     for (key, image) in avatars.collect::<Result<Vec<_>, _>>()? {
         if Some(key.tag) != current {
-            at.db.delete(&key);
-            at.db.delete(&key::UsedAvatar {
-                key: image.key.clone(),
-            });
-            replaced::add(at, image.key);
+            outbox::push(at, Hook::Cdn, outbox::Subject::AvatarRemoved(user))?;
+            release_avatar(at, &key, image);
         }
     }
     Ok(())
+}
+
+pub(crate) fn release_avatar(
+    at: &mut Transaction<'_, impl View>,
+    key: &key::AvatarOf,
+    image: BlobRef,
+) {
+    at.db.delete(key);
+    at.db.delete(&key::UsedAvatar {
+        key: image.key.clone(),
+    });
+    replaced::add(at, image.key);
 }
 
 fn actor_record(at: &Transaction<'_, impl View>) -> Result<(UserId, record::User), Error> {

@@ -7,6 +7,7 @@ use crate::account::{self, CodeHash, Recovery};
 use crate::block::Barrier;
 use crate::cluster;
 use crate::command::Reply;
+use crate::deletion;
 use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::UserId;
@@ -16,6 +17,7 @@ use crate::marks;
 use crate::page::Page;
 use crate::read::{MultiGet, Read};
 use crate::record;
+use crate::registration;
 use crate::slot;
 use crate::text;
 use crate::time::Timestamp;
@@ -303,7 +305,7 @@ pub(crate) fn import(
     password_hash: String,
     registered: Timestamp,
 ) -> Result<UserId, Error> {
-    if user_named(&at.db, &name, at.totals.level)?.is_some() {
+    if is_taken(at, &name)? {
         return Err(Rejection::NameTaken.into());
     }
 
@@ -326,10 +328,15 @@ pub(crate) fn import(
 
 impl Register {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        registration::check_admission(&at.db, None, at.now)?;
+        self.create(at)
+    }
+
+    fn create(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let folded = fold_at(at.totals.level, &self.name);
         let slot = slot::of_name(&folded);
         let by_name = key::UserByName { folded };
-        if user_named(&at.db, &self.name, at.totals.level)?.is_some() {
+        if is_taken(at, &self.name)? {
             return Err(Rejection::NameTaken.into());
         }
         token::check_unused(at, self.token)?;
@@ -387,8 +394,13 @@ impl Logout {
 
 impl SignUp {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        registration::check_admission(&at.db, None, at.now)?;
+        self.create(at)
+    }
+
+    pub(crate) fn create(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let token = self.register.token;
-        let reply = self.register.apply(at)?;
+        let reply = self.register.create(at)?;
         record_origin(at, token, self.user_agent);
         if let Reply::Registered { user } = reply {
             let recovery = Recovery {
@@ -434,6 +446,13 @@ pub(crate) fn stored_forms(name: &str, level: u32) -> Vec<String> {
     let mut forms: Vec<String> = levels.map(|level| fold_at(level, name)).collect();
     forms.dedup();
     forms
+}
+
+/// Returns whether an account has this name, or had it until it was deleted.
+fn is_taken(at: &Transaction<'_, impl View>, name: &str) -> Result<bool, Fault> {
+    let level = at.totals.level;
+    Ok(user_named(&at.db, name, level)?.is_some()
+        || (level >= level::COMMUNITY && at.db.has(&deletion::barred_name(name))?))
 }
 
 /// Finds a user by a name in any spelling that looks alike at a feature level.

@@ -6,10 +6,13 @@
 mod accounts;
 mod conversations;
 mod cursor;
+mod deletion;
 mod imports;
 mod media;
+mod moderation;
 mod privacy;
 mod sessions;
+mod site;
 mod threads;
 mod totals;
 mod traffic;
@@ -77,9 +80,12 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     accounts::recount(&mut audit)?;
     media::recount(&mut audit)?;
     privacy::recount(&mut audit)?;
+    moderation::recount(&mut audit)?;
+    deletion::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;
+    site::recount(&mut audit)?;
     audit.run_lookups()?;
     Ok(audit.report)
 }

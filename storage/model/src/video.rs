@@ -11,8 +11,10 @@ use crate::id::{UserId, VideoId};
 use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::media::{self, Media, Status};
+use crate::moderation;
 use crate::page::Page;
 use crate::privacy::Sharing;
+use crate::quota;
 use crate::read::{MultiGet, Read};
 use crate::record;
 use crate::slot;
@@ -23,7 +25,7 @@ use crate::view::View;
 use crate::visibility::{self, Access, Context, Labels, VideoRef, VideoState, Viewpoint};
 
 /// A file in the bucket, stored before any command names it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobRef {
     /// The key in the bucket, made by the entry node and written once.
     pub key: String,
@@ -252,6 +254,7 @@ pub(crate) fn set_access(
         at.db.delete(&key::PublishedBy { author, video });
     }
     at.db.put(&key::VideoById { video }, record);
+    moderation::track(at, video, record)?;
     at.emit(Event::VideoAccessChanged { video, old, new });
     Ok(())
 }
@@ -297,9 +300,11 @@ impl Publish {
         for blob in [&self.video, &self.cover] {
             bucket::check_unreferenced(&at.db, &blob.key)?;
         }
+        quota::spend_upload(at, author, self.video.bytes)?;
         let standing = visibility::standing(&at.db, author)?;
         let access = sharing.applied_to(Access {
             audience: standing.privacy.default_audience,
+            state: moderation::admit(at, author, &self.video)?,
             labels,
             ..Access::default()
         });
@@ -328,6 +333,8 @@ impl Publish {
         at.emit(Event::VideoPublished { video, author });
         if access.is_published() {
             set_published(at, video, &record, true)?;
+        } else {
+            moderation::track(at, video, &record)?;
         }
         Ok((video, published))
     }
@@ -340,9 +347,13 @@ impl EditVideo {
         let mut record = own(at, video)?;
 
         if let Some(title) = title {
+            let is_changed = record.title != title;
             record.title = title;
             at.db.put(&key::VideoById { video }, &record);
             at.emit(Event::VideoEdited { video });
+            if is_changed {
+                moderation::review_again(at, video, &mut record)?;
+            }
         }
         Ok(Reply::Done)
     }

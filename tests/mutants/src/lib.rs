@@ -45,6 +45,8 @@ pub const ALL: &[&str] = &[
     "session-not-revoked",
     "settings-apart",
     "job-unfenced",
+    "restricted-media-served",
+    "purge-keeps-count",
 ];
 
 /// Returns whether this mutant is switched on in this process.

@@ -97,17 +97,33 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
             "conversations_per_day": today[Daily::Conversations as usize],
         },
     });
-    let avatar = record.avatar.map(|tag| view.read(&key::AvatarOf { user, tag }));
+    let avatar = record
+        .avatar
+        .map(|tag| view.read(&key::AvatarOf { user, tag }));
     let avatar = avatar.transpose()?.flatten();
-    Ok((account, avatar.map(|blob| file("avatar", blob)).into_iter().collect()))
+    Ok((
+        account,
+        avatar
+            .map(|blob| file("avatar", blob))
+            .into_iter()
+            .collect(),
+    ))
 }
 
-pub(super) fn videos(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<VideoId>, Fault> {
+pub(super) fn videos(
+    view: &SharedView,
+    user: UserId,
+    from: Vec<u8>,
+) -> Result<Page<VideoId>, Fault> {
     page::<key::PublishedBy, _>(view, user, from, |key, ()| Ok(Some(key.video.0)))
 }
 
 /// Returns one of the user's videos, unless it has been deleted meanwhile.
-pub(super) fn video(view: &SharedView, user: UserId, video: VideoId) -> Result<Option<Document>, Fault> {
+pub(super) fn video(
+    view: &SharedView,
+    user: UserId,
+    video: VideoId,
+) -> Result<Option<Document>, Fault> {
     let Some(record) = visibility::video(view, Some(user), video, Context::Direct)? else {
         return Ok(None);
     };
@@ -137,7 +153,12 @@ pub(super) fn peers(view: &SharedView, user: UserId) -> Result<Vec<UserId>, Faul
 }
 
 /// Returns a page of a conversation, oldest first. The messages of a hidden peer are omitted.
-pub(super) fn messages(view: &SharedView, user: UserId, peer: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
+pub(super) fn messages(
+    view: &SharedView,
+    user: UserId,
+    peer: UserId,
+    from: Vec<u8>,
+) -> Result<Page<Value>, Fault> {
     let peer_name = visibility::user(view, Some(user), peer)?.map(|it| it.name);
     let unread = view.read(&key::UnreadFrom { user, peer })?;
     let pair = (user.min(peer), user.max(peer));
@@ -165,7 +186,10 @@ fn sessions(view: &SharedView, user: UserId, _: Vec<u8>) -> Result<Page<Value>, 
             "user_agent": session.origin.map(|it| it.user_agent),
         })
     });
-    Ok(Page { items: items.collect(), next: None })
+    Ok(Page {
+        items: items.collect(),
+        next: None,
+    })
 }
 
 fn comments(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
@@ -208,7 +232,9 @@ fn reports(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>
 
 fn decisions(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
     page::<key::Notice, _>(view, user, from, |key, ()| {
-        let ActionItem { id, action, appeal, .. } = action::get(view, key.action.0)?;
+        let ActionItem {
+            id, action, appeal, ..
+        } = action::get(view, key.action.0)?;
         let appeal = appeal.map(|it| json!({"text": it.text, "status": it.status.name(), "created_at": Time(it.created)}));
         Ok(Some(json!({
             "id": Id(id),
@@ -268,7 +294,10 @@ fn page<K: Key, T>(
 }
 
 fn file(stem: &str, blob: BlobRef) -> (String, BlobRef) {
-    (format!("{stem}.{}", url::extension(&blob.content_type)), blob)
+    (
+        format!("{stem}.{}", url::extension(&blob.content_type)),
+        blob,
+    )
 }
 
 #[cfg(test)]
@@ -297,9 +326,23 @@ mod tests {
                 reply_to: None,
                 reply_count: 0,
             };
-            pairs.push((key::CommentOn { video, comment: Newest(id) }.encode(), comment.encode()));
+            pairs.push((
+                key::CommentOn {
+                    video,
+                    comment: Newest(id),
+                }
+                .encode(),
+                comment.encode(),
+            ));
             if is_indexed {
-                pairs.push((key::CommentBy { author, comment: id }.encode(), video.encode()));
+                pairs.push((
+                    key::CommentBy {
+                        author,
+                        comment: id,
+                    }
+                    .encode(),
+                    video.encode(),
+                ));
             }
         }
         if !is_indexed {
@@ -307,7 +350,12 @@ mod tests {
             pairs.push((key::QueuedPurge { part, owner, video }.encode(), Vec::new()));
         }
         let mut memory = Memory::default();
-        memory.commit(pairs.into_iter().map(|(key, value)| (key, Some(value))).collect());
+        memory.commit(
+            pairs
+                .into_iter()
+                .map(|(key, value)| (key, Some(value)))
+                .collect(),
+        );
         Arc::new(memory)
     }
 
@@ -325,7 +373,10 @@ mod tests {
             let texts = items.iter().map(|item| item["text"].as_str().unwrap());
             let mut numbers: Vec<u64> = texts.map(|text| text.parse().unwrap()).collect();
             numbers.sort_unstable();
-            assert!(numbers.into_iter().eq((0..COMMENTS).step_by(2)), "{indexed:?}");
+            assert!(
+                numbers.into_iter().eq((0..COMMENTS).step_by(2)),
+                "{indexed:?}"
+            );
         }
     }
 }

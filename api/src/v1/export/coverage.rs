@@ -43,7 +43,11 @@ fn every_kind_of_key_is_exported_or_exempt() {
     let listed: Vec<_> = lists.flat_map(|(_, kinds)| kinds.split(' ')).collect();
     for row in TABLE {
         let count = listed.iter().filter(|kind| **kind == row.name).count();
-        assert_eq!(count, 1, "export `{}` in contents.rs or exempt it, and list it once here", row.name);
+        assert_eq!(
+            count, 1,
+            "export `{}` in contents.rs or exempt it, and list it once here",
+            row.name
+        );
     }
     assert_eq!(listed.len(), TABLE.len(), "a listed kind does not exist");
 }
@@ -52,6 +56,9 @@ fn every_kind_of_key_is_exported_or_exempt() {
 fn the_readme_describes_every_file() {
     let lists = super::contents::LISTS.iter().map(|(path, _)| path);
     for path in EXPORTED.iter().map(|(path, _)| path).chain(lists) {
-        assert!(include_str!("README.txt").contains(&format!("\n{path} ")), "{path}");
+        assert!(
+            include_str!("README.txt").contains(&format!("\n{path} ")),
+            "{path}"
+        );
     }
 }

@@ -118,6 +118,9 @@ pub(crate) const ASSIGNED: &[Assigned] = &[
     // `model` finds it, too. This proves that settings change in the simulator while users register.
     by(Finder::Sim, "settings-apart"),
     by(Finder::Sim, "job-unfenced"),
+    by(Finder::Sim, "restricted-media-served"),
+    // This proves that the simulator purges videos that have likes, and recounts afterwards.
+    by(Finder::Sim, "purge-keeps-count"),
 ];
 
 #[cfg(test)]
