@@ -7,6 +7,7 @@ mod call;
 mod comment;
 mod conversation;
 mod docs;
+mod export;
 mod feed;
 mod invite;
 mod me;
@@ -23,6 +24,7 @@ mod source;
 mod user;
 mod video;
 
+use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
 use http::Method;
@@ -32,6 +34,7 @@ use self::openapi::Auth::{Admin, Moderator, Optional, Public, Required};
 use self::openapi::{Endpoint, endpoint};
 use crate::http::route::RouteClass::{File, Login, Read, Upload, Write};
 use crate::http::route::{Row, Tag, row};
+use crate::limits::fair_share::Pool;
 use crate::limits::rate_limit::LimitKey;
 use crate::limits::refusals::REPORTS;
 use crate::limits::slow_limit::SlowLimit;
@@ -43,6 +46,8 @@ pub(crate) type V1 = Arc<V1State>;
 pub(crate) struct V1State {
     app: App,
     first_pages: feed::FirstPages,
+    /// Exports that are being sent.
+    downloads: Pool<IpAddr>,
     reporters: SlowLimit<LimitKey>,
     census: moderation::LatestCensus,
 }
@@ -65,6 +70,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Login,  Required, routes!(account::change_password)),
     endpoint(Login,  Required, routes!(account::create_recovery_codes)),
     endpoint(Login,  Required, routes!(account::set_email)),
+    endpoint(Login,  Required, routes!(export::create_export)),
     endpoint(Login,  Required, routes!(account::delete_account)),
     endpoint(Login,  Public,   routes!(account::verify_email)),
     endpoint(Login,  Public,   routes!(account::request_password_reset)),
@@ -121,22 +127,19 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
 ]);
 
 pub(crate) fn routes() -> Vec<Row<V1>> {
-    let description = [
+    let files = [
         row(File, Method::GET, "/v1/openapi.json", openapi::serve),
         row(File, Method::GET, "/v1/docs", docs::serve),
+        row(File, Method::GET, "/v1/exports/{id}", export::download),
     ];
-    ENDPOINTS
-        .iter()
-        .map(Endpoint::row)
-        .chain(description)
-        .collect()
+    ENDPOINTS.iter().map(Endpoint::row).chain(files).collect()
 }
 
 pub(crate) fn state(app: App) -> V1 {
-    let first_pages = feed::FirstPages::default();
     Arc::new(V1State {
         app,
-        first_pages,
+        first_pages: feed::FirstPages::default(),
+        downloads: Pool::new(export::DOWNLOADS_MAX),
         reporters: SlowLimit::new(REPORTS, report::RATE),
         census: moderation::LatestCensus::default(),
     })

@@ -77,7 +77,7 @@ pub(crate) fn user_page(site: &BaseUrl, name: &str) -> String {
     [site.as_str(), "/@", &name].concat()
 }
 
-fn extension(content_type: &str) -> &'static str {
+pub(crate) fn extension(content_type: &str) -> &'static str {
     match content_type {
         "video/mp4" => "mp4",
         "video/quicktime" => "mov",

@@ -12,6 +12,7 @@ use rustix::io::Errno;
 use storage::blob;
 
 use crate::http::log_throttle::is_new_cause;
+use crate::http::response::variant_name;
 use crate::seam::GivenUp;
 
 /// Defines [`Code`] from one row per error: number, name, HTTP status for `/douyin`, HTTP status for `/v1`, and
@@ -134,14 +135,7 @@ impl Code {
     /// Returns the name that `/v1` clients see, such as `name_taken`.
     #[must_use]
     pub fn name(self) -> String {
-        let mut name = String::new();
-        for letter in format!("{self:?}").chars() {
-            if letter.is_ascii_uppercase() && !name.is_empty() {
-                name.push('_');
-            }
-            name.push(letter.to_ascii_lowercase());
-        }
-        name
+        variant_name(self)
     }
 
     /// Returns the HTTP status of the Douyin API: 200 if the request or the stored data caused the error.

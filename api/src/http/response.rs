@@ -21,6 +21,18 @@ pub(crate) fn json(body: impl Into<Body>) -> Response {
     response
 }
 
+/// Returns the name of an enum's variant in `snake_case`.
+pub(crate) fn variant_name(variant: impl std::fmt::Debug) -> String {
+    let mut name = String::new();
+    for letter in format!("{variant:?}").chars() {
+        if letter.is_ascii_uppercase() && !name.is_empty() {
+            name.push('_');
+        }
+        name.push(letter.to_ascii_lowercase());
+    }
+    name
+}
+
 /// Escapes text for an HTML element or a quoted attribute.
 pub(crate) fn escape_html(text: &str) -> String {
     let entities = [

@@ -225,7 +225,8 @@ fn count(
         None => at.db.delete(&key),
     }
     let rest = stored_bytes(&at.db, user)?.checked_sub(old.unwrap_or(0));
-    let wrong = || Fault("a sum of stored bytes would become negative: run `yin verify`".to_owned());
+    let wrong =
+        || Fault("a sum of stored bytes would become negative: run `yin verify`".to_owned());
     match rest.ok_or_else(wrong)?.saturating_add(new.unwrap_or(0)) {
         0 => at.db.delete(&key::StoredBy { user }),
         bytes => at.db.put(&key::StoredBy { user }, &bytes),

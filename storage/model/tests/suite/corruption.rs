@@ -235,7 +235,13 @@ const ALONE: &[&str] = &[
 ];
 
 /// Kinds that may be absent, and whose first number is stored only once.
-const OPTIONAL: &[&str] = &["Invited", "RecoveryOf", "SessionStart", "UnreadFrom", "UsedToday"];
+const OPTIONAL: &[&str] = &[
+    "Invited",
+    "RecoveryOf",
+    "SessionStart",
+    "UnreadFrom",
+    "UsedToday",
+];
 
 fn found(memory: &Memory, change: (Vec<u8>, Option<Vec<u8>>)) -> Option<Report> {
     let mut damaged = memory.clone();

@@ -3,7 +3,9 @@ use model::account::CodeHash;
 use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
-use model::outbox::{self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, QueuedEvent, SetWebhook, Subject, Target, Webhook};
+use model::outbox::{
+    self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, QueuedEvent, SetWebhook, Subject, Target, Webhook,
+};
 use model::quota::{self, CountVideos, Daily, DailyUse};
 use model::record::Record as _;
 use model::registration::{
@@ -41,19 +43,60 @@ pub(crate) fn rejections() -> Vec<Rejection> {
         Rejection::TooManyInvitations,
         Rejection::NameConfusable,
         Rejection::StorageQuota { limit, used: 300 },
-        Rejection::DailyQuota { quota, limit, retry_ms },
+        Rejection::DailyQuota {
+            quota,
+            limit,
+            retry_ms,
+        },
         Rejection::RepeatedComment { limit, retry_ms },
     ]
 }
 
 pub(crate) fn records(out: &mut String) {
     let (code, time, note) = (CodeHash([1; 32]), Timestamp(9), "n".to_owned());
-    line(out, "Invitation", &Invitation { code, id: 300, uses_left: 2, expires: time, note });
-    line(out, "DailyUse", &DailyUse { day: 300, counts: [1, 2, 3], texts: vec![(4, 5)] });
-    let target = Some(Target { url: "u".to_owned(), secret: [1; 32] });
-    line(out, "Webhook", &Webhook { first: 1, next: 300, dropped: 2, target });
+    line(
+        out,
+        "Invitation",
+        &Invitation {
+            code,
+            id: 300,
+            uses_left: 2,
+            expires: time,
+            note,
+        },
+    );
+    line(
+        out,
+        "DailyUse",
+        &DailyUse {
+            day: 300,
+            counts: [1, 2, 3],
+            texts: vec![(4, 5)],
+        },
+    );
+    let target = Some(Target {
+        url: "u".to_owned(),
+        secret: [1; 32],
+    });
+    line(
+        out,
+        "Webhook",
+        &Webhook {
+            first: 1,
+            next: 300,
+            dropped: 2,
+            target,
+        },
+    );
     let subject = Subject::AvatarRemoved(UserId(1025));
-    line(out, "QueuedEvent", &QueuedEvent { created: time, subject });
+    line(
+        out,
+        "QueuedEvent",
+        &QueuedEvent {
+            created: time,
+            subject,
+        },
+    );
 }
 
 /// Parses a line of a script. `user` is the one that the first word names.
@@ -62,15 +105,31 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
     let form = args.number("form");
     Some(match word {
         "join" => join(args.word(0), args.option("invite"), form),
-        "index_names" => IndexNames { last: user, forms: vec![form?] }.into(),
+        "index_names" => IndexNames {
+            last: user,
+            forms: vec![form?],
+        }
+        .into(),
         "create_invitation" => {
             let is_operator = args.option("by") == Some("operator");
-            invite(args.word(0), args.number("uses")?, args.number("ms")?, is_operator)
+            invite(
+                args.word(0),
+                args.number("uses")?,
+                args.number("ms")?,
+                is_operator,
+            )
         }
-        "withdraw_invitation" => WithdrawInvitation { id: args.number("id")? }.into(),
+        "withdraw_invitation" => WithdrawInvitation {
+            id: args.number("id")?,
+        }
+        .into(),
         "count_videos" => CountVideos {}.into(),
         "set_webhook" => set_webhook(hook()?, args.option("url")),
-        "ack_events" => AckEvents { hook: hook()?, until: args.number("until")? }.into(),
+        "ack_events" => AckEvents {
+            hook: hook()?,
+            until: args.number("until")?,
+        }
+        .into(),
         _ => return None,
     })
 }
@@ -85,7 +144,12 @@ pub(crate) fn prepare(world: &mut World) {
     let (author, reason) = Default::default();
     let (last, forms) = (UserId(0), vec![300]);
     for operation in [
-        ChangeSettings { edits, author, reason }.into(),
+        ChangeSettings {
+            edits,
+            author,
+            reason,
+        }
+        .into(),
         invite("i1", 2, 300, true),
         IndexNames { last, forms }.into(),
         CountVideos {}.into(),
@@ -107,7 +171,10 @@ fn old_videos_are_counted_in_bounded_steps() {
     for (counted, is_done) in [(1_001, false), (1_002, true)] {
         world.run("", CountVideos {}.into());
         assert_eq!(quota::stored_bytes(&world.memory, alice), Ok(counted * 300));
-        assert_eq!(quota::counted_until(&world.memory).unwrap().is_none(), is_done);
+        assert_eq!(
+            quota::counted_until(&world.memory).unwrap().is_none(),
+            is_done
+        );
         assert_eq!(world.recount().differences, []);
     }
 }
@@ -127,12 +194,27 @@ fn invitations_and_queues_are_bounded() {
     world.run("", set_webhook(hook, Some("u")));
     world.register("alice");
     let webhook = |world: &World| outbox::webhook(&world.memory, hook).unwrap();
-    let full = Webhook { next: QUEUED_MAX, ..webhook(&world) };
-    world.memory.commit([(key::WebhookOf { hook: 0 }.encode(), Some(full.encode()))].into());
+    let full = Webhook {
+        next: QUEUED_MAX,
+        ..webhook(&world)
+    };
+    world
+        .memory
+        .commit([(key::WebhookOf { hook: 0 }.encode(), Some(full.encode()))].into());
     world.register("bob");
-    let kept = world.memory.pairs().filter(|(key, _)| key[0] == key::Outbox::TAG);
+    let kept = world
+        .memory
+        .pairs()
+        .filter(|(key, _)| key[0] == key::Outbox::TAG);
     assert_eq!((kept.count(), webhook(&world).dropped), (1, 1));
-    world.run("", AckEvents { hook, until: u64::MAX }.into());
+    world.run(
+        "",
+        AckEvents {
+            hook,
+            until: u64::MAX,
+        }
+        .into(),
+    );
     assert_eq!(webhook(&world).first, 1 + ACKED_MAX);
 }
 
@@ -147,16 +229,34 @@ fn join(name: &str, invitation: Option<&str>, form: Option<u64>) -> Operation {
         recovery_codes: Vec::new(),
     };
     let invitation = invitation.map(|label| CodeHash(token(label).0));
-    let name = NameForms { own: Vec::from_iter(form), conflicting: Vec::from_iter(form) };
-    Join { sign_up, invitation, name }.into()
+    let name = NameForms {
+        own: Vec::from_iter(form),
+        conflicting: Vec::from_iter(form),
+    };
+    Join {
+        sign_up,
+        invitation,
+        name,
+    }
+    .into()
 }
 
 fn invite(label: &str, uses: u64, lifetime_ms: u64, is_operator: bool) -> Operation {
     let (code, note) = (CodeHash(token(label).0), "n".to_owned());
-    CreateInvitation { code, uses, lifetime_ms, note, is_operator }.into()
+    CreateInvitation {
+        code,
+        uses,
+        lifetime_ms,
+        note,
+        is_operator,
+    }
+    .into()
 }
 
 fn set_webhook(hook: Hook, url: Option<&str>) -> Operation {
-    let target = url.map(|url| Target { url: url.to_owned(), secret: [0; 32] });
+    let target = url.map(|url| Target {
+        url: url.to_owned(),
+        secret: [0; 32],
+    });
     SetWebhook { hook, target }.into()
 }

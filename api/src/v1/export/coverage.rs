@@ -1,0 +1,64 @@
+//! Checks that new kinds of stored data are not forgotten in the export.
+use model::key::TABLE;
+
+/// The kinds of keys whose content is exported, by the path that `README.txt` names.
+#[rustfmt::skip]
+const EXPORTED: &[(&str, &str)] = &[
+    ("account.json", "UserById RecoveryOf StoredBy UsedToday"),
+    ("avatar.jpg", "AvatarOf"),
+    ("sessions.json", "SessionOf SessionStart"),
+    ("likes.json", "FavoriteBy"),
+    ("comments.json", "CommentOn CommentBy"),
+    ("following.json", "Following"),
+    ("followers.json", "Follower"),
+    ("requests-sent.json", "Requested"),
+    ("requests-received.json", "FollowRequest"),
+    ("blocks.json", "BarrierOf"),
+    ("reports.json", "ReportBy ReportById CaseById"),
+    ("decisions.json", "Notice ActionById AppealOf"),
+    ("messages/", "Inbox MessageIn UnreadFrom"),
+    ("videos/", "PublishedBy VideoById VideoCount"),
+];
+
+/// All other kinds, by the reason why they are not exported. A user can be named in a value as well as in a key,
+/// so every kind must be listed.
+#[rustfmt::skip]
+const EXEMPT: &[(&str, &str)] = &[
+    ("names no user", "Watermarks Founded Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
+        Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
+        Invited NamesIndexed SiteStored WebhookOf"),
+    ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
+        ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd"),
+    ("a secret", "AccountOf"),
+    ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox"),
+    ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
+    ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \
+        Waiting BarredFile ServiceAccount"),
+    ("concerns only deleted accounts", "BarredName"),
+];
+
+#[test]
+fn every_kind_of_key_is_exported_or_exempt() {
+    let lists = EXPORTED.iter().chain(EXEMPT);
+    let listed: Vec<_> = lists.flat_map(|(_, kinds)| kinds.split(' ')).collect();
+    for row in TABLE {
+        let count = listed.iter().filter(|kind| **kind == row.name).count();
+        assert_eq!(
+            count, 1,
+            "export `{}` in contents.rs or exempt it, and list it once here",
+            row.name
+        );
+    }
+    assert_eq!(listed.len(), TABLE.len(), "a listed kind does not exist");
+}
+
+#[test]
+fn the_readme_describes_every_file() {
+    let lists = super::contents::LISTS.iter().map(|(path, _)| path);
+    for path in EXPORTED.iter().map(|(path, _)| path).chain(lists) {
+        assert!(
+            include_str!("README.txt").contains(&format!("\n{path} ")),
+            "{path}"
+        );
+    }
+}
