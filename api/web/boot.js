@@ -6,8 +6,8 @@
     vendor/preact.mjs vendor/hooks.mjs vendor/htm.mjs main.js
     feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/sources.js feed/timeline.js feed/videos.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/store.js lib/texts.js
-    lib/times.js
-    ui/html.js ui/icon.js ui/later.js ui/navigation.js ui/notice.js ui/share.js ui/theme.js
+    lib/times.js lib/video.js
+    ui/cover.js ui/html.js ui/icon.js ui/later.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js ui/theme.js
   `.trim().split(/\s+/);
   /** The app loads after this time, even if the video has not begun. */
   const PATIENCE_MS = 1_000;
@@ -31,7 +31,8 @@
     if (!response.ok) throw new Error(`status ${response.status}`);
     return response.json();
   };
-  const play = ({ play_url }) => {
+  const play = ({ play_url, labels }) => {
+    if (labels?.includes("sensitive")) return startApp();
     // The app is there already, and has players of its own.
     if (modules.length === 0) return;
     const video = document.createElement("video");
@@ -47,15 +48,17 @@
 
   // The share pages /v/ID and /@NAME become routes of the app.
   const [, sharedVideo, sharedName] = location.pathname.match(/\/(?:v\/([^/]+)|@([^/]+))$/) ?? [];
-  if (sharedVideo) history.replaceState(null, "", `./#/video/${sharedVideo}`);
+  if (sharedVideo) history.replaceState(null, "", `./#/video/${sharedVideo}${location.search}`);
   if (sharedName) history.replaceState(null, "", `./#/name/${sharedName}`);
 
-  const video = location.hash.match(/^#\/video\/(\d+)$/)?.[1];
+  const [, video, search = ""] = location.hash.match(/^#\/video\/(\d+)(\?.*)?$/) ?? [];
+  const key = new URLSearchParams(search).get("key");
   const isFeed = video || /^(#\/?)?$/.test(location.hash);
   const isPlaying = kept("autoplay") ?? !matchMedia("(prefers-reduced-motion: reduce)").matches;
   const path = video ? `videos/${video}` : "feeds/latest";
   // After a failure, the app repeats the request with failover.
-  if (isFeed) globalThis.firstRequest = { path, body: load(path).catch(() => null) };
+  const query = key ? `?${new URLSearchParams({ key })}` : "";
+  if (isFeed) globalThis.firstRequest = { path, body: load(path + query).catch(() => null) };
   setTimeout(startApp, SILENCE_MS);
   if (isFeed && isPlaying) firstRequest.body.then((body) => play(video ? body : body.items[0])).catch(startApp);
   else startApp();

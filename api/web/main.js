@@ -11,7 +11,8 @@ import { useStore } from "./lib/store.js";
 import { chosenLanguage, language, t } from "./lib/texts.js";
 import { html } from "./ui/html.js";
 import { Later, loadPages } from "./ui/later.js";
-import { Navigation } from "./ui/navigation.js";
+import { Modal } from "./ui/modal.js";
+import { Navigation, siteName } from "./ui/navigation.js";
 import { Notice } from "./ui/notice.js";
 import "./ui/theme.js";
 
@@ -28,6 +29,9 @@ const PAGES = new Map([
   ["name", ["NamedProfile"]],
   ["reset-password", ["ResetPassword", "resetPassword"]],
   ["verify-email", ["VerifyEmail", "verifyEmail"]],
+  ["signup", ["SignUp", "register"]],
+  ["about", ["About", "about"]],
+  ["moderation", ["Moderation", "moderation"]],
 ]);
 
 function App() {
@@ -41,6 +45,7 @@ function App() {
     <${Navigation} />
     <main id="main" tabindex="-1"><${Page} parts=${parts} /></main>
     <${Notice} />
+    <${Modal} />
     ${isLoggingIn && html`<${Later} page="Login" />`}
   `;
 }
@@ -51,14 +56,18 @@ function Title({ parts: [page, id] }) {
   const user = page === "user" && knownUser(id);
   const text = PAGES.get(page)?.[1];
   const name = user ? nameOf(user) : text && t(text);
-  const title = name ? `${name} · ${t("appName")}` : t("appName");
+  const site = useStore(siteName);
+  const title = name ? `${name} · ${site}` : site;
   useEffect(() => { document.title = title; }, [title]);
   return null;
 }
 
 function Page({ parts: [page, id, kind, video] }) {
   const parameters = useStore(query);
-  if (page === "video" && id) return html`<${Feed} list=${startingWith(id)} key=${id} />`;
+  if (page === "video" && id) {
+    const key = new URLSearchParams(parameters).get("key");
+    return html`<${Feed} list=${startingWith(id, key)} key="${id} ${key}" />`;
+  }
   if (page === "user" && video) {
     return html`<${Later} page="VideosOf" user=${id} kind=${kind} start=${video} key=${`${id} ${kind}`} />`;
   }

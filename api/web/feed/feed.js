@@ -5,6 +5,7 @@ import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preac
 import { useFeedKeys } from "./keys.js";
 import { isLoud, pauseAll, playerAt, setSound, watch } from "./players.js";
 import { Slide } from "./slide.js";
+import { account, isLoggedIn } from "../lib/account.js";
 import { like } from "../lib/reactions.js";
 import { useRecords } from "../lib/records.js";
 import { closePanel, openPanel, panel } from "../lib/route.js";
@@ -41,11 +42,10 @@ export function Feed({ list, onWatch }) {
   useLayoutEffect(() => {
     jumpTo(box.current, list.place);
     setPlace(list.place);
-  }, [list, videos[0]]);
+  }, [list, videos[0], list.removals]);
 
   useEffect(() => {
     list.place = place;
-    if (videos.length - place <= LEFT_MIN) list.more();
     if (video) {
       watch(videos, place);
       onWatch?.(video);
@@ -53,6 +53,8 @@ export function Feed({ list, onWatch }) {
       pauseAll();
     }
   }, [list, place, video]);
+  // Pages can be short, so one may not be enough.
+  useEffect(() => { if (videos.length - place <= LEFT_MIN) list.more(); }, [list, place, videos]);
   useEffect(() => pauseAll, []);
   useEffect(() => followVisibility(box.current, setPlace), [videos]);
 
@@ -85,7 +87,6 @@ export function Feed({ list, onWatch }) {
         `}
       </div>
       ${isTalking && video && html`<${Later} page="Comments" video=${video} key=${video.id} />`}
-      ${opened === "title" && video && html`<${Later} page="EditTitle" video=${video} key=${video.id} />`}
     </div>
   `;
 }
@@ -101,6 +102,7 @@ function End({ list }) {
         <h2>${t("videoGone")}</h2>
         <p>${t("goneHint")}</p>
         <a class="button" href="#/">${t("watchOthers")}</a>
+        ${!account.value && html`<button class="link" onClick=${isLoggedIn}>${t("logInIfShared")}</button>`}
       </article>
     `;
   }

@@ -1,7 +1,7 @@
 // One video of a feed, with its caption and actions.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import { GONE, UNREACHABLE } from "./players.js";
+import { GONE, UNREACHABLE, autoplay } from "./players.js";
 import { Timeline } from "./timeline.js";
 import { account } from "../lib/account.js";
 import { follow, like } from "../lib/reactions.js";
@@ -11,8 +11,12 @@ import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
+import { AUDIENCES, STATUSES, isOwn, isVeiled, reloadVideo } from "../lib/video.js";
+import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
+import { Later } from "../ui/later.js";
+import { modal } from "../ui/modal.js";
 import { share } from "../ui/share.js";
 
 /** Two taps within this time like the video; a single one pauses it. */
@@ -21,11 +25,13 @@ const UPRIGHT = 9 / 16;
 /** A video that nearly has the shape of a phone's screen fills it, and loses at most this part. */
 const CUT_MAX = 0.16;
 
-/** The texts for videos that only their author sees in lists. */
-const STATUS = { processing: "processing", failed: "notPublished" };
+const LABELS = { sensitive: "eyeOff", ai_generated: "sparkle" };
 
 export function Slide({ video, player, screen, isCurrent }) {
-  const state = useStore(player.state);
+  useStore(account);
+  const state = useRenewal(video, player, isCurrent);
+  const hasVeil = isVeiled(video);
+  useLayoutEffect(() => (hasVeil && isCurrent ? keepPaused(player.element) : undefined), [hasVeil, isCurrent, player]);
   const [hearts, burst] = useHearts();
   const ratio = video.ratio ?? UPRIGHT;
   const cut = 1 - Math.min(ratio / screen, screen / ratio);
@@ -37,20 +43,73 @@ export function Slide({ video, player, screen, isCurrent }) {
     },
   });
   return html`
-    <div class="slide ${cut <= CUT_MAX ? "is-filling" : ""}" style=${{ "--ratio": ratio }}
-      inert=${!isCurrent} onClick=${onTap}>
+    <div class="slide ${cut <= CUT_MAX ? "is-filling" : ""} ${hasVeil ? "is-veiled" : ""}"
+      style=${{ "--ratio": ratio }} inert=${!isCurrent} onClick=${onTap}>
       <div class="stage">
-        <img class="cover" src=${reachable(video.cover_url)} alt=""
-          onLoad=${(event) => measure(video, event.target)} />
+        <${Cover} video=${video} class="cover" onLoad=${(event) => measure(video, event.target)} />
         <${Picture} player=${player} video=${video} />
       </div>
       <div class="overlay">
-        <${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />
+        ${hasVeil
+          ? html`<${Veil} video=${video} player=${player} />`
+          : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`}
         <${Caption} video=${video} />
         <${Actions} video=${video} />
-        ${isCurrent && html`<${Timeline} media=${player.element} />`}
+        ${isCurrent && !hasVeil && html`<${Timeline} media=${player.element} />`}
       </div>
       ${hearts}
+    </div>
+  `;
+}
+
+/** Returns the player's state. Before it shows a failure, it reloads the video, whose URLs may have changed. */
+function useRenewal(video, player, isCurrent) {
+  const state = useStore(player.state);
+  const [isFinal, setFinal] = useState(false);
+  const hasFailed = isCurrent && player.video === video && [GONE, UNREACHABLE].includes(state);
+  useEffect(() => {
+    if (!hasFailed) return;
+    let isOver = false;
+    // The host changes with the node that responds.
+    const file = (url) => url.replace(/^.*?\/media\//, "");
+    reloadVideo(video).then(() => {
+      if (isOver) return;
+      const urls = [video.play_url, ...(video.sources ?? []).map(({ url }) => url)];
+      if (urls.map(file).includes(file(player.element.src))) return setFinal(true);
+      player.load(null);
+      player.load(video);
+      if (autoplay.value) player.play();
+      else player.state.value = "paused";
+    });
+    return () => {
+      isOver = true;
+      setFinal(false);
+    };
+  }, [hasFailed]);
+  return hasFailed && !isFinal ? "loading" : state;
+}
+
+/** Pauses the element whenever something starts it. Returns a function that ends this. */
+function keepPaused(element) {
+  const pause = () => element.pause();
+  pause();
+  element.addEventListener("play", pause);
+  return () => element.removeEventListener("play", pause);
+}
+
+/** The warning in front of a sensitive video. */
+function Veil({ video, player }) {
+  const reveal = () => {
+    change(video, { isRevealed: true });
+    // The `play` event follows in a later task, when the video is no longer kept paused.
+    player.play();
+  };
+  return html`
+    <div class="veil">
+      <${Icon} name="eyeOff" />
+      <h2>${t("sensitiveContent")}</h2>
+      <p>${t("sensitiveHint")}</p>
+      <button class="button" onClick=${reveal}>${t("watchAnyway")}</button>
     </div>
   `;
 }
@@ -106,11 +165,11 @@ function Caption({ video }) {
   useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title]);
   return html`
     <div class="caption">
+      <${Badges} video=${video} />
       <div class="byline">
         <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
         <time datetime=${video.created_at}>${ago(video.created_at)}</time>
       </div>
-      ${STATUS[video.status] && html`<span class="tag">${t(STATUS[video.status])}</span>`}
       <p ref=${text} class=${isOpen ? "" : "is-short"}>${video.title}</p>
       ${isLong && html`
         <button class="more" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
@@ -121,16 +180,28 @@ function Caption({ video }) {
   `;
 }
 
+/** The status, the audience unless it is everyone, and the labels. */
+export function Badges({ video }) {
+  const badges = [
+    STATUSES[video.status],
+    video.audience !== "public" && AUDIENCES[video.audience] && [AUDIENCES[video.audience], `badge.${video.audience}`],
+    ...video.labels.map((label) => LABELS[label] && [LABELS[label], `badge.${label}`]),
+  ].filter(Boolean);
+  return badges.length > 0 && html`
+    <ul class="badges">${badges.map(([icon, text]) => html`<li><${Icon} name=${icon} />${t(text)}</li>`)}</ul>
+  `;
+}
+
 function Actions({ video }) {
   const { author } = video;
-  const isOwn = useStore(account)?.id === author.id;
+  const openMenu = () => { modal.value = html`<${Later} page="VideoMenu" video=${video} />`; };
   return html`
     <div class="actions">
       <div class="portrait">
         <a href="#/user/${author.id}" aria-label=${`@${author.name}`}>
           <img class="avatar" src=${reachable(author.avatar_url)} alt="" />
         </a>
-        ${!isOwn && !author.followed && html`
+        ${!isOwn(video) && !author.followed && !author.requested && html`
           <button aria-label="${t("follow")} @${author.name}" onClick=${() => follow(author, true)}>
             <${Icon} name="plus" />
           </button>
@@ -145,9 +216,7 @@ function Actions({ video }) {
       <button class="action" onClick=${() => share(video.title, video.share_url)}>
         <${Icon} name="share" />${t("share")}
       </button>
-      ${isOwn && html`
-        <button class="action" onClick=${() => openPanel("title")}><${Icon} name="pencil" />${t("edit")}</button>
-      `}
+      <button class="action" onClick=${openMenu}><${Icon} name="dots" />${t("moreActions")}</button>
     </div>
   `;
 }
@@ -156,7 +225,7 @@ function Actions({ video }) {
 function useTaps({ onSingle, onDouble }) {
   const waiting = useRef(null);
   return (event) => {
-    if (event.target.closest("a, button, input, .failure")) return;
+    if (event.target.closest("a, button, input, .failure, .is-veiled")) return;
     const isDouble = waiting.current !== null;
     clearTimeout(waiting.current);
     waiting.current = setTimeout(() => {

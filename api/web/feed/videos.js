@@ -1,8 +1,9 @@
 // Paginated lists of videos. A list outlives its page, so Back returns to the same position.
-import { account, read, readPage } from "../lib/account.js";
+import { account, linkKeys, read, readPage } from "../lib/account.js";
 import { keepVideo } from "../lib/records.js";
 import { SILENCE_MS } from "../lib/server.js";
 import { Store } from "../lib/store.js";
+import { isPublic } from "../lib/video.js";
 
 /** In a list that begins with a shared video, the cursor for the first page of the newest videos. */
 const NEWEST = Symbol("newest");
@@ -11,6 +12,8 @@ class VideoList {
   videos = [];
   /** The video on the screen. */
   place = 0;
+  /** Grows when videos are removed, which can move the one on the screen. */
+  removals = 0;
   isComplete = false;
   failure = null;
   /** Grows with each change, for `useStore`. */
@@ -49,15 +52,31 @@ class VideoList {
     });
   }
 
-  /** Loads the same videos for another viewer. The list and its place stay. */
+  /** Loads the same videos for another viewer, and removes those that are hidden from them. The place stays. */
   async renew() {
-    let left = this.place + 1;
+    const before = this.videos;
+    const visible = new Set();
     let cursor;
-    do {
-      const page = await this.#fetchPage(cursor).catch(() => ({ videos: [] }));
-      cursor = page.cursor;
-      left -= page.videos.length;
-    } while (cursor && left > 0);
+    try {
+      do {
+        const page = await this.#fetchPage(cursor);
+        cursor = page.cursor;
+        for (const video of page.videos) visible.add(video);
+      } while (cursor && visible.size < before.length);
+    } catch {
+      // The list then shows the previous viewer's likes until it is refreshed.
+      return;
+    }
+    const compared = cursor ? before.slice(0, before.findLastIndex((video) => visible.has(video)) + 1) : before;
+    this.remove((video) => !visible.has(video) && compared.includes(video));
+  }
+
+  /** Removes the videos that pass `test`. If the one on the screen is among them, the next takes its place. */
+  remove(test) {
+    if (!this.videos.some(test)) return;
+    this.place -= this.videos.slice(0, this.place).filter(test).length;
+    this.videos = this.videos.filter((video) => !test(video));
+    this.removals += 1;
     this.changes.value += 1;
   }
 
@@ -100,15 +119,29 @@ export function videosOf(user, kind) {
   return lists.get(path);
 }
 
-/** The video with this id, followed by the newest videos. */
-export function startingWith(id) {
+/** The video with this id, followed by the newest videos. `key` is the link key of an unlisted video, or `null`. */
+export function startingWith(id, key) {
   const fetchPage = async (cursor) => {
     if (cursor) return pageOf("feeds/latest", cursor === NEWEST ? undefined : cursor);
     const video = (await takeFirst(`videos/${id}`)) ?? (await read(`videos/${id}`));
     return { videos: [keepVideo(video)], cursor: NEWEST };
   };
-  if (shared?.id !== id) shared = { id, list: new VideoList(fetchPage) };
+  if (shared?.id !== id || shared.key !== key) {
+    if (key) linkKeys.set(id, key);
+    shared = { id, key, list: new VideoList(fetchPage) };
+  }
   return shared.list;
+}
+
+/** Removes the videos that pass `test` from all lists. */
+export function removeVideos(test) {
+  for (const list of [newest, shared?.list, ...lists.values()]) list?.remove(test);
+}
+
+/** Removes the videos that pass `test` from the feeds, but not from profiles. */
+export function removeFromFeeds(test) {
+  newest.remove(test);
+  shared?.list.remove((video) => video.id !== shared.id && test(video));
 }
 
 async function pageOf(path, cursor) {
@@ -125,7 +158,14 @@ function takeFirst(path) {
   return Promise.race([first.body, new Promise((resolve) => setTimeout(resolve, SILENCE_MS))]);
 }
 
-account.follow(() => {
+let viewer = account.value?.id;
+account.follow((own) => {
+  // The next person at this browser must not see what was restricted to the previous one.
+  if (viewer && viewer !== own?.id) removeVideos((video) => !isPublic(video));
+  viewer = own?.id;
   newest.renew();
-  shared?.list.renew();
+  if (!shared) return;
+  // A shared video may be visible only after a login.
+  if (shared.list.videos[0]?.id === shared.id) shared.list.renew();
+  else shared.list.refresh();
 });

@@ -1,10 +1,9 @@
 // The account that is logged in at this browser, and requests to /v1 in its name.
 import { request } from "./server.js";
-import { Store, keptStore } from "./store.js";
+import { Store, forgetKept, keptStore } from "./store.js";
 import { t } from "./texts.js";
 import { say } from "../ui/notice.js";
 
-const NAME_TAKEN = 2004;
 /** The options of requests that hash a password, which may take long. */
 export const PATIENT = { isPatient: true };
 
@@ -18,6 +17,9 @@ export const loginRequest = new Store(null);
 
 /** The name of the account whose session has ended without a logout here, until the next login. */
 export const endedName = new Store(undefined);
+
+/** The link keys of unlisted videos, by video id. `call` adds the key to every request about such a video. */
+export const linkKeys = new Map();
 
 /** Returns `send(token)`; without a login, the token is undefined. If the session has ended, forgets it and throws. */
 export async function withToken(send) {
@@ -36,7 +38,8 @@ export async function withToken(send) {
 
 /** Sends a request to `/v1/{path}`, with the token if there is one. The options are those of `request`. */
 export function call(method, path, options) {
-  return withToken((token) => request(method, `v1/${path}`, { ...options, token }));
+  const query = { key: linkKeys.get(path.match(/^videos\/(\d+)/)?.[1]), ...options?.query };
+  return withToken((token) => request(method, `v1/${path}`, { ...options, query, token }));
 }
 
 /** Reads a resource. If the session has ended, reads it again without a login. */
@@ -81,13 +84,14 @@ export async function logIn(name, password) {
 }
 
 /** Creates an account and logs in. Returns its recovery codes; there are none during an upgrade. */
-export async function register(name, password) {
+export async function register(name, password, invite) {
   try {
-    const body = await request("POST", "v1/users", { body: { name, password }, ...PATIENT });
+    const body = await request("POST", "v1/users", { body: { name, password, invite }, ...PATIENT });
     begin(body);
     return body.recovery_codes;
   } catch (failure) {
-    if (failure.code !== NAME_TAKEN || !failure.isRepeated) throw failure;
+    // The first attempt may have taken the name, or used up the invitation.
+    if (!failure.isRefusal || !failure.isRepeated) throw failure;
     await logInAfterLostResponse(name, password, failure);
     // The codes were in the lost response. If this fails too, the settings show that the user can create some.
     return newRecoveryCodes(password).catch(() => []);
@@ -131,6 +135,22 @@ export async function logOut() {
     if (failure.status !== 401) return say(t("loggedOutHere"));
   }
   say(t("loggedOut"));
+}
+
+/** Deletes the account, and what this browser has kept of it. */
+export async function deleteAccount(password) {
+  const { id } = account.value;
+  await withToken(async (token) => {
+    try {
+      await request("POST", "v1/me/deletion", { body: { password }, token, ...PATIENT });
+    } catch (failure) {
+      if (failure.status !== 401 || !failure.isRepeated) throw failure;
+      // An attempt whose response was lost may have ended the session. Then the profile is gone.
+      if (!(await request("GET", `v1/users/${id}`).then(() => false, (error) => error.isNotFound))) throw failure;
+    }
+  });
+  account.value = null;
+  forgetKept("draft.");
 }
 
 /** A retry was rejected with `failure`, perhaps because the first attempt succeeded. Then the password works. */

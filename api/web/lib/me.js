@@ -4,8 +4,10 @@ import { useEffect, useState } from "preact/hooks";
 import { account, call } from "./account.js";
 import { keepUser } from "./records.js";
 import { Store, useStore } from "./store.js";
+import { isModerator } from "../ui/navigation.js";
 
-const me = new Store(null);
+/** `null` until it is loaded. */
+export const me = new Store(null);
 
 /** Stores a response that has the whole private profile. */
 export function keepMe(loaded) {
@@ -27,3 +29,4 @@ export function useMe() {
 }
 
 account.follow(() => { me.value = null; });
+me.follow((loaded) => { isModerator.value = ["moderator", "admin"].includes(loaded?.role); });

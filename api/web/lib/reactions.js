@@ -10,8 +10,12 @@ export function like(video, isLiked) {
   return react(video, "liked", isLiked, counts, `videos/${video.id}/like`);
 }
 
+/** Follows or unfollows a user. For a private account, sends or withdraws a follow request. */
 export function follow(user, isFollowed) {
-  return react(user, "followed", isFollowed, [[user, "follower_count"]], `users/${user.id}/follow`);
+  const path = `users/${user.id}/follow`;
+  const isRequest = isFollowed ? user.private : user.requested;
+  if (!isRequest) return react(user, "followed", isFollowed, [[user, "follower_count"]], path);
+  return react(user, "requested", isFollowed, [], path);
 }
 
 /** The last request for each record while it runs. The next one waits for it, so that they arrive in order. */

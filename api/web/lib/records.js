@@ -1,10 +1,16 @@
 // The latest state of every loaded user and video. All pages share these objects, so a like in the feed also shows
 // in the profile.
+import { linkKeys } from "./account.js";
 import { Store, useStore } from "./store.js";
 
 const users = new Map();
 const videos = new Map();
 const changes = new Store(0);
+const STRANGER = {
+  followed: false, follows_you: false, requested: false, blocked: false, muted: false, suspended: false,
+};
+/** Older nodes omit these fields, and responses without a login omit `liked`. */
+const PLAIN_VIDEO = { liked: false, audience: "public", comments_enabled: true, labels: [] };
 
 /** For this long, a change made here wins over what is loaded: that request may have begun before. */
 const OWN_MS = 5_000;
@@ -28,18 +34,25 @@ export function knownUser(id) {
   return users.get(id);
 }
 
+/** Returns a video that was loaded before. */
+export function knownVideo(id) {
+  return videos.get(id);
+}
+
 /** Returns the name to show for a user. */
 export function nameOf(user) {
   return user.display_name || user.name;
 }
 
-/** Stores a loaded user and returns the shared record. Without a login, responses omit `followed`. */
+/** Stores a loaded user and returns the shared record. Without a login, responses omit the relations to the viewer. */
 export function keepUser(user) {
-  return merged(users, { followed: false, follows_you: false, ...user });
+  return merged(users, { ...STRANGER, ...user });
 }
 
 export function keepVideo(video) {
-  return merged(videos, { liked: false, ...video, author: keepUser(video.author) });
+  const key = new URL(video.share_url).searchParams.get("key");
+  if (key) linkKeys.set(video.id, key);
+  return merged(videos, { ...PLAIN_VIDEO, ...video, author: keepUser(video.author) });
 }
 
 function merged(records, loaded) {

@@ -1,15 +1,17 @@
 // Routes within the app. They follow the `#`, so they work on every node and under every path prefix:
 //
 //   #/                     the newest videos
-//   #/video/7              one video, followed by the newest; /v/7 leads here
+//   #/video/7              one video, followed by the newest; /v/7 leads here; an unlisted one adds ?key=…
 //   #/user/5               a profile; also /liked, /followers, /following
 //   #/name/ada             redirects to the profile with this name; /@ada leads here
 //   #/user/5/video/7       the videos of a user, from this one on; also /liked/7
 //   #/messages/5           a conversation
-//   #/settings             also /profile, /password, /recovery-codes, /email, /sessions
+//   #/settings             also /profile, /password, /recovery-codes, /email, /sessions, /privacy, /reports and more
 //   #/reset-password       links in emails add ?name=…&code=…
 //   #/verify-email         likewise
-//   #/upload, #/me
+//   #/signup               invitations add ?invite=…
+//   #/moderation           the reports; also /review, /appeals, /manage, /log, /invites, /people, /user/5
+//   #/upload, #/me, #/about
 import { Store } from "./store.js";
 
 /** The parts of the address, such as `["user", "5"]`. */

@@ -34,6 +34,8 @@ export class Failure extends Error {
   isRepeated = false;
   /** How long to wait before the next request to the node that responded. */
   restMs = 0;
+  /** The time at which the server allows another attempt, as a `Date`, if it named one. */
+  retryAt = null;
 
   constructor({ status = 0, code = 0, name, detail, errors = [] }) {
     super(errors[0]?.detail ?? detail);
@@ -148,6 +150,7 @@ export function checked(status, body, retryAfter) {
   // A response without a problem object comes from a proxy, or from a node that is too old to have /v1.
   const failure = new Failure(body?.code ? { ...body, status } : { detail: `status ${status}` });
   failure.restMs = Math.min(Number(retryAfter) * 1_000, REST_MAX_MS);
+  if (Number(retryAfter)) failure.retryAt = new Date(Date.now() + retryAfter * 1_000);
   throw failure;
 }
 

@@ -1,9 +1,10 @@
-// The site's limits and features: the response of /v1/site.
+// The site's name, texts, limits and features: the response of /v1/site.
 import { request } from "./server.js";
 import { Store, useStore } from "./store.js";
+import { siteName } from "../ui/navigation.js";
 
 /** Every site has these features, except during a rolling upgrade. */
-const FEATURES = ["accounts", "conversations", "replies", "video_editing"];
+const FEATURES = ["accounts", "conversations", "deletion", "moderation", "privacy", "replies", "video_editing"];
 const RELOAD_MS = 10_000;
 
 /** `null` until it is loaded. */
@@ -15,10 +16,21 @@ export function useIsMissing(feature) {
   return Boolean(feature && features) && !features.includes(feature);
 }
 
+/** Returns whether a feature is known to be available. */
+export function has(feature) {
+  return Boolean(site.value?.features.includes(feature));
+}
+
+/** Reloads the site. After a failure, the previous response stays. */
+export async function loadSite() {
+  site.value = await request("GET", "v1/site").catch(() => site.value);
+  if (site.value) siteName.value = site.value.name;
+}
+
 /** Repeats until all features are there. Meanwhile the server rejects whatever the app fails to disable. */
 async function load() {
-  site.value = await request("GET", "v1/site").catch(() => site.value);
-  if (!FEATURES.every((feature) => site.value?.features.includes(feature))) setTimeout(load, RELOAD_MS);
+  await loadSite();
+  if (!FEATURES.every(has)) setTimeout(load, RELOAD_MS);
 }
 
 load();

@@ -65,3 +65,12 @@ export function keep(name, value) {
     // A browser can forbid this. Then the value lives as long as the page.
   }
 }
+
+/** Deletes the kept values whose names begin with `start`. */
+export function forgetKept(start) {
+  try {
+    for (const key of Object.keys(localStorage)) if (key.startsWith(PREFIX + start)) localStorage.removeItem(key);
+  } catch {
+    // A browser that forbids this has kept nothing.
+  }
+}

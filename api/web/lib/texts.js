@@ -1,4 +1,4 @@
-// Every text of the app, in English and Chinese.
+// The texts of the app, in English and Chinese. Those in `texts/` load later, with the pages that use them.
 import { keptStore } from "./store.js";
 
 /** `"en"`, `"zh"`, or `null` for the browser's language. */
@@ -19,6 +19,24 @@ export function short(count) {
   return new Intl.NumberFormat(language(), { notation: "compact" }).format(count);
 }
 
+/** Returns a number of bytes with its unit, such as "1.5 MB". */
+export function sizeOf(bytes) {
+  const units = ["kB", "MB", "GB", "TB"];
+  const power = Math.max(1, Math.min(units.length, Math.floor(Math.log2(bytes) / 10)));
+  const size = bytes / 1024 ** power;
+  return `${Number(size.toFixed(size < 10 ? 1 : 0))} ${units[power - 1]}`;
+}
+
+/** Makes more texts available to `t`. */
+export function addTexts(texts) {
+  Object.assign(TEXTS, texts);
+}
+
+/** Returns the text `{group}.{value}`, or the value itself if only a newer release knows it. */
+export function term(group, value) {
+  return `${group}.${value}` in TEXTS ? t(`${group}.${value}`) : value;
+}
+
 /** Says why a request failed, and what to do. */
 export function explain(failure) {
   if (failure.isUpgrading) return t("upgrading");
@@ -31,12 +49,13 @@ export function explain(failure) {
 }
 
 const TEXTS = {
-  appName: ["yin", "yin"],
   home: ["Home", "首页"],
   upload: ["Upload", "上传"],
   messages: ["Messages", "消息"],
   me: ["Profile", "我"],
   settings: ["Settings", "设置"],
+  moderation: ["Moderation", "审核"],
+  about: ["About this site", "关于本站"],
   mainMenu: ["Main menu", "主菜单"],
   skip: ["Skip the menu", "跳过菜单"],
   back: ["Back", "返回"],
@@ -86,7 +105,18 @@ const TEXTS = {
   ],
   videoGone: ["This video isn’t available.", "这个视频已不存在。"],
   videoUnreachable: ["The video can’t be loaded right now.", "视频暂时无法加载。"],
-  editTitle: ["Edit title", "编辑标题"],
+  logInIfShared: ["Shared with you? Log in", "别人分享给你的？请登录"],
+  moreActions: ["More", "更多"],
+  inReview: ["In review", "审核中"],
+  takenDown: ["Taken down", "已下架"],
+  "badge.unlisted": ["Unlisted", "凭链接可见"],
+  "badge.followers": ["Followers only", "粉丝可见"],
+  "badge.private": ["Private", "私密"],
+  "badge.sensitive": ["Sensitive", "敏感内容"],
+  "badge.ai_generated": ["AI-generated", "AI 生成"],
+  sensitiveContent: ["Sensitive content", "敏感内容"],
+  sensitiveHint: ["Some people may find this video upsetting.", "此视频可能令人不适。"],
+  watchAnyway: ["Watch anyway", "仍要观看"],
   download: ["Download the file", "下载文件"],
 
   logIn: ["Log in", "登录"],
@@ -221,6 +251,7 @@ const TEXTS = {
   noPhotoPreview: ["No preview", "无法预览"],
 
   follow: ["Follow", "关注"],
+  requested: ["Requested", "已请求"],
   following: ["Following", "已关注"],
   followed: ["following", "关注"],
   followers: ["follower|followers", "粉丝"],
@@ -241,7 +272,6 @@ const TEXTS = {
   writeComment: ["Add a comment…", "说点什么…"],
   noComments: ["No comments yet", "还没有评论"],
   noCommentsHint: ["Be the first to comment.", "来发表第一条评论吧。"],
-  deleteComment: ["Delete this comment", "删除这条评论"],
   askDelete: ["Delete this comment?", "确定删除这条评论吗？"],
   askDeleteThread: ["Delete this comment and its replies?", "确定删除这条评论及其回复吗？"],
   reply: ["Reply", "回复"],

@@ -17,7 +17,8 @@ let owner = account.value?.id;
 
 /**
  * `file`, `title`, `progress` from 0 to 1, `failure`, and `step`: `"editing"`, `"sending"`, `"checking"` when
- * the last byte is sent, or `"done"` when the cluster has accepted the `video`.
+ * the last byte is sent, or `"done"` when the cluster has accepted the `video`. `access` has the audience, comment
+ * and label fields that the user has changed.
  */
 export const upload = new Store(blank());
 let sending = null;
@@ -32,14 +33,15 @@ export function edit(changes) {
   upload.value = next;
 }
 
-export async function publish() {
-  const { file, title, requestKey } = upload.value;
+/** `defaults` are the access fields that were shown to the user before any change. */
+export async function publish(defaults) {
+  const { file, title, access, requestKey } = upload.value;
   sending = new AbortController();
   const { signal } = sending;
   isSent = false;
   set({ step: "sending", progress: 0, failure: null });
   try {
-    const fields = { title: title.trim(), file };
+    const fields = { title: title.trim(), ...defaults, ...access, file };
     const video = await asUser(() => withToken((token) => {
       const headers = { Authorization: `Bearer ${token}`, "Idempotency-Key": requestKey };
       return askNodes((node, signal) => send(node, fields, headers, signal), { signal, isPatient: true });
@@ -63,7 +65,7 @@ export function startAnew() {
 
 function blank() {
   const title = readKept(`draft.title.${owner}`) ?? "";
-  return { file: null, title, requestKey: newKey(), step: "editing", progress: 0, failure: null };
+  return { file: null, title, access: {}, requestKey: newKey(), step: "editing", progress: 0, failure: null };
 }
 
 function set(changes) {

@@ -1,29 +1,34 @@
 // The comments of a video, beside it or, on a phone, over its lower part. Each comment has one level of replies.
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { account, asUser, call, read } from "../lib/account.js";
-import { keepUser, keepVideo, nameOf } from "../lib/records.js";
+import { blockItem } from "./relations.js";
+import { showReport } from "./report.js";
+import { account, asUser, call } from "../lib/account.js";
+import { keepUser, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useIsMissing } from "../lib/site.js";
-import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
+import { reloadVideo } from "../lib/video.js";
+import { showDecision } from "../moderation/decision.js";
 import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
+import { askFirst, showMenu } from "../ui/menu.js";
+import { isModerator } from "../ui/navigation.js";
 import { say } from "../ui/notice.js";
 
 export function Comments({ video }) {
   const panel = useRef();
+  useRecords();
   const path = `videos/${video.id}/comments`;
   const comments = usePages(path, keepComment);
   // While a reply is written: the `comment` that it answers, and the `add` function of its thread.
   const [target, setTarget] = useState(null);
   const isReplyMissing = useIsMissing("replies");
-  // After a failure, the count is merely out of date.
-  const recount = () => read(`videos/${video.id}`).then(keepVideo, () => {});
+  const recount = () => reloadVideo(video);
   useEffect(() => {
     recount();
     const before = document.activeElement;
@@ -41,23 +46,13 @@ export function Comments({ video }) {
     recount();
     return true;
   };
-  /** Returns whether the comment is gone. */
-  const remove = async (comment) => {
-    if (!confirm(t(comment.reply_count ? "askDeleteThread" : "askDelete"))) return false;
-    try {
-      if (!(await asUser(() => call("DELETE", `${path}/${comment.id}`)))) return false;
-    } catch (failure) {
-      if (!failure.isNotFound) return say(explain(failure));
-    }
-    comments.setItems((items) => items.filter((item) => item.id !== comment.id));
+  const onGone = (comment) => {
+    comments.remove(comment);
     setTarget(null);
     recount();
-    say(t("deleted"));
-    return true;
   };
   const reply = (target) => (isReplyMissing ? say(t("upgrading")) : setTarget(target));
 
-  const draft = `comment.${video.id}${target ? `.${target.comment.id}` : ""}`;
   return html`
     <div class="shade" onClick=${closePanel}></div>
     <aside class="panel" aria-label=${t("comments")} tabindex="-1" ref=${panel}>
@@ -66,30 +61,38 @@ export function Comments({ video }) {
         <button class="plain" aria-label=${t("close")} onClick=${closePanel}><${Icon} name="close" /></button>
       </header>
       <div class="scroll" tabindex="0" role="region" aria-label=${t("comments")}>
-        ${comments.isComplete && comments.items.length === 0 && html`
-          <${Empty} title=${t("noComments")} hint=${t("noCommentsHint")} />
+        ${comments.isEmpty && html`
+          <${Empty} title=${t("noComments")} hint=${video.comments_enabled && t("noCommentsHint")} />
         `}
         <ul class="comments">
-          ${comments.items.map((comment) => html`
-            <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${reply} onDelete=${remove} />
+          ${comments.items.filter(isShown).map((comment) => html`
+            <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${reply} onGone=${onGone} />
           `)}
         </ul>
         <${ListEnd} ...${comments} />
       </div>
-      <${Composer} key=${draft} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
-        isFocused=${target}>
-        ${target && html`
-          <p class="replying">
-            <span>${t("replyingTo", { name: nameOf(target.comment.author) })}</span>
-            <button type="button" class="link" onClick=${() => setTarget(null)}>${t("cancel")}</button>
-          </p>
-        `}
-      <//>
+      <${Writing} video=${video} target=${target} send=${send} onCancel=${() => setTarget(null)} />
     </aside>
   `;
 }
 
-function Thread({ comment, video, onReply, onDelete }) {
+function Writing({ video, target, send, onCancel }) {
+  if (!video.comments_enabled) return html`<p class="footnote">${t("commentsOff")}</p>`;
+  const draft = `comment.${video.id}${target ? `.${target.comment.id}` : ""}`;
+  return html`
+    <${Composer} key=${draft} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
+      isFocused=${target}>
+      ${target && html`
+        <p class="replying">
+          <span>${t("replyingTo", { name: nameOf(target.comment.author) })}</span>
+          <button type="button" class="link" onClick=${onCancel}>${t("cancel")}</button>
+        </p>
+      `}
+    <//>
+  `;
+}
+
+function Thread({ comment, video, onReply, onGone }) {
   const replies = usePages(`videos/${video.id}/comments/${comment.id}/replies`, keepComment);
   // Replies written here follow the loaded ones until their page is loaded.
   const [written, setWritten] = useState([]);
@@ -102,8 +105,8 @@ function Thread({ comment, video, onReply, onDelete }) {
     setWritten((written) => joined(written, [reply]));
     setCount((count) => count + 1);
   };
-  const remove = async (reply) => {
-    if (!(await onDelete(reply))) return;
+  const remove = (reply) => {
+    onGone(reply);
     for (const set of [replies.setItems, setWritten]) set((items) => items.filter((item) => item.id !== reply.id));
     setCount((count) => count - 1);
   };
@@ -114,12 +117,12 @@ function Thread({ comment, video, onReply, onDelete }) {
   };
   return html`
     <li>
-      <${Comment} comment=${comment} video=${video} onReply=${() => onReply({ comment, add })}
-        onDelete=${() => onDelete({ ...comment, reply_count: count })} />
+      <${Comment} comment=${{ ...comment, reply_count: count }} video=${video}
+        onReply=${() => onReply({ comment, add })} onGone=${() => onGone(comment)} />
       <div class="replies">
-        ${shown.map((reply) => html`
+        ${shown.filter(isShown).map((reply) => html`
           <${Comment} key=${reply.id} comment=${reply} video=${video} onReply=${() => onReply({ comment: reply, add })}
-            onDelete=${() => remove(reply)} />
+            onGone=${() => remove(reply)} />
         `)}
         ${replies.failure && html`<p class="problem" role="alert">${explain(replies.failure)}</p>`}
         ${hidden > 0 && html`
@@ -132,8 +135,8 @@ function Thread({ comment, video, onReply, onDelete }) {
   `;
 }
 
-function Comment({ comment: { author, text, created_at }, video, onReply, onDelete }) {
-  const own = useStore(account)?.id;
+function Comment({ comment, video, onReply, onGone }) {
+  const { author, text, created_at } = comment;
   return html`
     <div class="comment">
       <a href="#/user/${author.id}" tabindex="-1" aria-hidden="true">
@@ -147,14 +150,43 @@ function Comment({ comment: { author, text, created_at }, video, onReply, onDele
         <p>${text}</p>
         <small>
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>
-          <button onClick=${onReply}>${t("reply")}</button>
+          ${video.comments_enabled && html`<button onClick=${onReply}>${t("reply")}</button>`}
         </small>
       </div>
-      ${(own === author.id || own === video.author.id) && html`
-        <button class="plain" aria-label=${t("deleteComment")} onClick=${onDelete}><${Icon} name="trash" /></button>
-      `}
+      <button class="plain" aria-label=${t("commentActions", { name: nameOf(author) })}
+        onClick=${() => showMenu(text, itemsOf(comment, video, onGone))}><${Icon} name="dots" /></button>
     </div>
   `;
+}
+
+function itemsOf(comment, video, onGone) {
+  const { id, author } = comment;
+  const own = account.value?.id;
+  const target = { video_id: video.id, comment_id: id };
+  const run = async () => {
+    try {
+      if (!(await asUser(() => call("DELETE", `videos/${video.id}/comments/${id}`)))) return;
+    } catch (failure) {
+      if (!failure.isNotFound) throw failure;
+    }
+    onGone();
+    say(t("deleted"));
+  };
+  const title = t(comment.reply_count ? "askDeleteThread" : "askDelete");
+  const askDelete = () => askFirst({ title, text: t("cannotUndo"), action: t("delete"), run });
+  const moderate = () => showDecision({ target, user: author, kinds: ["take_down"], onDone: onGone });
+  const isOthers = own !== author.id;
+  return [
+    (!isOthers || own === video.author.id) && { icon: "trash", text: t("deleteComment"), run: askDelete, isGrave: true },
+    isOthers && blockItem(author),
+    isOthers && { icon: "flag", text: t("report.comment"), run: () => showReport("comment", target), isGrave: true },
+    isOthers && isModerator.value && { icon: "shield", text: t("moderate"), run: moderate },
+  ];
+}
+
+/** The server omits the comments of blocked users, but these were loaded before the block. */
+function isShown(comment) {
+  return !comment.author.blocked;
 }
 
 function keepComment(comment) {

@@ -1,6 +1,8 @@
 // A conversation. Older messages load when the user scrolls up; new ones are polled while the page is visible.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
+import { block, userItems } from "./relations.js";
+import { showReport } from "./report.js";
 import { asUser, call, read, readPage } from "../lib/account.js";
 import { markRead, refreshInbox } from "../lib/inbox.js";
 import { keepUser, knownUser, nameOf, useRecords } from "../lib/records.js";
@@ -13,6 +15,7 @@ import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { ListEnd, joined } from "../ui/lists.js";
+import { attempt, showMenu } from "../ui/menu.js";
 
 const POLL_MS = 1_000;
 const PAGE = { limit: 30 };
@@ -23,12 +26,14 @@ const NEAR_END_PX = 160;
 
 export function Conversation({ peer, own }) {
   const path = `conversations/${peer}/messages`;
-  const { loaded, failure, older } = useMessages(path, peer);
+  const { loaded, failure, older } = useMessages(path, peer, knownUser(peer)?.blocked);
   // Acknowledged messages are shown at once. Polling then puts them in order.
   const [sent, setSent] = useState([]);
   const messages = joined(loaded ?? [], sent);
   const log = useScrolling(messages, sent.length);
   const user = knownUser(peer);
+  // Touch screens have no hover, so the menu reveals the report button of each message.
+  const [isPicking, setPicking] = useState(false);
   useRecords();
   // If the user does not exist, loading the messages reports it.
   useEffect(() => { read(`users/${peer}`).then(keepUser, () => {}); }, []);
@@ -41,44 +46,81 @@ export function Conversation({ peer, own }) {
     return true;
   };
   const name = user ? nameOf(user) : "";
+  const report = ({ id }) => {
+    setPicking(false);
+    showReport("message", { user_id: peer, message_id: id });
+  };
+  const canPick = messages.some((message) => message.sender_id === peer);
   return html`
-    <section class="conversation" aria-label=${t("conversation", { name })}>
-      <header class="bar">
-        <button class="plain back" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
-          <${Icon} name="back" />
-        </button>
-        ${user && html`
-          <a href="#/user/${peer}">
-            <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
-            <span><b>${name}</b><small>@${user.name}</small></span>
-          </a>
-        `}
-      </header>
+    <section class="conversation ${isPicking ? "is-picking" : ""}" aria-label=${t("conversation", { name })}>
+      <${Head} user=${user} onPick=${canPick && (() => setPicking(true))} />
       <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${log}>
         ${!loaded && !failure && html`<${Spinner} />`}
         ${loaded && messages.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
         ${!older.isComplete && html`<${ListEnd} ...${older} />`}
         ${messages.map((message, at) => html`
-          <${Message} key=${message.id} ...${message} isOwn=${message.sender_id === own} previous=${messages[at - 1]} />
+          <${Message} key=${message.id} ...${message} isOwn=${message.sender_id === own} previous=${messages[at - 1]}
+            onReport=${() => report(message)} />
         `)}
       </div>
-      <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send}>
-        ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-      <//>
+      ${isPicking && html`
+        <p class="footnote" role="status">
+          ${t("pickMessage")}<button class="link" onClick=${() => setPicking(false)}>${t("cancel")}</button>
+        </p>
+      `}
+      ${user?.blocked && html`
+        <p class="footnote">
+          ${t("youBlocked", user)}
+          <button class="link" onClick=${() => attempt(() => block(user, false))}>${t("unblock")}</button>
+        </p>
+      `}
+      ${!isPicking && !user?.blocked && html`
+        <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send}>
+          ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
+        <//>
+      `}
     </section>
   `;
 }
 
-function Message({ text, created_at, isOwn, previous }) {
+function Head({ user, onPick }) {
+  const openMenu = () => showMenu(nameOf(user), [
+    ...userItems(user),
+    onPick && { icon: "flag", text: t("reportAMessage"), run: onPick, isGrave: true },
+  ]);
+  return html`
+    <header class="bar">
+      <button class="plain back" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
+        <${Icon} name="back" />
+      </button>
+      ${user && html`
+        <a href="#/user/${user.id}">
+          <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+          <span><b>${nameOf(user)}</b><small>@${user.name}</small></span>
+        </a>
+        <button class="plain last" aria-label=${t("moreActions")} onClick=${openMenu}><${Icon} name="dots" /></button>
+      `}
+    </header>
+  `;
+}
+
+function Message({ text, created_at, isOwn, previous, onReport }) {
   const isAfterGap = !previous || Date.parse(created_at) - Date.parse(previous.created_at) > GAP_MS;
   return html`
     ${isAfterGap && html`<time datetime=${created_at}>${moment(created_at)}</time>`}
-    <p class="bubble ${isOwn ? "is-own" : ""}" title=${moment(created_at)}>${text}</p>
+    <div class="line">
+      <p class="bubble ${isOwn ? "is-own" : ""}" title=${moment(created_at)}>
+        ${text || html`<i>${t("messageRemoved")}</i>`}
+      </p>
+      ${!isOwn && text && html`
+        <button class="plain" aria-label=${t("report.message")} onClick=${onReport}><${Icon} name="flag" /></button>
+      `}
+    </div>
   `;
 }
 
 /** Returns the `loaded` messages (oldest first), the `failure` of polling, and `older` for a `ListEnd`. */
-function useMessages(path, peer) {
+function useMessages(path, peer, isBlocked) {
   const [loaded, setLoaded] = useState(null);
   const [failure, setFailure] = useState(null);
   const [{ cursor, failure: olderFailure }, setOlder] = useState({});
@@ -96,7 +138,8 @@ function useMessages(path, peer) {
       if (isClosed) return false;
       const fresh = after ? page.items : page.items.toReversed();
       if (!after) setOlder({ cursor: page.next_cursor });
-      if (!after || fresh.length > 0) setLoaded((loaded) => joined(loaded ?? [], fresh));
+      if (!after) setLoaded(fresh);
+      else if (fresh.length > 0) setLoaded((loaded) => joined(loaded, fresh));
       const hasMore = Boolean(after && page.next_cursor && fresh.length > 0);
       after = fresh.at(-1)?.id ?? after ?? "0";
       if (fresh.some((message) => message.sender_id === peer)) unmarked = after;
@@ -122,7 +165,7 @@ function useMessages(path, peer) {
       isClosed = true;
       clearTimeout(timer);
     };
-  }, []);
+  }, [Boolean(isBlocked)]);
 
   const more = async () => {
     try {

@@ -1,16 +1,37 @@
-// The dialog to log in or sign up.
-import { useState } from "preact/hooks";
+// The dialog to log in or sign up, and the page that an invitation leads to.
+import { useEffect, useState } from "preact/hooks";
 
-import { account, endedName, logIn, loginRequest, register } from "../lib/account.js";
+import { SiteTexts } from "./about.js";
+import { account, endedName, isLoggedIn, logIn, loginRequest, register } from "../lib/account.js";
+import { go, query, route } from "../lib/route.js";
+import { loadSite, site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { Codes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
-import { Form, NameField, PasswordField } from "../ui/form.js";
+import { Field, Form, NameField, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { siteName } from "../ui/navigation.js";
 import { say } from "../ui/notice.js";
 
+export function SignUp() {
+  const name = useStore(siteName);
+  const start = async () => (await isLoggedIn()) && go("/", { isReplacing: true });
+  useEffect(() => { start(); }, []);
+  return html`
+    <div class="page empty">
+      <span class="sign"><${Icon} name="logo" /></span>
+      <h1>${t("join", { name })}</h1>
+      <button class="button main" onClick=${start}>${t("createAccount")}</button>
+    </div>
+  `;
+}
+
 export function Login() {
-  const [isNew, setNew] = useState(false);
+  const [isNew, setNew] = useState(route.value[0] === "signup");
+  const { registration, rules } = useStore(site) ?? {};
+  useEffect(() => { if (isNew) loadSite(); }, [isNew]);
   const [codes, setCodes] = useState(null);
   const [ended] = useState(endedName.value);
   const close = () => loginRequest.value?.();
@@ -21,25 +42,41 @@ export function Login() {
       <//>
     `;
   }
-  const submit = async ({ name, password }) => {
+  const submit = async ({ name, password, invite }) => {
     if (!isNew) return logIn(name.trim(), password).then(close);
-    const codes = await register(name.trim(), password);
+    const codes = await register(name.trim(), password, invite && codeOf(invite));
     // The user may have closed the dialog while waiting.
     if (codes.length > 0 && loginRequest.value) return setCodes(codes);
     say(t("codesLater"));
     close();
   };
+  const form = html`
+    <${Form} action=${t(isNew ? "register" : "logIn")} onSubmit=${submit}>
+      ${ended && !isNew && html`<p class="hint">${t("sessionEnded")}</p>`}
+      <${NameField} defaultValue=${ended} autofocus />
+      <${PasswordField} isNew=${isNew} />
+      ${isNew && registration === "invite" && html`
+        <${Field} label=${t("inviteCode")} name="invite" required hint=${t("inviteOnly")} autocomplete="off"
+          autocapitalize="none" spellcheck=${false} defaultValue=${new URLSearchParams(query.value).get("invite")} />
+      `}
+      ${isNew && html`<${SiteTexts} />`}
+      ${isNew && rules && html`<small class="other">${t("agreeToRules")}</small>`}
+      ${!isNew && html`<a class="link forgot" href="#/reset-password" onClick=${close}>${t("forgotPassword")}</a>`}
+    <//>
+  `;
+  const closed = html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p><${SiteTexts} />`;
+  const title = isNew ? t("join", { name: siteName.value }) : t("welcomeBack");
   return html`
-    <${Dialog} title=${t(isNew ? "createAccount" : "welcomeBack")} icon="logo" onClose=${close}>
-      <${Form} action=${t(isNew ? "register" : "logIn")} onSubmit=${submit}>
-        ${ended && !isNew && html`<p class="hint">${t("sessionEnded")}</p>`}
-        <${NameField} defaultValue=${ended} autofocus />
-        <${PasswordField} isNew=${isNew} />
-        ${!isNew && html`<a class="link forgot" href="#/reset-password" onClick=${close}>${t("forgotPassword")}</a>`}
-      <//>
+    <${Dialog} title=${title} icon="logo" onClose=${close}>
+      ${isNew && registration === "closed" ? closed : form}
       <p class="other">${t(isNew ? "hasAccount" : "noAccount")}
         <button class="link" onClick=${() => setNew(!isNew)}>${t(isNew ? "logIn" : "register")}</button>
       </p>
     <//>
   `;
+}
+
+/** People also paste the whole link of an invitation. */
+function codeOf(invite) {
+  return invite.replace(/^.*[?&]invite=/, "").trim();
 }

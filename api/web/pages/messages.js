@@ -4,6 +4,7 @@ import { useEffect } from "preact/hooks";
 import { Conversation } from "./conversation.js";
 import { account } from "../lib/account.js";
 import { inbox, loadMoreConversations, refreshInbox } from "../lib/inbox.js";
+import { notices, refreshNotices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
@@ -13,6 +14,7 @@ import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd } from "../ui/lists.js";
+import { LinkRow } from "../ui/menu.js";
 
 export function Messages({ id }) {
   const own = useStore(account);
@@ -21,12 +23,28 @@ export function Messages({ id }) {
     <div class="messages ${id ? "is-open" : ""}">
       <section class="inbox" aria-labelledby="inbox-title">
         <h1 id="inbox-title">${t("messages")}</h1>
+        <${Notices} />
         <${Inbox} current=${id} />
       </section>
       ${id
         ? html`<${Conversation} peer=${id} own=${own.id} key="${own.id} ${id}" />`
         : html`<div class="conversation none"><${Icon} name="messages" /><p>${t("chooseConversation")}</p></div>`}
     </div>
+  `;
+}
+
+function Notices() {
+  const { requests, decisions, unseen } = useStore(notices);
+  useEffect(() => { refreshNotices(); }, []);
+  return (requests > 0 || decisions.length > 0) && html`
+    <ul class="sheet menu">
+      ${requests > 0 && html`
+        <${LinkRow} to="settings/follow-requests" icon="people" text=${t("followRequests")} count=${requests} />
+      `}
+      ${decisions.length > 0 && html`
+        <${LinkRow} to="settings/status" icon="shield" text=${t("accountStatus")} count=${unseen} />
+      `}
+    </ul>
   `;
 }
 

@@ -1,34 +1,38 @@
 // The people that a user follows, or that follow them.
+import { askRemoveFollower } from "./relations.js";
 import { account } from "../lib/account.js";
-import { keepUser, nameOf } from "../lib/records.js";
-import { reachable } from "../lib/server.js";
+import { change, keepUser, nameOf } from "../lib/records.js";
 import { short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { PersonRow } from "../ui/person.js";
 import { Subpage } from "../ui/subpage.js";
 
 /** `kind` is `"following"` or `"followers"`. */
 export function People({ user, kind }) {
   const people = usePages(`users/${user.id}/${kind}`, keepUser);
   const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${nameOf(user)}`;
+  const own = account.value?.id;
+  const remove = (person) => askRemoveFollower(person, () => {
+    people.remove(person);
+    change(user, { follower_count: Math.max(0, user.follower_count - 1) });
+  });
   return html`
     <${Subpage} title=${title} parent="/user/${user.id}">
-      ${people.isComplete && people.items.length === 0 && html`<${Empty} title=${t("noPeople")} />`}
-      <ul class="rows">
+      ${people.isEmpty && html`<${Empty} title=${t("noPeople")} />`}
+      <ul class="rows flush">
         ${people.items.map((person) => html`
-          <li key=${person.id}>
-            <a href="#/user/${person.id}">
-              <img class="avatar" src=${reachable(person.avatar_url)} alt="" />
-              <span>
-                <b>${nameOf(person)}</b>
-                <small>
-                  @${person.name} · ${short(person.follower_count)} ${t("followers", { count: person.follower_count })}
-                </small>
-              </span>
-            </a>
-            ${account.value?.id !== person.id && html`<${FollowButton} user=${person} />`}
-          </li>
+          <${PersonRow} key=${person.id} user=${person}
+            detail="${short(person.follower_count)} ${t("followers", { count: person.follower_count })}">
+            ${own !== person.id && html`<${FollowButton} user=${person} />`}
+            ${own === user.id && kind === "followers" && html`
+              <button class="plain" aria-label="${t("remove")} @${person.name}" onClick=${() => remove(person)}>
+                <${Icon} name="close" />
+              </button>
+            `}
+          <//>
         `)}
       </ul>
       <${ListEnd} ...${people} />

@@ -1,13 +1,14 @@
 // What happens to one's own video after its upload: the progress of transcoding, and the choice of its cover.
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { asUser, call, read } from "../lib/account.js";
+import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { keepVideo, useRecords } from "../lib/records.js";
+import { useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
+import { reloadVideo } from "../lib/video.js";
 import { Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { say } from "../ui/notice.js";
@@ -20,7 +21,7 @@ export function useProcessing(video) {
   useEffect(() => {
     if (video.status !== "processing") return;
     // After a failed request, the next one follows anyway.
-    const timer = setInterval(() => read(`videos/${video.id}`).then(keepVideo, () => {}), RELOAD_MS);
+    const timer = setInterval(() => reloadVideo(video), RELOAD_MS);
     return () => clearInterval(timer);
   }, [video, video.status]);
 }

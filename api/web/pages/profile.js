@@ -2,18 +2,24 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { People } from "./people.js";
+import { block, userItems } from "./relations.js";
+import { Suspension } from "./standing.js";
 import { Feed } from "../feed/feed.js";
 import { videosOf } from "../feed/videos.js";
 import { account, read } from "../lib/account.js";
+import { notices } from "../lib/notices.js";
 import { keepUser, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { go, goBack, rename } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
+import { AUDIENCES, STATUSES, isVeiled } from "../lib/video.js";
+import { Cover } from "../ui/cover.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { Empty, ListEnd } from "../ui/lists.js";
+import { LinkRow, attempt, showMenu } from "../ui/menu.js";
 import { share } from "../ui/share.js";
 
 const BIO_LINES_MAX = 6;
@@ -26,19 +32,39 @@ export function Profile({ id, tab = "video" }) {
     setFailure(null);
     read(`users/${id}`).then(keepUser, setFailure);
   };
-  useEffect(load, [id, own]);
   const user = knownUser(id);
-  if (!user) return html`<${Placeholder} failure=${failure} onRetry=${load} />`;
+  const { requests } = useStore(notices);
+  useEffect(load, [id, own]);
+  if (!user || failure?.isNotFound) return html`<${Placeholder} failure=${failure} onRetry=${load} />`;
   if (tab === "followers" || tab === "following") return html`<${People} user=${user} kind=${tab} key=${tab} />`;
   return html`
     <div class="page profile">
+      ${own === id && html`<${Suspension} />`}
       <${Head} user=${user} isOwn=${own === id} />
-      <div class="tabs">
-        <a href="#/user/${id}" aria-current=${tab === "video" ? "page" : undefined}>${t("videos")}</a>
-        <a href="#/user/${id}/liked" aria-current=${tab === "liked" ? "page" : undefined}>${t("liked")}</a>
-      </div>
-      <${Grid} user=${id} kind=${tab} isOwn=${own === id} key=${tab} />
+      ${own === id && requests > 0 && html`
+        <ul class="sheet menu requests">
+          <${LinkRow} to="settings/follow-requests" icon="people" text=${t("followRequests")} count=${requests} />
+        </ul>
+      `}
+      <${Content} user=${user} tab=${tab} own=${own} />
     </div>
+  `;
+}
+
+/** The grids, or the reason why the viewer cannot see them. */
+function Content({ user, tab, own }) {
+  const { id } = user;
+  if (user.blocked) return html`<${Empty} icon="ban" title=${t("youBlocked", user)} hint=${t("youBlockedHint")} />`;
+  if (user.private && !user.followed && own !== id) {
+    const hint = t(user.requested ? "requestPending" : "privateHint");
+    return html`<${Empty} icon="lock" title=${t("privateAccount")} hint=${hint} />`;
+  }
+  return html`
+    <div class="tabs">
+      <a href="#/user/${id}" aria-current=${tab === "video" ? "page" : undefined}>${t("videos")}</a>
+      <a href="#/user/${id}/liked" aria-current=${tab === "liked" ? "page" : undefined}>${t("liked")}</a>
+    </div>
+    <${Grid} user=${id} kind=${tab} isOwn=${own === id} key="${tab} ${own} ${user.followed}" />
   `;
 }
 
@@ -70,12 +96,19 @@ function Placeholder({ failure, onRetry }) {
 }
 
 function Head({ user, isOwn }) {
+  const tags = [
+    user.suspended && "suspendedTag", user.private && "badge.private", user.follows_you && "followsYou",
+    user.muted && "mutedTag",
+  ].filter(Boolean);
+  const relation = user.blocked
+    ? html`<button class="button main" onClick=${() => attempt(() => block(user, false))}>${t("unblock")}</button>`
+    : html`<${FollowButton} user=${user} /><a class="button" href="#/messages/${user.id}">${t("message")}</a>`;
   return html`
     <header class="head">
       <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
       <div class="about">
         <h1>${nameOf(user)}</h1>
-        <p class="handle">@${user.name}${user.follows_you && html`<span class="tag">${t("followsYou")}</span>`}</p>
+        <p class="handle">@${user.name}${tags.map((tag) => html` <span class="tag">${t(tag)}</span>`)}</p>
       </div>
       <ul class="figures">
         <li><a href="#/user/${user.id}/following"><${Figure} name="followed" count=${user.following_count} /></a></li>
@@ -89,10 +122,15 @@ function Head({ user, isOwn }) {
             <a class="button" href="#/settings/profile">${t("editProfile")}</a>
             <a class="button" href="#/settings">${t("settings")}</a>
           `
-          : html`<${FollowButton} user=${user} /><a class="button" href="#/messages/${user.id}">${t("message")}</a>`}
+          : relation}
         <button class="round" aria-label=${t("shareProfile")} onClick=${() => share(nameOf(user), user.share_url)}>
           <${Icon} name="share" />
         </button>
+        ${!isOwn && html`
+          <button class="round" aria-label=${t("moreActions")} onClick=${() => showMenu(nameOf(user), userItems(user))}>
+            <${Icon} name="dots" />
+          </button>
+        `}
       </div>
     </header>
   `;
@@ -112,7 +150,7 @@ function Grid({ user, kind, isOwn }) {
   useStore(list.changes);
   useEffect(() => { list.refresh(); }, [list]);
   if (list.isComplete && list.videos.length === 0) {
-    if (kind === "liked") return html`<${Empty} title=${t("noLiked")} />`;
+    if (kind === "liked") return html`<${Empty} title=${t(isOwn ? "noLiked" : "noLikedShown")} />`;
     return html`
       <${Empty} title=${t("noUploads")}>
         ${isOwn && html`<a class="button main" href="#/upload">${t("firstUpload")}</a>`}
@@ -121,16 +159,26 @@ function Grid({ user, kind, isOwn }) {
   }
   return html`
     <ul class="grid">
-      ${list.videos.map((video) => html`
-        <li key=${video.id}>
-          <a href="#/user/${user}/${kind}/${video.id}">
-            <img src=${reachable(video.cover_url)} alt=${video.title} loading="lazy" />
-            <span><${Icon} name="heart" />${short(video.like_count)}</span>
-          </a>
-        </li>
-      `)}
+      ${list.videos.map((video) => html`<${Tile} key=${video.id} video=${video} to="user/${user}/${kind}" />`)}
     </ul>
     <${ListEnd} isComplete=${list.isComplete} failure=${list.failure} more=${() => list.more()} />
+  `;
+}
+
+function Tile({ video, to }) {
+  const [icon, text] = STATUSES[video.status] ?? (isVeiled(video) ? ["eyeOff", "badge.sensitive"] : []);
+  const audience = video.audience !== "public" && AUDIENCES[video.audience];
+  return html`
+    <li>
+      <a href="#/${to}/${video.id}" class=${isVeiled(video) ? "is-veiled" : ""}>
+        <${Cover} video=${video} alt=${video.title} loading="lazy" />
+        ${text && html`<strong><${Icon} name=${icon} />${t(text)}</strong>`}
+        <span>
+          <${Icon} name="heart" />${short(video.like_count)}
+          ${audience && html`<i role="img" aria-label=${t(`badge.${video.audience}`)}><${Icon} name=${audience} /></i>`}
+        </span>
+      </a>
+    </li>
   `;
 }
 

@@ -1,29 +1,46 @@
 // The settings of the account, and of this browser.
+import { DeleteAccount, Export, Usage } from "./data.js";
 import { EditProfile } from "./edit_profile.js";
+import { Blocked, FollowRequests, Muted, Privacy } from "./privacy.js";
+import { Reports } from "./report.js";
 import { Email, Password, RecoveryCodes } from "./security.js";
 import { Sessions } from "./sessions.js";
+import { Standing, Suspension } from "./standing.js";
 import { autoplay } from "../feed/players.js";
 import { account, logOut } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
+import { notices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { currentNode, reachable } from "../lib/server.js";
-import { site } from "../lib/site.js";
+import { site, useIsMissing } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { chosenLanguage, t } from "../lib/texts.js";
+import { Switch, Upgrading } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { ListEnd } from "../ui/lists.js";
+import { LinkRow } from "../ui/menu.js";
+import { siteName } from "../ui/navigation.js";
 import { Subpage } from "../ui/subpage.js";
 import { theme } from "../ui/theme.js";
 
-/** The component and the title of each page below `#/settings`. */
+/** The component and the title of each page below `#/settings`, and the feature without which it cannot load. */
 const SUBPAGES = new Map([
   ["profile", [EditProfile, "editProfile"]],
   ["password", [Password, "changePassword"]],
   ["recovery-codes", [RecoveryCodes, "recoveryCodes"]],
   ["email", [Email, "email"]],
   ["sessions", [Sessions, "sessions"]],
+  ["privacy", [Privacy, "privacy", "privacy"]],
+  ["follow-requests", [FollowRequests, "followRequests", "privacy"]],
+  ["blocked", [Blocked, "blockedAccounts", "privacy"]],
+  ["muted", [Muted, "mutedAccounts", "privacy"]],
+  ["status", [Standing, "accountStatus", "moderation"]],
+  ["reports", [Reports, "yourReports", "moderation"]],
+  ["storage", [Usage, "storage", "moderation"]],
+  ["export", [Export, "exportData"]],
+  ["delete", [DeleteAccount, "deleteAccount"]],
 ]);
 const THEMES = [[null, "system"], ["light", "light"], ["dark", "dark"]];
 const LANGUAGES = [[null, "system"], ["en", "english"], ["zh", "chinese"]];
@@ -31,31 +48,47 @@ const LANGUAGES = [[null, "system"], ["en", "english"], ["zh", "chinese"]];
 export function Settings({ id }) {
   const own = useStore(account);
   if (!SUBPAGES.has(id)) return html`<${Overview} own=${own} />`;
+  if (!own && id === "reports") return html`<${Subpage} title=${t("yourReports")} parent="/settings"><${Reports} /><//>`;
   if (!own) return html`<${Invitation} icon="lock" text=${t("logInToManage")} />`;
   return html`<${AccountPage} id=${id} key=${own.token} />`;
 }
 
 function AccountPage({ id }) {
-  const [Content, title] = SUBPAGES.get(id);
+  const [Content, title, feature] = SUBPAGES.get(id);
   const { me, failure, reload } = useMe();
+  const content = me ? html`<${Content} me=${me} />` : html`<${ListEnd} failure=${failure} more=${reload} />`;
   return html`
     <${Subpage} title=${t(title)} parent="/settings">
-      ${me ? html`<${Content} me=${me} />` : html`<${ListEnd} failure=${failure} more=${reload} />`}
+      ${useIsMissing(feature) ? html`<${Upgrading} />` : content}
     <//>
   `;
 }
 
 function Overview({ own }) {
   const node = useStore(currentNode);
+  const { unseen } = useStore(notices);
   return html`
     <div class="page narrow settings">
       <h1>${t("settings")}</h1>
+      <${Suspension} />
       ${own && html`<${Account} name=${own.name} key=${own.token} />`}
       <div class="sheet">
         <${Choice} title=${t("appearance")} store=${theme} options=${THEMES} />
         <${Choice} title=${t("language")} store=${chosenLanguage} options=${LANGUAGES} />
-        <${Switch} title=${t("autoplay")} store=${autoplay} />
+        <${Switch} label=${t("autoplay")} isOn=${useStore(autoplay)} onChange=${(isOn) => { autoplay.value = isOn; }} />
       </div>
+      <ul class="sheet menu">
+        ${own && html`<${Entry} to="status" icon="shield" count=${unseen} />`}
+        <${Entry} to="reports" icon="flag" />
+        <${LinkRow} to="about" icon="info" text=${t("about")} value=${useStore(siteName)} />
+      </ul>
+      ${own && html`
+        <ul class="sheet menu">
+          <${Entry} to="storage" icon="disk" />
+          <${Entry} to="export" icon="download" />
+          <${Entry} to="delete" icon="trash" />
+        </ul>
+      `}
       <div class="sheet">
         <div class="setting">
           <span><b>${t("server")}</b><small>${t("serverHint")}</small></span>
@@ -80,23 +113,18 @@ function Account({ name }) {
           <${Icon} name="forward" />
         </a>
       </li>
+      <${Entry} to="privacy" icon="eye" value=${me?.privacy?.private && t("privacy.private")} />
       <${Entry} to="password" icon="lock" />
       <${Entry} to="recovery-codes" icon="key" value=${me && (count ? t("codesLeft", { count }) : t("notSet"))} />
       ${hasEmail && html`<${Entry} to="email" icon="mail" value=${me && email} />`}
       <${Entry} to="sessions" icon="computer" />
-      <li><button class="log-out" onClick=${logOut}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
+      <li><button class="is-grave" onClick=${logOut}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
     </ul>
   `;
 }
 
-function Entry({ to, icon, value }) {
-  return html`
-    <li>
-      <a href="#/settings/${to}">
-        <${Icon} name=${icon} /><b>${t(SUBPAGES.get(to)[1])}</b><small>${value}</small><${Icon} name="forward" />
-      </a>
-    </li>
-  `;
+function Entry({ to, ...row }) {
+  return html`<${LinkRow} to="settings/${to}" text=${t(SUBPAGES.get(to)[1])} ...${row} />`;
 }
 
 function Choice({ title, store, options }) {
@@ -113,16 +141,5 @@ function Choice({ title, store, options }) {
         `)}
       </div>
     </fieldset>
-  `;
-}
-
-function Switch({ title, store }) {
-  const isOn = useStore(store);
-  return html`
-    <label class="setting">
-      <b>${title}</b>
-      <input type="checkbox" role="switch" checked=${isOn}
-        onChange=${(event) => { store.value = event.target.checked; }} />
-    </label>
   `;
 }

@@ -1,18 +1,29 @@
-// The upload page: file selection, preview, title and progress.
+// The upload page: file selection, preview, title, audience and progress.
 import { useEffect, useMemo, useState } from "preact/hooks";
 
+import { AccessFields, accessOf } from "./access.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
+import { Suspension } from "./standing.js";
 import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
-import { site } from "../lib/site.js";
+import { useMe } from "../lib/me.js";
+import { has, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
-import { explain, t } from "../lib/texts.js";
+import { explain, sizeOf, t } from "../lib/texts.js";
 import { cancel, edit, publish, startAnew, upload } from "../lib/uploads.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
+import { share } from "../ui/share.js";
 
 export const TITLE_MAX = 100;
+/** The icon, title and hint for an upload that is not published, by its status. */
+const OUTCOMES = {
+  processing: ["film", "uploaded"],
+  failed: ["film", "notPublished"],
+  held: ["clock", "waitingForReview", "waitingForReviewHint"],
+  taken_down: ["ban", "takenDown"],
+};
 
 export function Upload() {
   const own = useStore(account);
@@ -21,6 +32,7 @@ export function Upload() {
   return html`
     <div class="page upload">
       <h1>${t("upload")}</h1>
+      <${Suspension} />
       ${current.step === "done"
         ? html`<${Done} video=${current.video} />`
         : html`
@@ -82,13 +94,15 @@ function Preview({ file, step }) {
   `;
 }
 
-function Form({ file, title, step, progress, failure }) {
+function Form({ file, title, access, step, progress, failure }) {
   const isEditing = step === "editing";
   const limit = useStore(site)?.max_upload_bytes ?? Infinity;
   const isTooLarge = file?.size > limit;
+  // Without this field, the server applies the account's default.
+  const audience = useMe().me?.privacy?.default_audience;
   const submit = async (event) => {
     event.preventDefault();
-    await publish();
+    await publish(audience && has("privacy") ? { audience } : {});
     if (upload.value.step === "done") newest.refresh();
   };
   return html`
@@ -99,6 +113,8 @@ function Form({ file, title, step, progress, failure }) {
           onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })}></textarea>
       </label>
       ${file && html`<p class="file">${file.name} · ${sizeOf(file.size)}</p>`}
+      <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
+        onChange=${(field) => edit({ access: { ...access, ...field } })} />
       ${isTooLarge && html`<p class="problem" role="alert">${t("videoTooLarge", { size: sizeOf(limit) })}</p>`}
       ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
       ${isEditing
@@ -122,21 +138,21 @@ function Progress({ step, progress }) {
 function Done({ video }) {
   useProcessing(video);
   const isReady = !["processing", "failed"].includes(video.status);
+  const [icon, title, hint] = OUTCOMES[video.status] ?? ["check", "published", `audienceHint.${video.audience}`];
   return html`
     <div class="empty">
-      <${Icon} name=${isReady ? "check" : "film"} />
-      <h2 aria-live="polite">${t(isReady ? "published" : video.status === "failed" ? "notPublished" : "uploaded")}</h2>
+      <${Icon} name=${icon} />
+      <h2 aria-live="polite">${t(title)}</h2>
+      ${hint && hint !== "audienceHint.public" && html`<p>${t(hint)}</p>`}
       <${Processing} video=${video} />
       <div class="buttons">
         ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${startAnew}>${t("watchIt")}</a>`}
+        ${video.audience === "unlisted" && html`
+          <button class="button" onClick=${() => share(video.title, video.share_url)}>${t("shareLink")}</button>
+        `}
         <button class="button" onClick=${startAnew}>${t("anotherUpload")}</button>
       </div>
       <${CoverChooser} video=${video} />
     </div>
   `;
-}
-
-function sizeOf(bytes) {
-  const [size, unit] = bytes < 2 ** 20 ? [bytes / 2 ** 10, "kB"] : [bytes / 2 ** 20, "MB"];
-  return `${size < 10 ? size.toFixed(1) : Math.round(size)} ${unit}`;
 }

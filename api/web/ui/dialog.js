@@ -3,10 +3,11 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
+import { closeModal } from "./modal.js";
 import { t } from "../lib/texts.js";
 
-/** `isSticky`: a click outside does not close it. */
-export function Dialog({ title, icon, onClose, isSticky, children }) {
+/** `isSticky`: a click outside does not close it. `isSheet`: on a phone, it rises from the bottom edge. */
+export function Dialog({ title, icon, onClose = closeModal, isSticky, isSheet, children }) {
   const dialog = useRef();
   const pressed = useRef();
   useLayoutEffect(() => {
@@ -20,7 +21,7 @@ export function Dialog({ title, icon, onClose, isSticky, children }) {
     if (!isSticky && target === dialog.current && target === pressed.current) onClose();
   };
   return html`
-    <dialog aria-label=${title} ref=${dialog} onCancel=${onClose}
+    <dialog class=${isSheet ? "is-sheet" : ""} aria-label=${title} ref=${dialog} onCancel=${onClose}
       onPointerDown=${(event) => { pressed.current = event.target; }} onClick=${closeOutside}>
       <div class="stack">
         <button class="plain close" aria-label=${t("close")} onClick=${onClose}><${Icon} name="close" /></button>

@@ -4,8 +4,10 @@ import { follow } from "../lib/reactions.js";
 import { t } from "../lib/texts.js";
 
 export function FollowButton({ user }) {
+  const isOn = user.followed || user.requested;
   return html`
-    <button class="button ${user.followed ? "" : "main"}" aria-pressed=${user.followed}
-      onClick=${() => follow(user, !user.followed)}>${t(user.followed ? "following" : "follow")}</button>
+    <button class="button ${isOn ? "" : "main"}" aria-pressed=${isOn} onClick=${() => follow(user, !isOn)}>
+      ${t(user.followed ? "following" : user.requested ? "requested" : "follow")}
+    </button>
   `;
 }

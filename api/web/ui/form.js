@@ -63,6 +63,35 @@ export function Field({ label, hint, children, ...input }) {
   `;
 }
 
+/** A list to choose from, with a label. `options` are pairs of a value and its text. */
+export function Select({ label, hint, options, value, onChange, ...select }) {
+  const id = useId();
+  return html`
+    <div class="input">
+      <label for=${id}>${label}</label>
+      <div>
+        <select id=${id} aria-describedby=${hint && `${id}-hint`} value=${value}
+          onChange=${(event) => onChange(event.target.value)} ...${select}>
+          ${options.map(([value, text]) => html`<option value=${value}>${text}</option>`)}
+        </select>
+        <${Icon} name="down" />
+      </div>
+      ${hint && html`<small id="${id}-hint">${hint}</small>`}
+    </div>
+  `;
+}
+
+export function Switch({ label, hint, isOn, onChange, disabled }) {
+  const id = useId();
+  return html`
+    <div class="setting switch">
+      <span><label for=${id}>${label}</label>${hint && html`<small id="${id}-hint">${hint}</small>`}</span>
+      <input type="checkbox" role="switch" id=${id} aria-describedby=${hint && `${id}-hint`} checked=${isOn}
+        disabled=${disabled} onChange=${(event) => onChange(event.target.checked)} />
+    </div>
+  `;
+}
+
 export function NameField(input) {
   return html`
     <${Field} label=${t("name")} name="name" maxlength=${NAME_MAX} required

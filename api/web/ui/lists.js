@@ -2,12 +2,12 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { html } from "./html.js";
-import { Spinner } from "./icon.js";
-import { readPage } from "../lib/account.js";
+import { Icon, Spinner } from "./icon.js";
+import { read, readPage } from "../lib/account.js";
 import { explain, t } from "../lib/texts.js";
 
 /** Loads a list of the API page by page. `keep` converts each item. `setItems` changes the loaded items. */
-export function usePages(path, keep = (item) => item) {
+export function usePages(path, keep = (item) => item, query = {}) {
   const [items, setItems] = useState([]);
   const [isComplete, setComplete] = useState(false);
   const [failure, setFailure] = useState(null);
@@ -15,7 +15,7 @@ export function usePages(path, keep = (item) => item) {
   const more = async () => {
     setFailure(null);
     try {
-      const page = await readPage(path, cursor.current);
+      const page = await readPage(path, cursor.current, query);
       cursor.current = page.next_cursor;
       const loaded = page.items.map(keep);
       setItems((items) => joined(items, loaded));
@@ -24,7 +24,16 @@ export function usePages(path, keep = (item) => item) {
       setFailure(error);
     }
   };
-  return { items, setItems, isComplete, failure, more };
+  const remove = ({ id }) => setItems((items) => items.filter((item) => item.id !== id));
+  return { items, setItems, remove, isComplete, isEmpty: isComplete && items.length === 0, failure, more };
+}
+
+/** Loads one resource when the component appears. Until there is a `value`, the result suits `ListEnd`. */
+export function useResource(path, keep = (value) => value) {
+  const [state, setState] = useState({});
+  const more = () => read(path).then((value) => setState({ value: keep(value) }), (failure) => setState({ failure }));
+  useEffect(() => { more(); }, [path]);
+  return { ...state, more };
 }
 
 /** Returns `first`, followed by the items of `second` whose ids are not in `first`. */
@@ -65,6 +74,13 @@ export function ListEnd({ isComplete, failure, more }) {
 }
 
 /** What a list says instead of nothing. */
-export function Empty({ title, hint, children }) {
-  return html`<div class="empty"><h2>${title}</h2>${hint && html`<p>${hint}</p>`}${children}</div>`;
+export function Empty({ icon, title, hint, children }) {
+  return html`
+    <div class="empty">
+      ${icon && html`<${Icon} name=${icon} />`}
+      <h2>${title}</h2>
+      ${hint && html`<p>${hint}</p>`}
+      ${children}
+    </div>
+  `;
 }

@@ -1,0 +1,56 @@
+// What awaits the account's attention: follow requests and moderation decisions. They are polled while the page is
+// visible, together with the profile, so a new role or a suspension also appears without a reload.
+import { account, readPage } from "./account.js";
+import { loadMe, me } from "./me.js";
+import { has, site } from "./site.js";
+import { Store, keep, readKept } from "./store.js";
+import { noticeCount } from "../ui/navigation.js";
+
+const POLL_MS = 30_000;
+const NONE = { requests: 0, decisions: [], unseen: 0 };
+
+/** The number of follow `requests`, the newest `decisions`, and how many of those are `unseen` in this browser. */
+export const notices = new Store(NONE);
+
+export async function refreshNotices() {
+  const own = account.value;
+  if (!own) return;
+  const firstPage = async (isWanted, path) => (isWanted ? (await readPage(path)).items : []);
+  try {
+    await loadMe();
+    const [requests, decisions] = await Promise.all([
+      firstPage(me.value?.privacy?.private, "me/follow-requests"),
+      firstPage(has("moderation"), "me/actions"),
+    ]);
+    if (account.value === own) show({ requests: requests.length, decisions });
+  } catch {
+    // The previous counts stay until the next poll.
+  }
+}
+
+/** Records that the user has seen the newest `decisions`. */
+export function markSeen(decisions) {
+  keep(`seen.${account.value.id}`, decisions.map(versionOf));
+  show({ decisions });
+}
+
+/** The outcome of an appeal makes a decision unseen again. */
+function versionOf({ id, appeal }) {
+  return appeal && appeal.status !== "open" ? `${id} ${appeal.status}` : id;
+}
+
+function show(changes) {
+  const next = { ...notices.value, ...changes };
+  const seen = readKept(`seen.${account.value?.id}`) ?? [];
+  next.unseen = next.decisions.filter((decision) => !seen.includes(versionOf(decision))).length;
+  notices.value = next;
+  noticeCount.value = next.requests + next.unseen;
+}
+
+account.follow(() => {
+  show(NONE);
+  refreshNotices();
+});
+site.follow(refreshNotices);
+document.addEventListener("visibilitychange", () => document.hidden || refreshNotices());
+setInterval(() => document.hidden || refreshNotices(), POLL_MS);

@@ -1,0 +1,32 @@
+// What follows from a video's audience, status and labels.
+import { account, read } from "./account.js";
+import { keepVideo } from "./records.js";
+
+/** The audiences, from the widest to the narrowest, and their icons. */
+export const AUDIENCES = { public: "globe", unlisted: "link", followers: "people", private: "lock" };
+/** The icon and text of each status in which other users cannot see a video. */
+export const STATUSES = {
+  processing: ["clock", "processing"],
+  failed: ["warning", "notPublished"],
+  held: ["clock", "inReview"],
+  taken_down: ["ban", "takenDown"],
+};
+
+export function isOwn(video) {
+  return video.author.id === account.value?.id;
+}
+
+/** A sensitive video is hidden behind a warning until the viewer reveals it. */
+export function isVeiled(video) {
+  return video.labels.includes("sensitive") && !video.isRevealed && !isOwn(video);
+}
+
+/** Returns whether a guest could see the video in a list. */
+export function isPublic(video) {
+  return video.audience === "public" && !STATUSES[video.status] && !video.author.private;
+}
+
+/** Loads a video again, because signed media URLs expire. After a failure, the record is unchanged. */
+export function reloadVideo(video) {
+  return read(`videos/${video.id}`).then(keepVideo, () => {});
+}

@@ -1,0 +1,66 @@
+// A recorded decision, as moderators and the affected user see it.
+import { useEffect } from "preact/hooks";
+
+import { read } from "../lib/account.js";
+import { keepUser, keepVideo, knownUser, knownVideo, useRecords } from "../lib/records.js";
+import { t, term } from "../lib/texts.js";
+import { moment } from "../lib/times.js";
+import { Cover } from "../ui/cover.js";
+import { html } from "../ui/html.js";
+
+/** The paths that are being loaded or were not found, so that a long log requests each only once. */
+const requested = new Set();
+
+/** `byline` precedes the time. `children` end the card. */
+export function ActionCard({ action, title, byline, children }) {
+  const { target, reason, labels, automated, created_at, expires_at, appeal } = action;
+  const facts = [
+    automated && t("automated"),
+    expires_at && t("until", { time: moment(expires_at) }),
+    ...(labels ?? []).map((label) => term("badge", label)),
+  ].filter(Boolean);
+  return html`
+    <li class="card">
+      <header><h2>${title}</h2><small><time datetime=${created_at}>${moment(created_at)}</time></small></header>
+      ${byline}
+      ${target.video_id && html`<${VideoLink} id=${target.video_id} isComment=${target.kind === "comment"} />`}
+      ${reason && html`<p class="quoted"><small>${t("reason")}</small>${reason}</p>`}
+      ${facts.length > 0 && html`<ul class="chips">${facts.map((fact) => html`<li>${fact}</li>`)}</ul>`}
+      ${appeal && html`
+        <div class="appeal">
+          <span class="status is-${appeal.status}">${term("appealStatus", appeal.status)}</span>
+          ${appeal.text && html`<blockquote>${appeal.text}</blockquote>`}
+        </div>
+      `}
+      ${children}
+    </li>
+  `;
+}
+
+function VideoLink({ id, isComment }) {
+  const video = useLoaded(`videos/${id}`, () => knownVideo(id), keepVideo);
+  if (!video) return html`<small>${t("videoNumber", { id })}</small>`;
+  return html`
+    <a class="video-link" href="#/video/${id}">
+      <${Cover} video=${video} loading="lazy" />
+      <span>${isComment ? t("commentOn", video) : video.title}</span>
+    </a>
+  `;
+}
+
+/** A link to a user's page in the console. Decisions name users only by id. */
+export function UserLink({ id }) {
+  const user = useLoaded(`users/${id}`, () => knownUser(id), keepUser);
+  return html`<a href="#/moderation/user/${id}">${user ? `@${user.name}` : t("userNumber", { id })}</a>`;
+}
+
+/** Returns `find()`, and loads the record if that is missing. It stays missing if it is deleted or hidden. */
+function useLoaded(path, find, keep) {
+  useRecords();
+  useEffect(() => {
+    if (find() || requested.has(path)) return;
+    requested.add(path);
+    read(path).then(keep, (failure) => failure.isNotFound || requested.delete(path));
+  }, [path]);
+  return find();
+}

@@ -1,0 +1,101 @@
+// A moderator's decision: the request, and the dialog for decisions that need more than one tap.
+import { useMemo, useState } from "preact/hooks";
+
+import { removeFromFeeds } from "../feed/videos.js";
+import { call } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { nameOf } from "../lib/records.js";
+import { t, term } from "../lib/texts.js";
+import { reloadVideo } from "../lib/video.js";
+import { CATEGORIES } from "../pages/report.js";
+import { Dialog } from "../ui/dialog.js";
+import { Field, Form, Select, Switch } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { closeModal, modal } from "../ui/modal.js";
+import { say } from "../ui/notice.js";
+
+export const REASON_MAX = 1_000;
+export const DAY_MS = 24 * 3_600_000;
+/** The decisions that find no violation or lift a measure. Their suggested reason does not depend on a category. */
+const LENIENT = ["dismiss", "restore", "approve", "unsuspend", "release_hold"];
+const IRREVERSIBLE = ["remove_comments", "reset_avatar", "reset_bio", "reset_display_name"];
+const SUSPENSION_DAYS = [1, 7, 30];
+
+/** Returns the kinds of decisions that apply to a video in its current status. */
+export function videoKinds({ status }) {
+  if (status === "taken_down") return ["restore"];
+  return status === "held" ? ["approve", "take_down", "label"] : ["take_down", "label", "hold"];
+}
+
+export function accountKinds({ suspended }) {
+  return [suspended ? "unsuspend" : "suspend", ...IRREVERSIBLE, "legal_hold"];
+}
+
+/** Returns the suggested reason, which the affected user will read. */
+export function suggestReason(kind, category = "other") {
+  const hasOwn = [...LENIENT, "label", "hold", "legal_hold"].includes(kind);
+  return hasOwn ? t(`reasonFor.${kind}`) : term("reason", category);
+}
+
+/** Records a decision. `body` is that of POST /v1/moderation/actions; `video` is the loaded target, if any. */
+export async function decide(body, key, video) {
+  const action = await call("POST", "moderation/actions", { body, key });
+  if (video && !body.comment_id) {
+    if (["take_down", "hold"].includes(body.kind)) removeFromFeeds((other) => other === video);
+    reloadVideo(video);
+  }
+  say(term("done", body.kind));
+  return action;
+}
+
+/**
+ * Opens the dialog. `target` has the ids for the API, `user` is the affected user, and `kinds` are the choices.
+ * Optional: the `video`, the `category` of the report, and `onDone(action)`.
+ */
+export function showDecision(properties) {
+  modal.value = html`<${Decision} ...${properties} />`;
+}
+
+function Decision({ target, user, video, kinds, category: reported = "other", onDone }) {
+  const [form, setForm] = useState({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] });
+  const set = (changes) => setForm({ ...form, ...changes });
+  const { kind, category, days, labels, reason = suggestReason(kind, category) } = form;
+  const key = useMemo(newKey, [form]);
+  const send = async () => {
+    const duration_ms = kind === "suspend" && days ? days * DAY_MS : undefined;
+    const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
+    const action = await decide(body, key, video);
+    closeModal();
+    onDone?.(action);
+  };
+  const durations = [...SUSPENSION_DAYS.map((count) => [`${count}`, t("days", { count })]), ["", t("indefinitely")]];
+  const label = (name) => html`
+    <${Switch} label=${t(`badge.${name}`)} isOn=${labels.includes(name)}
+      onChange=${(isOn) => set({ labels: isOn ? [...labels, name] : labels.filter((other) => other !== name) })} />
+  `;
+  const isFinal = IRREVERSIBLE.includes(kind) || (kind === "take_down" && target.comment_id);
+  return html`
+    <${Dialog} title=${t("decisionAbout", { name: nameOf(user) })} isSheet isSticky>
+      <${Form} action=${t(`kind.${kind}`)} feature="moderation" onSubmit=${send}>
+        ${kinds.length > 1 && html`
+          <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, t(`kind.${kind}`)])}
+            onChange=${(kind) => set({ kind, reason: undefined })} />
+        `}
+        ${kind === "suspend" && html`
+          <${Select} label=${t("duration")} value=${days} options=${durations} onChange=${(days) => set({ days })} />
+        `}
+        ${kind === "label" && html`<div class="switches">${["sensitive", "ai_generated"].map(label)}</div>`}
+        ${["take_down", "suspend", ...IRREVERSIBLE].includes(kind) && html`
+          <${Select} label=${t("violation")} value=${category}
+            options=${CATEGORIES.map((name) => [name, t(`category.${name}`)])}
+            onChange=${(category) => set({ category, reason: undefined })} />
+        `}
+        <${Field} label=${t("reason")} name="reason" rows="3" maxlength=${REASON_MAX} required value=${reason}
+          hint=${t(kind.endsWith("_hold") ? "legalHoldHint" : "reasonHint")}
+          onInput=${(event) => set({ reason: event.target.value })} />
+        ${isFinal && html`<div class="warning"><${Icon} name="warning" /><p>${t("cannotUndo")}</p></div>`}
+      <//>
+    <//>
+  `;
+}

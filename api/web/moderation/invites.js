@@ -1,0 +1,96 @@
+// Creating and revoking invitations. The server shows the link of an invitation only once.
+import { useState } from "preact/hooks";
+
+import { DAY_MS } from "./decision.js";
+import { call } from "../lib/account.js";
+import { site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { t } from "../lib/texts.js";
+import { moment } from "../lib/times.js";
+import { Dialog } from "../ui/dialog.js";
+import { Field, Form, Select } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
+import { askFirst } from "../ui/menu.js";
+import { closeModal, modal } from "../ui/modal.js";
+import { copy } from "../ui/share.js";
+
+const NOTE_MAX = 100;
+const USES = [1, 5, 25, 100];
+const DAYS = [1, 7, 30];
+
+export function Invites() {
+  const invites = usePages("invites");
+  const registration = useStore(site)?.registration;
+  const create = () => {
+    modal.value = html`<${NewInvite} onCreated=${(invite) => invites.setItems((items) => joined([invite], items))} />`;
+  };
+  const revoke = (invite) => askFirst({
+    title: t("askRevoke"), text: t("revokeHint"), action: t("revoke"),
+    run: async () => {
+      await call("DELETE", `invites/${invite.id}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
+      invites.remove(invite);
+    },
+  });
+  return html`
+    <div class="stack">
+      ${["open", "closed"].includes(registration) && html`
+        <p class="note"><${Icon} name="info" />${t(`invitesWhile.${registration}`)}</p>
+      `}
+      <button class="button main" onClick=${create}><${Icon} name="plus" />${t("newInvite")}</button>
+      ${invites.isEmpty && html`<${Empty} icon="mail" title=${t("noInvites")} />`}
+      <ul class="sessions">
+        ${invites.items.map((invite) => html`
+          <li key=${invite.id}>
+            <${Icon} name="mail" />
+            <span>
+              <b>${invite.note || t("invitation")}</b>
+              <small>${t("usesLeft", { count: invite.uses_left })}</small>
+              ${invite.expires_at && html`<small>${t("expiresAt", { time: moment(invite.expires_at) })}</small>`}
+            </span>
+            <button class="button" onClick=${() => revoke(invite)}>${t("revoke")}</button>
+          </li>
+        `)}
+      </ul>
+      <${ListEnd} ...${invites} />
+    </div>
+  `;
+}
+
+function NewInvite({ onCreated }) {
+  const [uses, setUses] = useState("1");
+  const [days, setDays] = useState("7");
+  const [url, setUrl] = useState(null);
+  const [copyText, setCopyText] = useState("copy");
+  // No idempotency key: each attempt generates another code. The code of a lost response is known to nobody.
+  const create = async ({ note }) => {
+    const body = { uses: Number(uses), expires_in_ms: days * DAY_MS, note: note.trim() || undefined };
+    const invite = await call("POST", "invites", { body });
+    onCreated(invite);
+    setUrl(invite.url);
+  };
+  if (url) {
+    return html`
+      <${Dialog} title=${t("inviteReady")} icon="mail" isSheet isSticky key="ready">
+        <p class="hint">${t("inviteOnce")}</p>
+        <p class="codes"><code>${url}</code></p>
+        <button class="button main" aria-live="polite" autofocus
+          onClick=${async () => setCopyText((await copy(url)) ? "codesCopied" : "notCopied")}>
+          <${Icon} name=${copyText === "codesCopied" ? "check" : "copy"} />${t(copyText)}
+        </button>
+        <button class="button cancel" onClick=${closeModal}>${t("done")}</button>
+      <//>
+    `;
+  }
+  const options = (counts, text) => counts.map((count) => [`${count}`, t(text, { count })]);
+  return html`
+    <${Dialog} title=${t("newInvite")} isSheet>
+      <${Form} action=${t("createInvite")} feature="moderation" onSubmit=${create}>
+        <${Field} label=${t("inviteNote")} name="note" maxlength=${NOTE_MAX} hint=${t("inviteNoteHint")} />
+        <${Select} label=${t("inviteUses")} value=${uses} options=${options(USES, "peopleCount")} onChange=${setUses} />
+        <${Select} label=${t("validFor")} value=${days} options=${options(DAYS, "days")} onChange=${setDays} />
+      <//>
+    <//>
+  `;
+}

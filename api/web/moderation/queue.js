@@ -1,0 +1,169 @@
+// A queue of cases, oldest first. Each shows the content in place, and takes one tap to decide.
+import { useMemo, useState } from "preact/hooks";
+
+import { DAY_MS, REASON_MAX, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
+import { History } from "./log.js";
+import { Badges } from "../feed/slide.js";
+import { newKey } from "../lib/keys.js";
+import { keepUser, keepVideo, useRecords } from "../lib/records.js";
+import { reachable } from "../lib/server.js";
+import { explain, t, term } from "../lib/texts.js";
+import { ago } from "../lib/times.js";
+import { reloadVideo } from "../lib/video.js";
+import { Field } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { PersonRow } from "../ui/person.js";
+
+const SUSPENSION = { kind: "suspend", duration_ms: 7 * DAY_MS, text: "suspendForWeek" };
+/** The decision that grants an appeal, by the kind of the appealed one. */
+const REVERSALS = { take_down: "restore", suspend: "unsuspend", hold: "approve", label: "label" };
+
+/** `queue` is reports, review or appeals. `onChange` is called after each decision. */
+export function Queue({ queue, onChange }) {
+  const cases = usePages("moderation/reports", keepCase, { queue });
+  useRecords();
+  if (cases.isEmpty) return html`<${Empty} icon="check" title=${t("queueEmpty")} hint=${t(`queueEmpty.${queue}`)} />`;
+  const close = (item) => {
+    cases.remove(item);
+    onChange();
+  };
+  return html`
+    <ul class="cards">
+      ${cases.items.map((item) => html`<${Case} key=${item.id} item=${item} queue=${queue} onClose=${() => close(item)} />`)}
+    </ul>
+    <${ListEnd} ...${cases} />
+  `;
+}
+
+function keepCase(item) {
+  return { ...item, user: item.user && keepUser(item.user), video: item.video && keepVideo(item.video) };
+}
+
+function Case({ item, queue, onClose }) {
+  const { target, user, video, copied_text, appeal, created_at } = item;
+  const [hasHistory, setHistory] = useState(false);
+  const hasPlayer = video && target.kind === "video";
+  return html`
+    <li class="card case ${hasPlayer ? "has-player" : ""}">
+      <header>
+        <h2>${term("target", target.kind)}${item.report_count > 0 && ` · ${t("reportCount", { count: item.report_count })}`}</h2>
+        <small><time datetime=${created_at}>${ago(created_at)}</time></small>
+      </header>
+      ${hasPlayer && html`<${Player} video=${video} />`}
+      <div class="stack">
+        ${hasPlayer && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
+        ${copied_text && copied_text !== video?.title && html`<blockquote class="evidence">${copied_text}</blockquote>`}
+        ${video && !hasPlayer && html`<a class="hint" href="#/video/${video.id}">${t("commentOn", video)}</a>`}
+        ${user && html`
+          <ul class="rows flush">
+            <${PersonRow} user=${user} to="moderation/user/${user.id}" detail=${user.suspended && t("suspendedTag")}>
+              <button class="button small" aria-expanded=${hasHistory} onClick=${() => setHistory(!hasHistory)}>
+                ${t("history")}
+              </button>
+            <//>
+          </ul>
+        `}
+        ${hasHistory && html`<${History} user=${user.id} />`}
+        <${Reports} reports=${item.reports ?? []} />
+        ${appeal && html`<${Appeal} appeal=${appeal} />`}
+        <${Choices} item=${item} queue=${queue} onClose=${onClose} />
+      </div>
+    </li>
+  `;
+}
+
+function Player({ video }) {
+  const pauseOthers = ({ target }) => {
+    for (const other of document.querySelectorAll(".case video")) if (other !== target) other.pause();
+  };
+  // After an error, the signed URL may have expired.
+  return html`
+    <video src=${reachable(video.play_url)} poster=${reachable(video.cover_url)} aria-label=${video.title}
+      controls playsinline loop preload="none" onPlay=${pauseOthers} onError=${() => reloadVideo(video)}></video>
+  `;
+}
+
+function Reports({ reports }) {
+  return reports.length > 0 && html`
+    <ul class="complaints">
+      ${[...byCategory(reports)].map(([category, group]) => html`
+        <li>
+          <b><${Icon} name="flag" />${term("category", category)}${group.length > 1 && ` × ${group.length}`}</b>
+          ${group.map(({ text }) => text && html`<p>${text}</p>`)}
+        </li>
+      `)}
+    </ul>
+  `;
+}
+
+/** Returns pairs of a category and its reports, the most frequent first. */
+function byCategory(reports) {
+  const categories = [...new Set(reports.map(({ category }) => category))];
+  const groups = categories.map((name) => [name, reports.filter(({ category }) => category === name)]);
+  return groups.sort(([, one], [, other]) => other.length - one.length);
+}
+
+function Appeal({ appeal: { action, text } }) {
+  return html`
+    <p class="quoted"><small>${term("done", action.kind)} · ${ago(action.created_at)}</small>${action.reason}</p>
+    <blockquote class="evidence"><small>${t("appealOf")}</small>${text}</blockquote>
+  `;
+}
+
+/** Returns the decisions that get a button, the main one first: fields of the request, and the button's `text`. */
+function choicesOf({ target, user, video, appeal }, queue) {
+  if (appeal) {
+    const { kind, target } = appeal.action;
+    const reversal = target.kind === "comment" && kind === "take_down" ? undefined : REVERSALS[kind];
+    return [
+      reversal && { kind: reversal, ...(kind === "label" && { labels: [], text: "removeLabels" }), isMain: true },
+      { kind: "dismiss", text: "uphold" },
+    ];
+  }
+  if (queue === "review") return [{ kind: "approve", isMain: true }, { kind: "take_down" }];
+  const dismiss = { kind: "dismiss" };
+  if (target.kind === "comment") return [{ kind: "take_down", text: "removeComment", isMain: true }, dismiss];
+  if (target.kind !== "video") return [user && !user.suspended && { ...SUSPENSION, isMain: true }, dismiss];
+  if (!video || video.status === "taken_down") return [dismiss];
+  const label = { kind: "label", labels: [...video.labels, "sensitive"], text: "markSensitive" };
+  return [{ kind: "take_down", isMain: true }, dismiss, !video.labels.includes("sensitive") && label];
+}
+
+function Choices({ item, queue, onClose }) {
+  const { target: { kind: targetKind, user_id, video_id, comment_id, message_id }, user, video, appeal } = item;
+  const target = video_id ? { video_id, comment_id } : { user_id, message_id };
+  const choices = choicesOf(item, queue).filter(Boolean);
+  const category = byCategory(item.reports ?? [])[0]?.[0];
+  const suggest = (kind) => (appeal ? t(kind === "dismiss" ? "appealUpheld" : "appealGranted") : suggestReason(kind, category));
+  // Until the moderator edits the reason, each button sends the one that suits it.
+  const [edited, setEdited] = useState(null);
+  const [{ isWaiting, failure }, setState] = useState({});
+  const key = useMemo(newKey, [edited]);
+  const send = async ({ kind, labels, duration_ms }) => {
+    const ids = appeal ? { action_id: appeal.action.id } : target;
+    setState({ isWaiting: true });
+    try {
+      await decide({ ...ids, kind, labels, duration_ms, reason: edited?.trim() || suggest(kind) }, `${key}-${kind}`, video);
+      onClose();
+    } catch (failure) {
+      setState({ failure });
+    }
+  };
+  const kinds = [...(user ? accountKinds(user) : []), ...(video && targetKind === "video" ? videoKinds(video) : [])];
+  const more = () => showDecision({ target, user, video, kinds, category, onDone: onClose });
+  return html`
+    <${Field} label=${t("reasonShown")} rows="2" maxlength=${REASON_MAX} value=${edited ?? suggest(choices[0].kind)}
+      onInput=${(event) => setEdited(event.target.value)} />
+    ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
+    <div class="buttons choices">
+      ${choices.map((choice) => html`
+        <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting} onClick=${() => send(choice)}>
+          ${t(choice.text ?? `kind.${choice.kind}`)}
+        </button>
+      `)}
+      ${user && !appeal && html`<button class="button" disabled=${isWaiting} onClick=${more}>${t("otherDecision")}</button>`}
+    </div>
+  `;
+}

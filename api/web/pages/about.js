@@ -1,0 +1,58 @@
+// The site's own texts: its rules, privacy policy and contact. Operators write them as plain text.
+import { useEffect } from "preact/hooks";
+
+import { loadSite, site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { t } from "../lib/texts.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { ListEnd } from "../ui/lists.js";
+import { Subpage } from "../ui/subpage.js";
+
+const SECTIONS = ["rules", "privacy", "contact"];
+/** A web or email address, without the punctuation that ends a sentence. */
+const ADDRESS = /(https?:\/\/[!-~]*[\w/]|[\w.+-]+@[\w-]+(?:\.[\w-]+)+)/;
+
+export function About() {
+  const loaded = useStore(site);
+  useEffect(() => { loadSite(); }, []);
+  const sections = SECTIONS.filter((name) => loaded?.[name]);
+  return html`
+    <${Subpage} title=${t("about")} parent="/settings">
+      ${!loaded && html`<${ListEnd} failure=${{}} more=${loadSite} />`}
+      ${loaded && html`
+        <div class="stack site">
+          <span class="sign"><${Icon} name="logo" /></span>
+          <h2>${loaded.name}</h2>
+          ${sections.length === 0 && html`<p class="hint">${t("noSiteTexts")}</p>`}
+        </div>
+      `}
+      ${sections.map((name) => html`
+        <section class="sheet stack"><h2>${t(`site.${name}`)}</h2><${Prose} text=${loaded[name]} /></section>
+      `)}
+    <//>
+  `;
+}
+
+/** The same texts, folded, for the sign-up form. */
+export function SiteTexts() {
+  const loaded = useStore(site);
+  const sections = SECTIONS.filter((name) => loaded?.[name]);
+  return sections.length > 0 && html`
+    <div class="folds">
+      ${sections.map((name) => html`
+        <details>
+          <summary>${t(`site.${name}`)}<${Icon} name="down" /></summary>
+          <${Prose} text=${loaded[name]} />
+        </details>
+      `)}
+    </div>
+  `;
+}
+
+function Prose({ text }) {
+  const link = (address) => html`
+    <a href=${/^https?:/.test(address) ? address : `mailto:${address}`} target="_blank" rel="noopener">${address}</a>
+  `;
+  return html`<p class="prose">${text.split(ADDRESS).map((part, at) => (at % 2 ? link(part) : part))}</p>`;
+}

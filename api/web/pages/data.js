@@ -1,0 +1,88 @@
+// The account's data: its storage and quotas, the export, and the deletion of the account.
+import { useEffect, useState } from "preact/hooks";
+
+import { PATIENT, call, deleteAccount } from "../lib/account.js";
+import { go } from "../lib/route.js";
+import { reachable } from "../lib/server.js";
+import { loadSite, site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { short, sizeOf, t } from "../lib/texts.js";
+import { moment } from "../lib/times.js";
+import { Form, PasswordField } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { ListEnd, useResource } from "../ui/lists.js";
+import { askFirst } from "../ui/menu.js";
+import { say } from "../ui/notice.js";
+
+const QUOTAS = ["stored_bytes", "uploads_per_day", "comments_per_day", "conversations_per_day"];
+
+export function Usage() {
+  const usage = useResource("me/usage");
+  const quotas = useStore(site)?.quotas ?? {};
+  useEffect(() => { loadSite(); }, []);
+  if (!usage.value) return html`<${ListEnd} ...${usage} />`;
+  const row = (name) => {
+    const [used, limit] = [usage.value[name], quotas[name]];
+    const format = name === "stored_bytes" ? sizeOf : short;
+    const label = t(`quota.${name}`);
+    return html`
+      <div class="setting">
+        <b>${label}</b>
+        <span class="hint">${limit ? t("usedOf", { used: format(used), limit: format(limit) }) : format(used)}</span>
+        ${limit && html`<progress max=${limit} value=${used} aria-label=${label}></progress>`}
+      </div>
+    `;
+  };
+  return html`
+    <div class="stack">
+      <div class="sheet usage">${QUOTAS.map(row)}</div>
+      <p class="hint">${t(QUOTAS.some((name) => quotas[name]) ? "quotaHint" : "noQuotas")}</p>
+    </div>
+  `;
+}
+
+export function Export() {
+  const [ready, setReady] = useState(null);
+  const create = async ({ password }) => setReady(await call("POST", "me/exports", { body: { password }, ...PATIENT }));
+  // An expired link would lead to an error page, so the form returns instead.
+  useEffect(() => {
+    if (!ready) return;
+    const left = Date.parse(ready.expires_at) - Date.now();
+    const timer = left > 0 ? setTimeout(() => setReady(null), left) : undefined;
+    return () => clearTimeout(timer);
+  }, [ready]);
+  if (ready) {
+    return html`
+      <div class="stack">
+        <p class="note" role="status"><${Icon} name="check" />${t("exportReady", { time: moment(ready.expires_at) })}</p>
+        <a class="button main" href=${reachable(ready.url)} download=""><${Icon} name="download" />${t("downloadZip")}</a>
+      </div>
+    `;
+  }
+  return html`
+    <${Form} action=${t("createExport")} feature="deletion" onSubmit=${create}>
+      <p class="hint">${t("exportHint")}</p>
+      <${PasswordField} />
+    <//>
+  `;
+}
+
+export function DeleteAccount({ me }) {
+  const ask = ({ password }) => askFirst({
+    title: t("askDeleteAccount", me), text: t("cannotUndo"), action: t("deleteForever"),
+    run: async () => {
+      await deleteAccount(password);
+      go("/", { isReplacing: true });
+      say(t("accountDeleted"));
+    },
+  });
+  return html`
+    <${Form} action=${t("deleteAccount")} feature="deletion" onSubmit=${ask}>
+      <div class="warning"><${Icon} name="warning" /><p><b>${t("cannotUndo")}</b></p></div>
+      <ul class="points">${["hidden", "removed", "name"].map((name) => html`<li>${t(`deletion.${name}`, me)}</li>`)}</ul>
+      <p><a class="link" href="#/settings/export">${t("exportFirst")}</a></p>
+      <${PasswordField} />
+    <//>
+  `;
+}

@@ -1,0 +1,44 @@
+// The dialog that changes the title, audience, labels or cover of one's own video, and shows its processing.
+import { useState } from "preact/hooks";
+
+import { AccessFields, accessOf } from "./access.js";
+import { CoverChooser, Processing, useProcessing } from "./processing.js";
+import { TITLE_MAX } from "./upload.js";
+import { removeFromFeeds } from "../feed/videos.js";
+import { asUser, call } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { change, keepVideo } from "../lib/records.js";
+import { t } from "../lib/texts.js";
+import { Dialog } from "../ui/dialog.js";
+import { Field, Form } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { closeModal } from "../ui/modal.js";
+import { say } from "../ui/notice.js";
+
+export function EditVideo({ video }) {
+  const [changes, setChanges] = useState({});
+  useProcessing(video);
+  const save = async (fields) => {
+    const title = fields.title.replace(/\n/g, " ").trim();
+    const body = { ...(title !== video.title && { title }), ...changes };
+    if (Object.keys(body).length === 0) return closeModal();
+    const saved = await asUser(() => call("PATCH", `videos/${video.id}`, { body, key: newKey() }));
+    if (!saved) return;
+    const edited = ["title", "audience", "comments_enabled", "labels", "share_url"].filter((name) => name in saved);
+    change(keepVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
+    if (video.audience !== "public") removeFromFeeds((other) => other === video);
+    closeModal();
+    say(t("saved"));
+  };
+  return html`
+    <${Dialog} title=${t("editVideo")} isSheet>
+      <${Form} action=${t("save")} feature="video_editing" onSubmit=${save}>
+        <${Field} label=${t("title")} name="title" rows="2" maxlength=${TITLE_MAX} required
+          defaultValue=${video.title} />
+        <${AccessFields} access=${{ ...accessOf(video), ...changes }}
+          onChange=${(field) => setChanges({ ...changes, ...field })} />
+      <//>
+      <div class="stack processing"><${Processing} video=${video} /><${CoverChooser} video=${video} /></div>
+    <//>
+  `;
+}

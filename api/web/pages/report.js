@@ -1,0 +1,126 @@
+// Reporting a video, comment, message or user, and the list of one's reports with their outcomes.
+import { useMemo, useState } from "preact/hooks";
+
+import { account, call, linkKeys, read } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { keep, readKept, useStore } from "../lib/store.js";
+import { t, term } from "../lib/texts.js";
+import { ago } from "../lib/times.js";
+import { Dialog } from "../ui/dialog.js";
+import { Field, Form } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { closeModal, modal } from "../ui/modal.js";
+
+export const CATEGORIES = [
+  "spam", "harassment", "hate", "violence", "sexual", "child_safety", "intimate_image", "self_harm", "copyright",
+  "illegal", "other",
+];
+export const TEXT_MAX = 500;
+/** A guest's receipts are kept in the browser, up to this number. */
+const RECEIPTS_MAX = 20;
+
+/** `kind` is video, comment, message or user. `target` has the ids that the API needs for it. */
+export function showReport(kind, target) {
+  modal.value = html`<${Report} kind=${kind} target=${target} />`;
+}
+
+function Report({ kind, target }) {
+  const [category, setCategory] = useState(null);
+  const [text, setText] = useState("");
+  const [isSent, setSent] = useState(false);
+  const requestKey = useMemo(newKey, [category, text]);
+  const send = async () => {
+    const body = { ...target, key: linkKeys.get(target.video_id), category, text: text.trim() || undefined };
+    const { id, receipt } = await call("POST", "reports", { body, key: requestKey });
+    if (!account.value) {
+      const others = (readKept("receipts") ?? []).filter((other) => other.id !== id);
+      keep("receipts", [{ id, receipt }, ...others].slice(0, RECEIPTS_MAX));
+    }
+    setSent(true);
+  };
+  if (isSent) {
+    return html`
+      <${Dialog} title=${t("reportThanks")} icon="check" isSheet key="sent">
+        <p class="hint">${t(account.value ? "reportSent" : "reportSentAsGuest")}</p>
+        <button class="button main" autofocus onClick=${closeModal}>${t("done")}</button>
+        <p class="other"><a class="link" href="#/settings/reports">${t("yourReports")}</a></p>
+      <//>
+    `;
+  }
+  if (category) {
+    return html`
+      <${Dialog} title=${t(`report.${kind}`)} isSheet key="details">
+        <${Form} action=${t("sendReport")} feature="moderation" onSubmit=${send}>
+          <p class="chosen">
+            <b>${t(`category.${category}`)}</b>
+            <button type="button" class="link" onClick=${() => setCategory(null)}>${t("change")}</button>
+          </p>
+          ${["child_safety", "self_harm", "violence"].includes(category) && html`
+            <p class="note"><${Icon} name="info" />${t("emergency")}</p>
+          `}
+          <${Field} label=${t("reportDetails")} name="text" rows="3" maxlength=${TEXT_MAX} value=${text}
+            hint=${t(kind === "message" ? "reportMessageHint" : "reportHint")}
+            onInput=${(event) => setText(event.target.value)} />
+        <//>
+      <//>
+    `;
+  }
+  return html`
+    <${Dialog} title=${t(`report.${kind}`)} isSheet key="categories">
+      <p class="hint">${t("whyReport")}</p>
+      <ul class="menu options categories">
+        ${CATEGORIES.map((name) => html`
+          <li>
+            <button onClick=${() => setCategory(name)}>
+              <span>${t(`category.${name}`)}</span><${Icon} name="forward" />
+            </button>
+          </li>
+        `)}
+      </ul>
+    <//>
+  `;
+}
+
+export function Reports() {
+  const own = useStore(account);
+  return own ? html`<${AccountReports} key=${own.id} />` : html`<${GuestReports} />`;
+}
+
+function AccountReports() {
+  return html`<${ReportList} reports=${usePages("me/reports")} />`;
+}
+
+function GuestReports() {
+  const [state, setState] = useState({ items: [] });
+  // A report that has expired is left out.
+  const load = ({ id, receipt }) => read(`reports/${id}`, { receipt }).catch((failure) => {
+    if (!failure.isNotFound) throw failure;
+  });
+  const more = () => Promise.all((readKept("receipts") ?? []).map(load)).then(
+    (items) => setState({ items: items.filter(Boolean), isComplete: true, isEmpty: !items.some(Boolean) }),
+    (failure) => setState({ items: [], failure }),
+  );
+  return html`<${ReportList} reports=${{ ...state, more }} />`;
+}
+
+function ReportList({ reports }) {
+  if (reports.isEmpty) return html`<${Empty} icon="flag" title=${t("noReports")} hint=${t("noReportsHint")} />`;
+  return html`
+    <ul class="cards">
+      ${reports.items.map(({ id, target, category, text, status, created_at }) => html`
+        <li class="card" key=${id}>
+          <header>
+            <h2>${term("category", category)}</h2>
+            <span class="status is-${status}">${term("reportStatus", status)}</span>
+          </header>
+          <small>${term("target", target.kind)} · <time datetime=${created_at}>${ago(created_at)}</time></small>
+          ${text && html`<blockquote>${text}</blockquote>`}
+          <p>${term("reportOutcome", status)}</p>
+        </li>
+      `)}
+    </ul>
+    <${ListEnd} ...${reports} />
+  `;
+}

@@ -1,0 +1,58 @@
+// The menu of a video: editing and deletion for its author, reporting and blocking for others.
+import { EditVideo } from "./edit_video.js";
+import { blockItem, muteItem } from "./relations.js";
+import { showReport } from "./report.js";
+import { removeVideos } from "../feed/videos.js";
+import { asUser, call } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { go, goBack, route } from "../lib/route.js";
+import { t } from "../lib/texts.js";
+import { isOwn } from "../lib/video.js";
+import { showDecision, videoKinds } from "../moderation/decision.js";
+import { html } from "../ui/html.js";
+import { Menu, askFirst } from "../ui/menu.js";
+import { modal } from "../ui/modal.js";
+import { isModerator } from "../ui/navigation.js";
+import { say } from "../ui/notice.js";
+
+export function VideoMenu({ video }) {
+  return html`<${Menu} title=${video.title} items=${isOwn(video) ? ownItems(video) : otherItems(video)} />`;
+}
+
+function ownItems(video) {
+  const edit = () => { modal.value = html`<${EditVideo} video=${video} />`; };
+  return [
+    video.status === "taken_down" && { icon: "info", text: t("seeWhy"), run: () => go("/settings/status") },
+    { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
+    { icon: "trash", text: t("deleteVideo"), run: () => askDelete(video), isGrave: true },
+  ];
+}
+
+function otherItems(video) {
+  const { author } = video;
+  const target = { video_id: video.id };
+  const moderate = () => showDecision({ target, video, user: author, kinds: videoKinds(video) });
+  return [
+    muteItem(author),
+    blockItem(author),
+    { icon: "flag", text: t("report.video"), run: () => showReport("video", target), isGrave: true },
+    isModerator.value && { icon: "shield", text: t("moderate"), run: moderate },
+  ];
+}
+
+function askDelete(video) {
+  const run = async () => {
+    try {
+      if (!(await asUser(() => call("DELETE", `videos/${video.id}`, { key: newKey() })))) return;
+    } catch (failure) {
+      if (!failure.isNotFound) throw failure;
+    }
+    // These routes name the video.
+    const profile = `/user/${video.author.id}`;
+    if (route.value[0] === "user") goBack(profile);
+    else if (route.value[0] === "video") go(profile, { isReplacing: true });
+    removeVideos((other) => other === video);
+    say(t("videoDeleted"));
+  };
+  askFirst({ title: t("askDeleteVideo"), text: t("deleteVideoHint"), action: t("delete"), feature: "deletion", run });
+}

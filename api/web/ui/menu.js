@@ -1,0 +1,72 @@
+// Menus of actions, confirmations, and rows that lead to other pages.
+import { Dialog } from "./dialog.js";
+import { Form } from "./form.js";
+import { html } from "./html.js";
+import { Icon } from "./icon.js";
+import { closeModal, modal } from "./modal.js";
+import { say } from "./notice.js";
+import { explain, t } from "../lib/texts.js";
+
+/** Each of the `items` is `{ icon, text, run, isGrave }`; falsy ones are skipped. A failure of `run` becomes a notice. */
+export function Menu({ title, items }) {
+  const choose = async (run) => {
+    closeModal();
+    await attempt(run);
+  };
+  return html`
+    <${Dialog} title=${title} isSheet>
+      <ul class="menu options">
+        ${items.filter(Boolean).map(({ icon, text, run, isGrave }) => html`
+          <li>
+            <button class=${isGrave ? "is-grave" : ""} onClick=${() => choose(run)}>
+              <${Icon} name=${icon} /><b>${text}</b>
+            </button>
+          </li>
+        `)}
+      </ul>
+    <//>
+  `;
+}
+
+export function showMenu(title, items) {
+  modal.value = html`<${Menu} title=${title} items=${items} />`;
+}
+
+/** Calls `run`, and shows its failure as a notice. */
+export async function attempt(run) {
+  try {
+    await run();
+  } catch (failure) {
+    say(explain(failure));
+  }
+}
+
+/** Asks before calling `run`. `action` is the text of its button. If `run` fails, the dialog stays and says why. */
+export function askFirst({ title, text, action, feature, run }) {
+  const dialog = html`
+    <${Dialog} title=${title} key="question">
+      <${Form} action=${action} feature=${feature} onSubmit=${() => confirmed()}>
+        ${text && html`<p class="hint">${text}</p>`}
+      <//>
+      <button class="button cancel" autofocus onClick=${closeModal}>${t("cancel")}</button>
+    <//>
+  `;
+  const confirmed = async () => {
+    await run();
+    if (modal.value === dialog) closeModal();
+  };
+  modal.value = dialog;
+}
+
+/** A row of a `.menu` list that leads to the route `to`. `count` is shown as a badge. */
+export function LinkRow({ to, icon, text, value, count }) {
+  return html`
+    <li>
+      <a href="#/${to}">
+        <${Icon} name=${icon} /><b>${text}</b><small>${value}</small>
+        ${count > 0 && html`<em>${count}</em>`}
+        <${Icon} name="forward" />
+      </a>
+    </li>
+  `;
+}
