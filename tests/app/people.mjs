@@ -94,6 +94,17 @@ export class Person {
     return this.page.evaluate((route) => { location.hash = route; }, route);
   }
 
+  /** Chooses an item from the menu of the video, profile or conversation on the screen. */
+  async choose(item) {
+    await this.button("More").click();
+    await this.press(item);
+  }
+
+  /** Presses a button of the open dialog. */
+  press(name) {
+    return this.page.getByRole("dialog").getByRole("button", { name, exact: true }).click();
+  }
+
   /** Signs up in the dialog that is open. */
   async signUp(name) {
     await this.button("Sign up").click();

@@ -19,8 +19,8 @@ const COMMENTS = [
 
 export async function addSample(node) {
   // A new cluster raises its feature level shortly after its start.
-  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("accounts"); tries++) {
-    assert.ok(tries < 900, "the feature `accounts` stays unavailable");
+  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("moderation"); tries++) {
+    assert.ok(tries < 900, "the feature `moderation` stays unavailable");
     await sleep(100);
   }
   const people = {};
@@ -67,11 +67,11 @@ export async function call(node, token, method, path, body) {
 }
 
 function clientOf(node, { user, token }) {
-  const publish = async (title, file) => {
+  const publish = async (title, file, fields = {}) => {
     const form = new FormData();
-    form.append("title", title);
+    for (const [name, value] of Object.entries({ title, ...fields })) form.append(name, value);
     form.append("file", new Blob([await readFile(file)]));
     return call(node, token, "POST", "videos", form);
   };
-  return { id: user.id, call: (...request) => call(node, token, ...request), publish };
+  return { id: user.id, name: user.name, token, call: (...request) => call(node, token, ...request), publish };
 }

@@ -90,6 +90,13 @@ export async function lookAt(person, name, out) {
   await person.page.setViewportSize(before);
 }
 
+/** Does the same only in the current size and theme, which takes less than half the time. */
+export async function glanceAt(person, name, out) {
+  await settled(person.page);
+  await person.page.screenshot({ path: `${out}/${name}.jpg`, quality: 85 });
+  for (const fault of await audit(person.page)) person.faults.push(`${name}: ${fault}`);
+}
+
 /** Waits until all pictures are there and nothing moves but the video and its line. */
 async function settled(page) {
   await page.waitForFunction(() => {

@@ -1,15 +1,17 @@
 // Plays a scenario with several users in Chromium or Firefox against three nodes, and kills one node on the way.
 // Takes screenshots of every screen. Exits with status 1 at the first failure.
 //
-//   YIN_APP_MAILDIR=DIR node story.mjs BROWSER OUT URL=PID URL=PID URL=PID
+//   YIN_APP_MAILDIR=DIR YIN_APP_PROGRAM=YIN YIN_APP_DATA=DATA node story.mjs BROWSER OUT URL=PID URL=PID URL=PID
 //
-// BROWSER is the path of the program. OUT gets the pictures. The nodes' mail arrives in DIR.
+// BROWSER is the path of the program. OUT gets the pictures. The nodes' mail arrives in DIR. YIN is the
+// server's program, and DATA the data directory of the first node.
 // `tests/tests/blackbox/app.rs` starts this.
 import { strict as assert } from "node:assert";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { accountStory, upgradeStory } from "./accounts.mjs";
-import { checkModules } from "./modules.mjs";
+import { communityStory } from "./community.mjs";
+import { checkModules, checkTexts } from "./modules.mjs";
 import { DESKTOP, PHONE, Person, openBrowser } from "./people.mjs";
 import { processingStory } from "./processing.mjs";
 import { addSample, logIn, register } from "./sample.mjs";
@@ -37,11 +39,13 @@ const clip = new URL("clips/sea.mp4", import.meta.url).pathname;
 const title = "My first evening here";
 
 await checkModules();
+await checkTexts();
 const sample = await addSample(third.url);
 const browser = await openBrowser(program);
+const stage = { browser, home, second, third, out, sample, step };
+await communityStory(stage);
 const ada = await Person.arrive(browser, home.url, PHONE);
 const ben = await Person.arrive(browser, second.url, DESKTOP);
-const stage = { browser, home, third, out, sample, step };
 
 await step("ada likes a video and registers without leaving it", async () => {
   await Promise.all([ada.watches(), ben.watches()]);
@@ -61,9 +65,9 @@ await step("ada uploads a clip, and corrects its title", async () => {
   await ada.sees("Your video is published.");
   await ada.page.getByRole("link", { name: "Watch it" }).click();
   await ada.watches();
-  await ada.button("Edit").click();
+  await ada.choose("Edit title and privacy");
   await ada.field("Title").fill(title);
-  await lookAt(ada, "edit-title", out);
+  await lookAt(ada, "edit-video", out);
   await ada.button("Save").click();
   await ada.video.getByText(title).waitFor();
 });

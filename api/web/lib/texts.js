@@ -1,6 +1,10 @@
 // The texts of the app, in English and Chinese. Those in `texts/` load later, with the pages that use them.
 import { keptStore } from "./store.js";
 
+const DAILY_QUOTA = 3061;
+/** After a rejection, a longer wait is shown as a time of day. */
+const SHORT_WAIT_MS = 60_000;
+
 /** `"en"`, `"zh"`, or `null` for the browser's language. */
 export const chosenLanguage = keptStore("language", null);
 
@@ -37,8 +41,16 @@ export function term(group, value) {
   return `${group}.${value}` in TEXTS ? t(`${group}.${value}`) : value;
 }
 
-/** Says why a request failed, and what to do. */
-export function explain(failure) {
+/** Says why a request failed, and what to do. `quota` names the daily quota that applies to the request, if any. */
+export function explain(failure, quota) {
+  const text = failure.code === DAILY_QUOTA && quota ? t(`exceeded.${quota}`) : causeOf(failure);
+  if (failure.status !== 429 || !(failure.retryAt - Date.now() > SHORT_WAIT_MS)) return text;
+  const minute = new Date(Math.round(failure.retryAt / 60_000) * 60_000);
+  const time = minute.toLocaleString(language(), { weekday: "short", hour: "numeric", minute: "2-digit" });
+  return t("tryAgainAt", { text, time });
+}
+
+function causeOf(failure) {
   if (failure.isUpgrading) return t("upgrading");
   if (failure.field === "email") return t("wrongEmail");
   const name = `error${failure.code}`;
@@ -337,6 +349,7 @@ const TEXTS = {
     "如果它出现故障，应用会自动切换到另一台。",
   ],
 
+  tryAgainAt: ["{text} You can try again from {time}.", "{text}请在{time} 之后重试。"],
   error0: ["No connection. Check your network and try again.", "网络连接失败，请检查网络后重试。"],
   error1004: ["This text is empty, too long, or has a character that isn’t allowed.", "内容为空、过长或含有不允许的字符。"],
   error1010: ["This text contains a word that isn’t allowed here.", "内容含有不允许使用的词语。"],

@@ -37,7 +37,7 @@ export function ActionCard({ action, title, byline, children }) {
   `;
 }
 
-function VideoLink({ id, isComment }) {
+export function VideoLink({ id, isComment }) {
   const video = useLoaded(`videos/${id}`, () => knownVideo(id), keepVideo);
   if (!video) return html`<small>${t("videoNumber", { id })}</small>`;
   return html`

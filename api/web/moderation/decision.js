@@ -7,7 +7,7 @@ import { newKey } from "../lib/keys.js";
 import { nameOf } from "../lib/records.js";
 import { t, term } from "../lib/texts.js";
 import { reloadVideo } from "../lib/video.js";
-import { CATEGORIES } from "../pages/report.js";
+import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -15,7 +15,6 @@ import { Icon } from "../ui/icon.js";
 import { closeModal, modal } from "../ui/modal.js";
 import { say } from "../ui/notice.js";
 
-export const REASON_MAX = 1_000;
 export const DAY_MS = 24 * 3_600_000;
 /** The decisions that find no violation or lift a measure. Their suggested reason does not depend on a category. */
 const LENIENT = ["dismiss", "restore", "approve", "unsuspend", "release_hold"];
@@ -28,8 +27,10 @@ export function videoKinds({ status }) {
   return status === "held" ? ["approve", "take_down", "label"] : ["take_down", "label", "hold"];
 }
 
-export function accountKinds({ suspended }) {
-  return [suspended ? "unsuspend" : "suspend", ...IRREVERSIBLE, "legal_hold"];
+/** Returns the kinds of decisions that apply to an account, except those about legal holds. */
+export function accountKinds({ name, suspended }) {
+  // A deleted account has no name.
+  return name ? [suspended ? "unsuspend" : "suspend", ...IRREVERSIBLE] : [];
 }
 
 /** Returns the suggested reason, which the affected user will read. */
@@ -76,7 +77,7 @@ function Decision({ target, user, video, kinds, category: reported = "other", on
   `;
   const isFinal = IRREVERSIBLE.includes(kind) || (kind === "take_down" && target.comment_id);
   return html`
-    <${Dialog} title=${t("decisionAbout", { name: nameOf(user) })} isSheet isSticky>
+    <${Dialog} title=${t("decisionAbout", { name: nameOf(user) || t("userNumber", user) })} isSheet isSticky>
       <${Form} action=${t(`kind.${kind}`)} feature="moderation" onSubmit=${send}>
         ${kinds.length > 1 && html`
           <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, t(`kind.${kind}`)])}
@@ -91,7 +92,7 @@ function Decision({ target, user, video, kinds, category: reported = "other", on
             options=${CATEGORIES.map((name) => [name, t(`category.${name}`)])}
             onChange=${(category) => set({ category, reason: undefined })} />
         `}
-        <${Field} label=${t("reason")} name="reason" rows="3" maxlength=${REASON_MAX} required value=${reason}
+        <${Field} label=${t("reason")} name="reason" rows="3" maxlength=${TEXT_MAX} required value=${reason}
           hint=${t(kind.endsWith("_hold") ? "legalHoldHint" : "reasonHint")}
           onInput=${(event) => set({ reason: event.target.value })} />
         ${isFinal && html`<div class="warning"><${Icon} name="warning" /><p>${t("cannotUndo")}</p></div>`}

@@ -1,7 +1,8 @@
 // A queue of cases, oldest first. Each shows the content in place, and takes one tap to decide.
 import { useMemo, useState } from "preact/hooks";
 
-import { DAY_MS, REASON_MAX, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
+import { VideoLink } from "./action.js";
+import { DAY_MS, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
 import { History } from "./log.js";
 import { Badges } from "../feed/slide.js";
 import { newKey } from "../lib/keys.js";
@@ -10,6 +11,7 @@ import { reachable } from "../lib/server.js";
 import { explain, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
+import { TEXT_MAX } from "../pages/report.js";
 import { Field } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -17,11 +19,18 @@ import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { PersonRow } from "../ui/person.js";
 
 const SUSPENSION = { kind: "suspend", duration_ms: 7 * DAY_MS, text: "suspendForWeek" };
-/** The decision that grants an appeal, by the kind of the appealed one. */
-const REVERSALS = { take_down: "restore", suspend: "unsuspend", hold: "approve", label: "label" };
 
 /** `queue` is reports, review or appeals. `onChange` is called after each decision. */
 export function Queue({ queue, onChange }) {
+  const [loads, setLoads] = useState(0);
+  const reload = () => {
+    setLoads(loads + 1);
+    onChange();
+  };
+  return html`<${Cases} queue=${queue} onChange=${onChange} reload=${reload} key=${loads} />`;
+}
+
+function Cases({ queue, onChange, reload }) {
   const cases = usePages("moderation/reports", keepCase, { queue });
   useRecords();
   if (cases.isEmpty) return html`<${Empty} icon="check" title=${t("queueEmpty")} hint=${t(`queueEmpty.${queue}`)} />`;
@@ -31,44 +40,44 @@ export function Queue({ queue, onChange }) {
   };
   return html`
     <ul class="cards">
-      ${cases.items.map((item) => html`<${Case} key=${item.id} item=${item} queue=${queue} onClose=${() => close(item)} />`)}
+      ${cases.items.map((item) => html`
+        <${Case} key=${item.id} item=${item} queue=${queue} onClose=${() => close(item)} reload=${reload} />
+      `)}
     </ul>
     <${ListEnd} ...${cases} />
   `;
 }
 
 function keepCase(item) {
-  return { ...item, user: item.user && keepUser(item.user), video: item.video && keepVideo(item.video) };
+  return { ...item, user: keepUser(item.user), video: item.video && keepVideo(item.video) };
 }
 
-function Case({ item, queue, onClose }) {
-  const { target, user, video, copied_text, appeal, created_at } = item;
+function Case({ item, ...choices }) {
+  const { target, user, video, copied_text, report_count: count, appeal, created_at } = item;
   const [hasHistory, setHistory] = useState(false);
-  const hasPlayer = video && target.kind === "video";
   return html`
-    <li class="card case ${hasPlayer ? "has-player" : ""}">
+    <li class="card case ${video ? "has-player" : ""}">
       <header>
-        <h2>${term("target", target.kind)}${item.report_count > 0 && ` · ${t("reportCount", { count: item.report_count })}`}</h2>
+        <h2>${term("target", target.kind)}${count > 0 && ` · ${t("reportCount", { count })}`}</h2>
         <small><time datetime=${created_at}>${ago(created_at)}</time></small>
       </header>
-      ${hasPlayer && html`<${Player} video=${video} />`}
+      ${video && html`<${Player} video=${video} />`}
       <div class="stack">
-        ${hasPlayer && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
+        ${video && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
         ${copied_text && copied_text !== video?.title && html`<blockquote class="evidence">${copied_text}</blockquote>`}
-        ${video && !hasPlayer && html`<a class="hint" href="#/video/${video.id}">${t("commentOn", video)}</a>`}
-        ${user && html`
-          <ul class="rows flush">
-            <${PersonRow} user=${user} to="moderation/user/${user.id}" detail=${user.suspended && t("suspendedTag")}>
-              <button class="button small" aria-expanded=${hasHistory} onClick=${() => setHistory(!hasHistory)}>
-                ${t("history")}
-              </button>
-            <//>
-          </ul>
-        `}
+        ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}
+        ${target.kind === "comment" && html`<${VideoLink} id=${target.video_id} isComment />`}
+        <ul class="rows flush">
+          <${PersonRow} user=${user} to="moderation/user/${user.id}" detail=${user.suspended && t("suspendedTag")}>
+            <button class="button small" aria-expanded=${hasHistory} onClick=${() => setHistory(!hasHistory)}>
+              ${t("history")}
+            </button>
+          <//>
+        </ul>
         ${hasHistory && html`<${History} user=${user.id} />`}
-        <${Reports} reports=${item.reports ?? []} />
+        <${Reports} reports=${item.reports} />
         ${appeal && html`<${Appeal} appeal=${appeal} />`}
-        <${Choices} item=${item} queue=${queue} onClose=${onClose} />
+        <${Choices} item=${item} ...${choices} />
       </div>
     </li>
   `;
@@ -115,46 +124,47 @@ function Appeal({ appeal: { action, text } }) {
 /** Returns the decisions that get a button, the main one first: fields of the request, and the button's `text`. */
 function choicesOf({ target, user, video, appeal }, queue) {
   if (appeal) {
-    const { kind, target } = appeal.action;
-    const reversal = target.kind === "comment" && kind === "take_down" ? undefined : REVERSALS[kind];
-    return [
-      reversal && { kind: reversal, ...(kind === "label" && { labels: [], text: "removeLabels" }), isMain: true },
-      { kind: "dismiss", text: "uphold" },
-    ];
+    // For an appeal, `restore` reverses any kind of decision.
+    const text = video?.status === "taken_down" ? "kind.restore" : "overturn";
+    return [{ kind: "restore", text, isMain: true }, { kind: "dismiss", text: "uphold" }];
   }
   if (queue === "review") return [{ kind: "approve", isMain: true }, { kind: "take_down" }];
   const dismiss = { kind: "dismiss" };
   if (target.kind === "comment") return [{ kind: "take_down", text: "removeComment", isMain: true }, dismiss];
-  if (target.kind !== "video") return [user && !user.suspended && { ...SUSPENSION, isMain: true }, dismiss];
+  if (target.kind !== "video") return [user.name && !user.suspended && { ...SUSPENSION, isMain: true }, dismiss];
   if (!video || video.status === "taken_down") return [dismiss];
   const label = { kind: "label", labels: [...video.labels, "sensitive"], text: "markSensitive" };
   return [{ kind: "take_down", isMain: true }, dismiss, !video.labels.includes("sensitive") && label];
 }
 
-function Choices({ item, queue, onClose }) {
-  const { target: { kind: targetKind, user_id, video_id, comment_id, message_id }, user, video, appeal } = item;
-  const target = video_id ? { video_id, comment_id } : { user_id, message_id };
+function Choices({ item, queue, onClose, reload }) {
+  const { target: { user_id, video_id, comment_id, message_id }, user, video, appeal } = item;
+  const target = { user_id, video_id, comment_id, message_id };
   const choices = choicesOf(item, queue).filter(Boolean);
-  const category = byCategory(item.reports ?? [])[0]?.[0];
-  const suggest = (kind) => (appeal ? t(kind === "dismiss" ? "appealUpheld" : "appealGranted") : suggestReason(kind, category));
+  const category = byCategory(item.reports)[0]?.[0];
+  const suggest = (kind) => {
+    return appeal ? t(kind === "dismiss" ? "appealUpheld" : "appealGranted") : suggestReason(kind, category);
+  };
   // Until the moderator edits the reason, each button sends the one that suits it.
   const [edited, setEdited] = useState(null);
   const [{ isWaiting, failure }, setState] = useState({});
   const key = useMemo(newKey, [edited]);
   const send = async ({ kind, labels, duration_ms }) => {
     const ids = appeal ? { action_id: appeal.action.id } : target;
+    const reason = edited?.trim() || suggest(kind);
     setState({ isWaiting: true });
     try {
-      await decide({ ...ids, kind, labels, duration_ms, reason: edited?.trim() || suggest(kind) }, `${key}-${kind}`, video);
+      await decide({ ...ids, kind, labels, duration_ms, reason }, `${key}-${kind}`, video);
       onClose();
     } catch (failure) {
       setState({ failure });
     }
   };
-  const kinds = [...(user ? accountKinds(user) : []), ...(video && targetKind === "video" ? videoKinds(video) : [])];
-  const more = () => showDecision({ target, user, video, kinds, category, onDone: onClose });
+  const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
+  // Only some of these close the case, so the queue is loaded again.
+  const more = () => showDecision({ target, user, video, kinds, category, onDone: reload });
   return html`
-    <${Field} label=${t("reasonShown")} rows="2" maxlength=${REASON_MAX} value=${edited ?? suggest(choices[0].kind)}
+    <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}
       onInput=${(event) => setEdited(event.target.value)} />
     ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
     <div class="buttons choices">
@@ -163,7 +173,7 @@ function Choices({ item, queue, onClose }) {
           ${t(choice.text ?? `kind.${choice.kind}`)}
         </button>
       `)}
-      ${user && !appeal && html`<button class="button" disabled=${isWaiting} onClick=${more}>${t("otherDecision")}</button>`}
+      ${!appeal && html`<button class="button" disabled=${isWaiting} onClick=${more}>${t("otherDecision")}</button>`}
     </div>
   `;
 }

@@ -6,7 +6,7 @@ import { Log } from "./log.js";
 import { call, read } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { loadMe } from "../lib/me.js";
-import { keepUser, useRecords } from "../lib/records.js";
+import { keepUser } from "../lib/records.js";
 import { go } from "../lib/route.js";
 import { Failure } from "../lib/server.js";
 import { t } from "../lib/texts.js";
@@ -35,41 +35,44 @@ export function FindUser() {
 }
 
 export function UserPage({ id, me }) {
-  const loaded = useResource(`users/${id}`, keepUser);
   const [changes, setChanges] = useState(0);
-  useRecords();
-  const user = loaded.value;
-  const onDone = () => {
-    loaded.more();
-    setChanges((changes) => changes + 1);
-  };
-  const isAdmin = me.role === "admin";
-  const decide = (kinds) => showDecision({ target: { user_id: id }, user: user ?? { name: `#${id}` }, kinds, onDone });
-  const holds = ["legal_hold", ...(isAdmin ? ["release_hold"] : [])];
-  const [suspension, ...others] = user ? accountKinds(user).filter((kind) => kind !== "legal_hold") : [];
   return html`
-    <div class="stack">
-      ${user && html`
-        <ul class="rows flush">
-          <${PersonRow} user=${user} detail=${user.role && t(`role.${user.role}`)}>
-            ${user.suspended && html`<span class="status is-upheld">${t("suspendedTag")}</span>`}
-          <//>
-        </ul>
-        ${user.bio && html`<p class="quoted">${user.bio}</p>`}
-        <div class="buttons choices">
-          <button class="button main" onClick=${() => decide([suspension])}>${t(`kind.${suspension}`)}</button>
-          <button class="button" onClick=${() => decide([...others, ...holds])}>${t("otherDecision")}</button>
-          ${isAdmin && html`<button class="button" onClick=${() => chooseRole(user, onDone)}>${t("changeRole")}</button>`}
-        </div>
-      `}
-      ${loaded.failure?.isNotFound
-        ? html`
-          <p class="hint">${t("profileGone")}</p>
-          <button class="button" onClick=${() => decide(holds)}>${t("kind.legal_hold")}</button>
-        `
-        : !user && html`<${ListEnd} ...${loaded} />`}
+    <div class="stack" key=${changes}>
+      <${Account} id=${id} isAdmin=${me.role === "admin"} onDone=${() => setChanges(changes + 1)} />
       <h2>${t("history")}</h2>
-      <div><${Log} user=${id} key=${changes} /></div>
+      <div><${Log} user=${id} /></div>
+    </div>
+  `;
+}
+
+function Account({ id, isAdmin, onDone }) {
+  const standing = useResource(`moderation/users/${id}`);
+  const profile = useResource(`users/${id}`, keepUser);
+  if (!standing.value) return html`<${ListEnd} ...${standing} />`;
+  if (!profile.value && !profile.failure?.isNotFound) return html`<${ListEnd} ...${profile} />`;
+  const { role, suspended, legal_hold } = standing.value;
+  // A deleted account has no profile, but its data can still be held.
+  const user = profile.value ?? { id, name: "" };
+  const [first, ...others] = [
+    ...accountKinds({ ...user, suspended }),
+    ...(!legal_hold ? ["legal_hold"] : isAdmin ? ["release_hold"] : []),
+  ];
+  const button = (text, onClick, kind = "") => html`<button class="button ${kind}" onClick=${onClick}>${t(text)}</button>`;
+  const decide = (kinds) => () => showDecision({ target: { user_id: id }, user, kinds, onDone });
+  return html`
+    <ul class="rows flush">
+      <${PersonRow} user=${user} detail=${t(`role.${role}`)}>
+        ${legal_hold && html`<span class="status is-open">${t("underLegalHold")}</span>`}
+        ${suspended && html`<span class="status is-upheld">${t("suspendedTag")}</span>`}
+      <//>
+    </ul>
+    ${user.bio && html`<p class="quoted">${user.bio}</p>`}
+    <div class="buttons choices">
+      ${first && (isAdmin || role === "user") && html`
+        ${button(`kind.${first}`, decide([first]), "main")}
+        ${others.length > 0 && button("otherDecision", decide(others))}
+      `}
+      ${isAdmin && user.name && button("changeRole", () => chooseRole({ ...user, role }, onDone))}
     </div>
   `;
 }

@@ -81,7 +81,7 @@ function Writing({ video, target, send, onCancel }) {
   const draft = `comment.${video.id}${target ? `.${target.comment.id}` : ""}`;
   return html`
     <${Composer} key=${draft} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
-      isFocused=${target}>
+      quota="comments" isFocused=${target}>
       ${target && html`
         <p class="replying">
           <span>${t("replyingTo", { name: nameOf(target.comment.author) })}</span>

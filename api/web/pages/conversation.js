@@ -75,7 +75,7 @@ export function Conversation({ peer, own }) {
         </p>
       `}
       ${!isPicking && !user?.blocked && html`
-        <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send}>
+        <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send} quota="conversations">
           ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
         <//>
       `}

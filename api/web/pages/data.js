@@ -22,6 +22,7 @@ export function Usage() {
   const quotas = useStore(site)?.quotas ?? {};
   useEffect(() => { loadSite(); }, []);
   if (!usage.value) return html`<${ListEnd} ...${usage} />`;
+  // The server counts daily actions only if it limits them.
   const row = (name) => {
     const [used, limit] = [usage.value[name], quotas[name]];
     const format = name === "stored_bytes" ? sizeOf : short;
@@ -36,7 +37,7 @@ export function Usage() {
   };
   return html`
     <div class="stack">
-      <div class="sheet usage">${QUOTAS.map(row)}</div>
+      <div class="sheet usage">${QUOTAS.filter((name) => name === "stored_bytes" || quotas[name]).map(row)}</div>
       <p class="hint">${t(QUOTAS.some((name) => quotas[name]) ? "quotaHint" : "noQuotas")}</p>
     </div>
   `;
@@ -61,7 +62,7 @@ export function Export() {
     `;
   }
   return html`
-    <${Form} action=${t("createExport")} feature="deletion" onSubmit=${create}>
+    <${Form} action=${t("createExport")} feature="privacy" onSubmit=${create}>
       <p class="hint">${t("exportHint")}</p>
       <${PasswordField} />
     <//>

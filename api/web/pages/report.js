@@ -17,7 +17,7 @@ export const CATEGORIES = [
   "spam", "harassment", "hate", "violence", "sexual", "child_safety", "intimate_image", "self_harm", "copyright",
   "illegal", "other",
 ];
-export const TEXT_MAX = 500;
+export const TEXT_MAX = 1_000;
 /** A guest's receipts are kept in the browser, up to this number. */
 const RECEIPTS_MAX = 20;
 

@@ -51,8 +51,8 @@ export function Standing() {
 }
 
 function titleOf({ kind, target }) {
-  const isAboutText = ["take_down", "restore"].includes(kind) && ["comment", "message"].includes(target.kind);
-  return term("told", isAboutText ? `${kind}.${target.kind}` : kind);
+  if (kind === "restore" && target.kind !== "video") return t("told.reversed");
+  return term("told", kind === "take_down" && target.kind === "comment" ? "take_down.comment" : kind);
 }
 
 function Appeal({ action, onSent }) {

@@ -116,7 +116,7 @@ function Form({ file, title, access, step, progress, failure }) {
       <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
         onChange=${(field) => edit({ access: { ...access, ...field } })} />
       ${isTooLarge && html`<p class="problem" role="alert">${t("videoTooLarge", { size: sizeOf(limit) })}</p>`}
-      ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
+      ${failure && html`<p class="problem" role="alert">${explain(failure, "uploads")}</p>`}
       ${isEditing
         ? html`<button class="button main" disabled=${!file || isTooLarge || !title.trim()}>${t("publish")}</button>`
         : html`<${Progress} step=${step} progress=${progress} />`}

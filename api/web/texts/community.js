@@ -187,6 +187,7 @@ addTexts({
   "told.take_down": ["Your video was taken down", "你的视频已被下架"],
   "told.take_down.comment": ["Your comment was removed", "你的评论已被删除"],
   "told.restore": ["Your video was restored", "你的视频已恢复"],
+  "told.reversed": ["The decision was reversed", "原处理已撤销"],
   "told.hold": ["Your video is held for review", "你的视频正在等待审核"],
   "told.approve": ["Your video was approved", "你的视频已通过审核"],
   "told.label": ["Your video’s labels were changed", "你的视频标记已更改"],
@@ -223,7 +224,10 @@ addTexts({
   "quota.comments_per_day": ["Comments today", "今日评论"],
   "quota.conversations_per_day": ["New conversations today", "今日新对话"],
   usedOf: ["{used} of {limit}", "{used} / {limit}"],
-  quotaHint: ["Deleting a video frees its storage at once.", "删除视频后会立即释放存储空间。"],
+  quotaHint: [
+    "Deleting a video frees its storage at once. Daily limits start again at midnight UTC.",
+    "删除视频后会立即释放存储空间。每日限额在 UTC 零点重置。",
+  ],
   noQuotas: ["This site sets no limits.", "本站未设置限额。"],
   exportData: ["Download your data", "下载我的数据"],
   exportHint: [
@@ -263,5 +267,20 @@ addTexts({
   "site.privacy": ["Privacy policy", "隐私政策"],
   "site.contact": ["Contact", "联系方式"],
   noSiteTexts: ["This site hasn’t published rules or a contact.", "本站尚未公布规则和联系方式。"],
-  tryAgainAt: ["{text} Try again after {time}.", "{text}请在 {time} 之后重试。"],
+
+  "exceeded.uploads": ["You’ve reached today’s limit of uploads.", "今日上传次数已达上限。"],
+  "exceeded.comments": ["You’ve reached today’s limit of comments.", "今日评论数已达上限。"],
+  "exceeded.conversations": ["You’ve reached today’s limit of new conversations.", "今日发起的新对话已达上限。"],
+  error2060: ["This site isn’t accepting new accounts right now.", "本站目前不开放注册。"],
+  error2061: ["You need an invitation to join this site.", "本站需要邀请才能注册。"],
+  error2062: ["This invitation is wrong, used up or expired. Ask for a new one.", "邀请码有误、已用完或已过期，请重新索取。"],
+  error2063: ["There are too many open invitations. Revoke some first.", "有效的邀请过多，请先撤销一些。"],
+  error2064: ["This name is reserved. Choose another one.", "此用户名为保留名称，请换一个。"],
+  error2065: ["This name looks too much like an existing one. Choose another one.", "此用户名与现有用户名过于相似，请换一个。"],
+  error3060: [
+    "This video doesn’t fit in your storage. Delete a video, or choose a smaller one.",
+    "存储空间不足，请删除一些视频或选择更小的文件。",
+  ],
+  error3061: ["You’ve reached a daily limit.", "已达到今日上限。"],
+  error3062: ["You’ve posted this comment too often. Write something else.", "相同的评论发送次数过多，请换个内容。"],
 });

@@ -35,7 +35,7 @@ addTexts({
   ],
   suspendForWeek: ["Suspend 7 days", "封禁 7 天"],
   markSensitive: ["Mark sensitive", "标记为敏感"],
-  removeLabels: ["Remove labels", "移除标记"],
+  overturn: ["Accept appeal", "通过申诉"],
   removeComment: ["Remove", "删除评论"],
   commentRemoved: ["Comment removed", "已删除评论"],
   uphold: ["Reject appeal", "驳回申诉"],
@@ -96,6 +96,8 @@ addTexts({
   decidedBy: ["· by", "· 处理人"],
   aService: ["a service", "外部服务"],
   theOperator: ["the operator", "站点运维"],
+  deletedAccount: ["Deleted account", "已注销的账号"],
+  underLegalHold: ["Legal hold", "依法保全中"],
   userNumber: ["Account {id}", "账号 {id}"],
 
   peopleAndRoles: ["People and roles", "用户与角色"],

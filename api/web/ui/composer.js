@@ -14,8 +14,11 @@ const CHARACTERS_MAX = 500;
 /** The key of the text that was sent last. */
 const sentKey = new Store(null);
 
-/** `send(text, key)` returns whether the text was sent. `name` identifies the draft. `children` precede the field. */
-export function Composer({ name, label, send, isFocused, children }) {
+/**
+ * `send(text, key)` returns whether the text was sent. `name` identifies the draft, and `quota` is passed to
+ * `explain`. `children` precede the field.
+ */
+export function Composer({ name, label, send, quota, isFocused, children }) {
   const draft = useRef(null);
   draft.current ??= keptDraft(name) ?? { text: "" };
   const [text, setText] = useState(draft.current.text);
@@ -44,7 +47,7 @@ export function Composer({ name, label, send, isFocused, children }) {
         sentKey.value = key;
       }
     } catch (error) {
-      setFailure(explain(error));
+      setFailure(explain(error, quota));
     }
     setSending(false);
     field.current?.focus();

@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use harness::process::words;
+use harness::process::{words, yin};
 use harness::tier;
 use tests::cluster::Cluster;
 use tests::concurrency;
@@ -85,6 +85,8 @@ async fn play(script: &str, program: &str, advice: &str) -> PathBuf {
         .arg(&out)
         .args(nodes)
         .env("YIN_APP_MAILDIR", &maildir)
+        .env("YIN_APP_PROGRAM", yin())
+        .env("YIN_APP_DATA", &cluster.nodes[0].data)
         .env("YIN_APP_TOOLS", tools.trim());
     println!("{}", run(&mut playing).await);
     out
