@@ -26,7 +26,8 @@ export async function communityStory({ browser, home, second, third, out, step }
     Person.arrive(browser, `${second.url}/#/settings`, PHONE),
     Person.arrive(browser, `${home.url}/#/about`, DESKTOP),
   ]);
-  const cast = { mira, guest, theo, moderator, node: home.url, step, look: (person, name) => glanceAt(person, name, out) };
+  const look = (person, name) => glanceAt(person, name, out);
+  const cast = { mira, guest, theo, moderator, node: home.url, step, look };
   const video = await joinAndPost(cast);
   await takeDownAndRestore(cast, video);
   await keepPrivate(cast, video);
@@ -112,8 +113,9 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
     await guest.link("Your reports").waitFor();
     await mira.menu("Moderation").click();
     await mira.sees("The link asks for a credit card.");
-    await mira.page.locator(".case video").evaluate((video) => video.play().then(() => video.pause()));
     await look(mira, "queue");
+    await mira.button("Play").click();
+    await mira.page.waitForFunction(() => document.querySelector(".case video")?.currentTime > 0);
     await mira.button("Take down").click();
     await mira.sees("There are no open reports.");
     await guest.link("Your reports").click();

@@ -10,6 +10,7 @@ import { useMe } from "../lib/me.js";
 import { Store, useStore } from "../lib/store.js";
 import { explain, short, sizeOf, t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
@@ -58,15 +59,17 @@ function Console({ page, user }) {
 function Tabs({ page }) {
   const { counts, failure } = useStore(stats);
   useEffect(loadStats, []);
-  const tab = (name, count) => html`
-    <a href="#/moderation/${name}" aria-current=${name === page ? "page" : undefined}>
-      ${t(`tab.${name}`)}${count > 0 && html` <em>${count > 99 ? "99+" : count}</em>`}
-    </a>
+  const tab = (name, sign) => html`
+    <a href="#/moderation/${name}" aria-current=${name === page ? "page" : undefined}>${sign} ${t(`tab.${name}`)}</a>
   `;
+  const length = (count) => html`<b class=${count ? "is-due" : ""}>${count === undefined ? "–" : short(count)}</b>`;
   return html`
     <div class="page console">
       <h1>${t("moderation")}</h1>
-      <div class="tabs">${[...QUEUES].map(([name, field]) => tab(name, counts?.[field]))}${tab("manage")}</div>
+      <div class="tabs">
+        ${[...QUEUES].map(([name, field]) => tab(name, length(counts?.[field])))}
+        ${tab("manage", html`<${Icon} name="settings" />`)}
+      </div>
       ${QUEUES.has(page)
         ? html`<${Queue} queue=${page} onChange=${loadStats} />`
         : html`<${Overview} counts=${counts} failure=${failure} />`}
@@ -80,7 +83,9 @@ function Overview({ counts, failure }) {
     ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
     <ul class="tiles">${tile("users", short)}${tile("videos", short)}${tile("stored_bytes", sizeOf)}</ul>
     <ul class="sheet menu">
-      ${[...TOOLS].map(([name, [, title, icon]]) => html`<${LinkRow} to="moderation/${name}" icon=${icon} text=${t(title)} />`)}
+      ${[...TOOLS].map(([name, [, title, icon]]) => html`
+        <${LinkRow} to="moderation/${name}" icon=${icon} text=${t(title)} />
+      `)}
     </ul>
   `;
 }

@@ -6,7 +6,7 @@ import { call } from "../lib/account.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
-import { moment } from "../lib/times.js";
+import { day } from "../lib/times.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -47,7 +47,7 @@ export function Invites() {
             <span>
               <b>${invite.note || t("invitation")}</b>
               <small>${t("usesLeft", { count: invite.uses_left })}</small>
-              ${invite.expires_at && html`<small>${t("expiresAt", { time: moment(invite.expires_at) })}</small>`}
+              <small>${t("expiresAt", { time: day(invite.expires_at) })}</small>
             </span>
             <button class="button" onClick=${() => revoke(invite)}>${t("revoke")}</button>
           </li>

@@ -12,6 +12,7 @@ import { explain, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
 import { TEXT_MAX } from "../pages/report.js";
+import { Cover } from "../ui/cover.js";
 import { Field } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -83,14 +84,23 @@ function Case({ item, ...choices }) {
   `;
 }
 
+/** The video loads only after a tap, because phones limit the number of `<video>` elements. */
 function Player({ video }) {
+  const [isStarted, setStarted] = useState(false);
+  if (!isStarted) {
+    return html`
+      <button class="poster" aria-label=${t("play")} onClick=${() => setStarted(true)}>
+        <${Cover} video=${video} loading="lazy" /><span class="play"><${Icon} name="play" /></span>
+      </button>
+    `;
+  }
   const pauseOthers = ({ target }) => {
     for (const other of document.querySelectorAll(".case video")) if (other !== target) other.pause();
   };
   // After an error, the signed URL may have expired.
   return html`
     <video src=${reachable(video.play_url)} poster=${reachable(video.cover_url)} aria-label=${video.title}
-      controls playsinline loop preload="none" onPlay=${pauseOthers} onError=${() => reloadVideo(video)}></video>
+      controls playsinline loop autoplay onPlay=${pauseOthers} onError=${() => reloadVideo(video)}></video>
   `;
 }
 

@@ -42,7 +42,8 @@ export function Privacy({ me }) {
     if (isOn) return save({ private: true });
     // Puts the switch back until the user confirms.
     setUnsaved({ ...unsaved });
-    askFirst({ title: t("askPublic"), text: t("askPublicHint"), action: t("makePublic"), run: () => save({ private: false }) });
+    const run = () => save({ private: false });
+    askFirst({ title: t("askPublic"), text: t("askPublicHint"), action: t("makePublic"), run });
   };
   const toggle = (name, onChange = (isOn) => save({ [name]: isOn })) => html`
     <${Switch} label=${t(`privacy.${name}`)} hint=${t(`privacyHint.${name}`)} isOn=${privacy[name]}
@@ -96,7 +97,9 @@ export function FollowRequests() {
 export function Blocked() {
   const people = usePages("me/blocks", keepUser);
   const buttons = (user) => undoButton("unblock", user, () => block(user, false).then(() => people.remove(user)));
-  return html`<${Accounts} people=${people} icon="ban" empty=${t("noBlocks")} hint=${t("blocksHint")} buttons=${buttons} />`;
+  return html`
+    <${Accounts} people=${people} icon="ban" empty=${t("noBlocks")} hint=${t("blocksHint")} buttons=${buttons} />
+  `;
 }
 
 export function Muted() {

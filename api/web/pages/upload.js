@@ -108,7 +108,7 @@ function Form({ file, title, access, step, progress, failure }) {
   return html`
     <form onSubmit=${submit}>
       <label>${t("title")} <small>${Array.from(title).length} / ${TITLE_MAX}</small>
-        <textarea rows="3" maxlength=${TITLE_MAX} required placeholder=${t("titleHint")}
+        <textarea rows="2" maxlength=${TITLE_MAX} required placeholder=${t("titleHint")}
           value=${title} readonly=${!isEditing}
           onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })}></textarea>
       </label>
