@@ -30,6 +30,7 @@ export async function communityStory({ browser, home, second, third, out, step }
   const cast = { mira, guest, theo, moderator, node: home.url, step, look };
   const video = await joinAndPost(cast);
   await takeDownAndRestore(cast, video);
+  await reportAndMute(cast);
   await keepPrivate(cast, video);
   await leave(cast, video);
   await configure({ registration: "open", "quota.uploads_per_day": "--default" });
@@ -151,6 +152,39 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
     await guest.page.reload();
     await guest.video.getByText(TITLE).waitFor();
     await guest.open("#/settings");
+  });
+}
+
+async function reportAndMute({ mira, theo, moderator, step }) {
+  await step("theo reports a comment and a message, mutes noa, and mira dismisses the reports", async () => {
+    const report = async () => {
+      await theo.press("Something else");
+      await theo.press("Send report");
+      await theo.press("Done");
+    };
+    const { items: [{ id }] } = await moderator.call("GET", "users?name=theo");
+    await moderator.call("POST", `conversations/${id}/messages`, { text: "Welcome back!" });
+    await theo.open(`#/messages/${moderator.id}`);
+    await theo.sees("Welcome back!");
+    await theo.choose("Report a message");
+    await theo.button("Report message").click();
+    await report();
+    await theo.menu("Home").click();
+    await theo.button("Comments").click();
+    await theo.button("Options for the comment by emil").click();
+    await theo.press("Report comment");
+    await report();
+    await theo.button("Close").click();
+    await theo.button("Next video").click();
+    await theo.video.getByText("Last boat home").waitFor();
+    await theo.choose("Mute @noa");
+    await theo.video.getByText("Rain at two").waitFor();
+    await theo.watches();
+    await mira.menu("Moderation").click();
+    for (const text of ["Welcome back!", "I could watch this all evening."]) {
+      await mira.page.locator(".case", { hasText: text }).getByRole("button", { name: "Dismiss" }).click();
+    }
+    await mira.sees("There are no open reports.");
   });
 }
 

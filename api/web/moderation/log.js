@@ -35,7 +35,10 @@ export function History({ user }) {
       ${actions.isEmpty && html`<p class="hint">${t("noDecisions")}</p>`}
       <ul>
         ${actions.items.map((action) => html`
-          <li key=${action.id}><b>${titleOf(action)}</b> <small>${day(action.created_at)}</small><p>${action.reason}</p></li>
+          <li key=${action.id}>
+            <b>${titleOf(action)}</b> <small>${day(action.created_at)}</small>
+            <p>${action.reason}</p>
+          </li>
         `)}
       </ul>
       ${!actions.isComplete && html`<${ListEnd} ...${actions} />`}

@@ -179,11 +179,15 @@ function Choices({ item, queue, onClose, reload }) {
     ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
     <div class="buttons choices">
       ${choices.map((choice) => html`
-        <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting} onClick=${() => send(choice)}>
-          ${t(choice.text ?? `kind.${choice.kind}`)}
-        </button>
+        <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting}
+          onClick=${(event) => isSingle(event) && send(choice)}>${t(choice.text ?? `kind.${choice.kind}`)}</button>
       `)}
       ${!appeal && html`<button class="button" disabled=${isWaiting} onClick=${more}>${t("otherDecision")}</button>`}
     </div>
   `;
+}
+
+/** The second click of a double click could hit the next case, which has moved into the place of the decided one. */
+function isSingle({ detail }) {
+  return detail <= 1;
 }

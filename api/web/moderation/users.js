@@ -57,7 +57,9 @@ function Account({ id, isAdmin, onDone }) {
     ...accountKinds({ ...user, suspended }),
     ...(!legal_hold ? ["legal_hold"] : isAdmin ? ["release_hold"] : []),
   ];
-  const button = (text, onClick, kind = "") => html`<button class="button ${kind}" onClick=${onClick}>${t(text)}</button>`;
+  const button = (text, onClick, kind = "") => html`
+    <button class="button ${kind}" onClick=${onClick}>${t(text)}</button>
+  `;
   const decide = (kinds) => () => showDecision({ target: { user_id: id }, user, kinds, onDone });
   return html`
     <ul class="rows flush">
