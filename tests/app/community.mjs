@@ -211,8 +211,9 @@ async function keepPrivate({ mira, theo, moderator, step, look }, video) {
     await theo.watches();
     await theo.choose("Edit title and privacy");
     await theo.field("Who can watch").selectOption("Followers");
+    await theo.field("Label as AI-generated").check();
     await theo.press("Save");
-    await theo.video.getByText("Followers only").waitFor();
+    for (const badge of ["Followers only", "AI-generated"]) await theo.video.getByText(badge).waitFor();
     assert.equal((await moderator.call("GET", `${profile}/videos`)).items.length, 1);
     await theo.open(`#/user/${moderator.id}`);
     await theo.choose("Remove this follower");

@@ -13,18 +13,24 @@ export function accessOf({ audience, comments_enabled = true, labels = [] }) {
   return { audience, comments_enabled, sensitive, ai_generated };
 }
 
-/** `onChange` gets an object with the changed field. Renders nothing until all nodes support these fields. */
-export function AccessFields({ access, onChange, disabled }) {
+/**
+ * `onChange` gets an object with the changed field. `savedLabels` are locked, because only a moderator can remove a
+ * label. Renders nothing until all nodes support these fields.
+ */
+export function AccessFields({ access, savedLabels = [], onChange, disabled }) {
   useStore(site);
   if (!has("privacy")) return null;
   const toggle = (name) => html`
-    <${Switch} label=${t(`access.${name}`)} isOn=${access[name]} disabled=${disabled}
+    <${Switch} label=${t(`access.${name}`)} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
       onChange=${(isOn) => onChange({ [name]: isOn })} />
   `;
   return html`
     <${AudienceSelect} label=${t("whoCanWatch")} value=${access.audience} disabled=${disabled}
       onChange=${(audience) => onChange({ audience })} />
-    <div class="switches">${["comments_enabled", "sensitive", "ai_generated"].map(toggle)}</div>
+    <div class="switches">
+      ${["comments_enabled", "sensitive", "ai_generated"].map(toggle)}
+      ${(access.sensitive || access.ai_generated) && html`<small>${t("labelsStay")}</small>`}
+    </div>
   `;
 }
 

@@ -35,7 +35,7 @@ export function EditVideo({ video }) {
       <${Form} action=${t("save")} feature="video_editing" onSubmit=${save}>
         <${Field} label=${t("title")} name="title" rows="2" maxlength=${TITLE_MAX} required
           defaultValue=${video.title} />
-        <${AccessFields} access=${{ ...accessOf(video), ...changes }}
+        <${AccessFields} access=${{ ...accessOf(video), ...changes }} savedLabels=${video.labels}
           onChange=${(field) => setChanges({ ...changes, ...field })} />
       <//>
       <div class="stack processing"><${Processing} video=${video} /><${CoverChooser} video=${video} /></div>

@@ -32,6 +32,7 @@ addTexts({
   "access.comments_enabled": ["Allow comments", "允许评论"],
   "access.sensitive": ["Mark as sensitive", "标记为敏感内容"],
   "access.ai_generated": ["Label as AI-generated", "标记为 AI 生成"],
+  labelsStay: ["Once saved, only a moderator can remove a label.", "标记保存后只能由管理员移除。"],
   shareLink: ["Share link", "分享链接"],
   waitingForReview: ["Your video is waiting for review.", "视频正在等待审核。"],
   waitingForReviewHint: ["Others will see it once a moderator approves it.", "审核通过后其他人即可看到。"],
