@@ -1,5 +1,9 @@
-// Every text of the app, in English and Chinese.
+// The texts of the app, in English and Chinese. Those in `texts/` load later, with the pages that use them.
 import { keptStore } from "./store.js";
+
+const DAILY_QUOTA = 3061;
+/** After a rejection, a longer wait is shown as a time of day. */
+const SHORT_WAIT_MS = 60_000;
 
 /** `"en"`, `"zh"`, or `null` for the browser's language. */
 export const chosenLanguage = keptStore("language", null);
@@ -19,8 +23,34 @@ export function short(count) {
   return new Intl.NumberFormat(language(), { notation: "compact" }).format(count);
 }
 
-/** Says why a request failed, and what to do. */
-export function explain(failure) {
+/** Returns a number of bytes with its unit, such as "1.5 MB". */
+export function sizeOf(bytes) {
+  const units = ["kB", "MB", "GB", "TB"];
+  const power = Math.max(1, Math.min(units.length, Math.floor(Math.log2(bytes) / 10)));
+  const size = bytes / 1024 ** power;
+  return `${Number(size.toFixed(size < 10 ? 1 : 0))} ${units[power - 1]}`;
+}
+
+/** Makes more texts available to `t`. */
+export function addTexts(texts) {
+  Object.assign(TEXTS, texts);
+}
+
+/** Returns the text `{group}.{value}`, or the value itself if only a newer release knows it. */
+export function term(group, value) {
+  return `${group}.${value}` in TEXTS ? t(`${group}.${value}`) : value;
+}
+
+/** Says why a request failed, and what to do. `quota` names the daily quota that applies to the request, if any. */
+export function explain(failure, quota) {
+  const text = failure.code === DAILY_QUOTA && quota ? t(`exceeded.${quota}`) : causeOf(failure);
+  if (failure.status !== 429 || !(failure.retryAt - Date.now() > SHORT_WAIT_MS)) return text;
+  const minute = new Date(Math.round(failure.retryAt / 60_000) * 60_000);
+  const time = minute.toLocaleString(language(), { weekday: "short", hour: "numeric", minute: "2-digit" });
+  return t("tryAgainAt", { text, time });
+}
+
+function causeOf(failure) {
   if (failure.isUpgrading) return t("upgrading");
   if (failure.field === "email") return t("wrongEmail");
   const name = `error${failure.code}`;
@@ -31,12 +61,13 @@ export function explain(failure) {
 }
 
 const TEXTS = {
-  appName: ["yin", "yin"],
   home: ["Home", "首页"],
   upload: ["Upload", "上传"],
   messages: ["Messages", "消息"],
   me: ["Profile", "我"],
   settings: ["Settings", "设置"],
+  moderation: ["Moderation", "审核"],
+  about: ["About this site", "关于本站"],
   mainMenu: ["Main menu", "主菜单"],
   skip: ["Skip the menu", "跳过菜单"],
   back: ["Back", "返回"],
@@ -86,7 +117,18 @@ const TEXTS = {
   ],
   videoGone: ["This video isn’t available.", "这个视频已不存在。"],
   videoUnreachable: ["The video can’t be loaded right now.", "视频暂时无法加载。"],
-  editTitle: ["Edit title", "编辑标题"],
+  logInIfShared: ["Shared with you? Log in", "别人分享给你的？请登录"],
+  moreActions: ["More", "更多"],
+  inReview: ["In review", "审核中"],
+  takenDown: ["Taken down", "已下架"],
+  "badge.unlisted": ["Unlisted", "凭链接可见"],
+  "badge.followers": ["Followers only", "粉丝可见"],
+  "badge.private": ["Private", "私密"],
+  "badge.sensitive": ["Sensitive", "敏感内容"],
+  "badge.ai_generated": ["AI-generated", "AI 生成"],
+  sensitiveContent: ["Sensitive content", "敏感内容"],
+  sensitiveHint: ["Some people may find this video upsetting.", "此视频可能令人不适。"],
+  watchAnyway: ["Watch anyway", "仍要观看"],
   download: ["Download the file", "下载文件"],
 
   logIn: ["Log in", "登录"],
@@ -221,6 +263,7 @@ const TEXTS = {
   noPhotoPreview: ["No preview", "无法预览"],
 
   follow: ["Follow", "关注"],
+  requested: ["Requested", "已请求"],
   following: ["Following", "已关注"],
   followed: ["following", "关注"],
   followers: ["follower|followers", "粉丝"],
@@ -241,7 +284,6 @@ const TEXTS = {
   writeComment: ["Add a comment…", "说点什么…"],
   noComments: ["No comments yet", "还没有评论"],
   noCommentsHint: ["Be the first to comment.", "来发表第一条评论吧。"],
-  deleteComment: ["Delete this comment", "删除这条评论"],
   askDelete: ["Delete this comment?", "确定删除这条评论吗？"],
   askDeleteThread: ["Delete this comment and its replies?", "确定删除这条评论及其回复吗？"],
   reply: ["Reply", "回复"],
@@ -307,6 +349,7 @@ const TEXTS = {
     "如果它出现故障，应用会自动切换到另一台。",
   ],
 
+  tryAgainAt: ["{text} You can try again from {time}.", "{text}请在{time} 之后重试。"],
   error0: ["No connection. Check your network and try again.", "网络连接失败，请检查网络后重试。"],
   error1004: ["This text is empty, too long, or has a character that isn’t allowed.", "内容为空、过长或含有不允许的字符。"],
   error1010: ["This text contains a word that isn’t allowed here.", "内容含有不允许使用的词语。"],

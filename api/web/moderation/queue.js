@@ -1,0 +1,193 @@
+// A queue of cases, oldest first. Each shows the content in place, and takes one tap to decide.
+import { useMemo, useState } from "preact/hooks";
+
+import { VideoLink } from "./action.js";
+import { DAY_MS, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
+import { History } from "./log.js";
+import { Badges } from "../feed/slide.js";
+import { newKey } from "../lib/keys.js";
+import { keepUser, keepVideo, useRecords } from "../lib/records.js";
+import { reachable } from "../lib/server.js";
+import { explain, t, term } from "../lib/texts.js";
+import { ago } from "../lib/times.js";
+import { reloadVideo } from "../lib/video.js";
+import { TEXT_MAX } from "../pages/report.js";
+import { Cover } from "../ui/cover.js";
+import { Field } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { PersonRow } from "../ui/person.js";
+
+const SUSPENSION = { kind: "suspend", duration_ms: 7 * DAY_MS, text: "suspendForWeek" };
+
+/** `queue` is reports, review or appeals. `onChange` is called after each decision. */
+export function Queue({ queue, onChange }) {
+  const [loads, setLoads] = useState(0);
+  const reload = () => {
+    setLoads(loads + 1);
+    onChange();
+  };
+  return html`<${Cases} queue=${queue} onChange=${onChange} reload=${reload} key=${loads} />`;
+}
+
+function Cases({ queue, onChange, reload }) {
+  const cases = usePages("moderation/reports", keepCase, { queue });
+  useRecords();
+  if (cases.isEmpty) return html`<${Empty} icon="check" title=${t("queueEmpty")} hint=${t(`queueEmpty.${queue}`)} />`;
+  const close = (item) => {
+    cases.remove(item);
+    onChange();
+  };
+  return html`
+    <ul class="cards">
+      ${cases.items.map((item) => html`
+        <${Case} key=${item.id} item=${item} queue=${queue} onClose=${() => close(item)} reload=${reload} />
+      `)}
+    </ul>
+    <${ListEnd} ...${cases} />
+  `;
+}
+
+function keepCase(item) {
+  return { ...item, user: keepUser(item.user), video: item.video && keepVideo(item.video) };
+}
+
+function Case({ item, ...choices }) {
+  const { target, user, video, copied_text, report_count: count, appeal, created_at } = item;
+  const [hasHistory, setHistory] = useState(false);
+  return html`
+    <li class="card case ${video ? "has-player" : ""}">
+      <header>
+        <h2>${term("target", target.kind)}${count > 0 && ` · ${t("reportCount", { count })}`}</h2>
+        <small><time datetime=${created_at}>${ago(created_at)}</time></small>
+      </header>
+      ${video && html`<${Player} video=${video} />`}
+      <div class="stack">
+        ${video && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
+        ${copied_text && copied_text !== video?.title && html`<blockquote class="evidence">${copied_text}</blockquote>`}
+        ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}
+        ${target.kind === "comment" && html`<${VideoLink} id=${target.video_id} isComment />`}
+        <ul class="rows flush">
+          <${PersonRow} user=${user} to="moderation/user/${user.id}" detail=${user.suspended && t("suspendedTag")}>
+            <button class="button small" aria-expanded=${hasHistory} onClick=${() => setHistory(!hasHistory)}>
+              ${t("history")}
+            </button>
+          <//>
+        </ul>
+        ${hasHistory && html`<${History} user=${user.id} />`}
+        <${Reports} reports=${item.reports} />
+        ${appeal && html`<${Appeal} appeal=${appeal} />`}
+        <${Choices} item=${item} ...${choices} />
+      </div>
+    </li>
+  `;
+}
+
+/** The video loads only after a tap, because phones limit the number of `<video>` elements. */
+function Player({ video }) {
+  const [isStarted, setStarted] = useState(false);
+  if (!isStarted) {
+    return html`
+      <button class="poster" aria-label=${t("play")} onClick=${() => setStarted(true)}>
+        <${Cover} video=${video} loading="lazy" /><span class="play"><${Icon} name="play" /></span>
+      </button>
+    `;
+  }
+  const pauseOthers = ({ target }) => {
+    for (const other of document.querySelectorAll(".case video")) if (other !== target) other.pause();
+  };
+  // After an error, the signed URL may have expired.
+  return html`
+    <video src=${reachable(video.play_url)} poster=${reachable(video.cover_url)} aria-label=${video.title}
+      controls playsinline loop autoplay onPlay=${pauseOthers} onError=${() => reloadVideo(video)}></video>
+  `;
+}
+
+function Reports({ reports }) {
+  return reports.length > 0 && html`
+    <ul class="complaints">
+      ${[...byCategory(reports)].map(([category, group]) => html`
+        <li>
+          <b><${Icon} name="flag" />${term("category", category)}${group.length > 1 && ` × ${group.length}`}</b>
+          ${group.map(({ text }) => text && html`<p>${text}</p>`)}
+        </li>
+      `)}
+    </ul>
+  `;
+}
+
+/** Returns pairs of a category and its reports, the most frequent first. */
+function byCategory(reports) {
+  const categories = [...new Set(reports.map(({ category }) => category))];
+  const groups = categories.map((name) => [name, reports.filter(({ category }) => category === name)]);
+  return groups.sort(([, one], [, other]) => other.length - one.length);
+}
+
+function Appeal({ appeal: { action, text } }) {
+  return html`
+    <p class="quoted"><small>${term("done", action.kind)} · ${ago(action.created_at)}</small>${action.reason}</p>
+    <blockquote class="evidence"><small>${t("appealOf")}</small>${text}</blockquote>
+  `;
+}
+
+/** Returns the decisions that get a button, the main one first: fields of the request, and the button's `text`. */
+function choicesOf({ target, user, video, appeal }, queue) {
+  if (appeal) {
+    // For an appeal, `restore` reverses any kind of decision.
+    const text = video?.status === "taken_down" ? "kind.restore" : "overturn";
+    return [{ kind: "restore", text, isMain: true }, { kind: "dismiss", text: "uphold" }];
+  }
+  if (queue === "review") return [{ kind: "approve", isMain: true }, { kind: "take_down" }];
+  const dismiss = { kind: "dismiss" };
+  if (target.kind === "comment") return [{ kind: "take_down", text: "removeComment", isMain: true }, dismiss];
+  if (target.kind !== "video") return [user.name && !user.suspended && { ...SUSPENSION, isMain: true }, dismiss];
+  if (!video || video.status === "taken_down") return [dismiss];
+  const label = { kind: "label", labels: [...video.labels, "sensitive"], text: "markSensitive" };
+  return [{ kind: "take_down", isMain: true }, dismiss, !video.labels.includes("sensitive") && label];
+}
+
+function Choices({ item, queue, onClose, reload }) {
+  const { target: { user_id, video_id, comment_id, message_id }, user, video, appeal } = item;
+  const target = { user_id, video_id, comment_id, message_id };
+  const choices = choicesOf(item, queue).filter(Boolean);
+  const category = byCategory(item.reports)[0]?.[0];
+  const suggest = (kind) => {
+    return appeal ? t(kind === "dismiss" ? "appealUpheld" : "appealGranted") : suggestReason(kind, category);
+  };
+  // Until the moderator edits the reason, each button sends the one that suits it.
+  const [edited, setEdited] = useState(null);
+  const [{ isWaiting, failure }, setState] = useState({});
+  const key = useMemo(newKey, [edited]);
+  const send = async ({ kind, labels, duration_ms }) => {
+    const ids = appeal ? { action_id: appeal.action.id } : target;
+    const reason = edited?.trim() || suggest(kind);
+    setState({ isWaiting: true });
+    try {
+      await decide({ ...ids, kind, labels, duration_ms, reason }, `${key}-${kind}`, video);
+      onClose();
+    } catch (failure) {
+      setState({ failure });
+    }
+  };
+  const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
+  // Only some of these close the case, so the queue is loaded again.
+  const more = () => showDecision({ target, user, video, kinds, category, onDone: reload });
+  return html`
+    <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}
+      onInput=${(event) => setEdited(event.target.value)} />
+    ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
+    <div class="buttons choices">
+      ${choices.map((choice) => html`
+        <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting}
+          onClick=${(event) => isSingle(event) && send(choice)}>${t(choice.text ?? `kind.${choice.kind}`)}</button>
+      `)}
+      ${!appeal && html`<button class="button" disabled=${isWaiting} onClick=${more}>${t("otherDecision")}</button>`}
+    </div>
+  `;
+}
+
+/** The second click of a double click could hit the next case, which has moved into the place of the decided one. */
+function isSingle({ detail }) {
+  return detail <= 1;
+}

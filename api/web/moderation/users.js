@@ -1,0 +1,95 @@
+// Finding a user, and a user's page with their role, the measures against them, and their history.
+import { useState } from "preact/hooks";
+
+import { accountKinds, showDecision } from "./decision.js";
+import { Log } from "./log.js";
+import { call, read } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { loadMe } from "../lib/me.js";
+import { keepUser } from "../lib/records.js";
+import { go } from "../lib/route.js";
+import { Failure } from "../lib/server.js";
+import { t } from "../lib/texts.js";
+import { Form, NameField } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { ListEnd, useResource } from "../ui/lists.js";
+import { askFirst, showMenu } from "../ui/menu.js";
+import { say } from "../ui/notice.js";
+import { PersonRow } from "../ui/person.js";
+
+const USER_NOT_FOUND = 3001;
+const ROLES = { user: "person", moderator: "shield", admin: "key" };
+
+export function FindUser() {
+  const find = async ({ name }) => {
+    const { items: [user] } = await read("users", { name: name.trim().replace(/^@/, "") });
+    if (!user) throw new Failure({ status: 404, code: USER_NOT_FOUND });
+    go(`/moderation/user/${user.id}`);
+  };
+  return html`
+    <${Form} action=${t("find")} onSubmit=${find}>
+      <p class="hint">${t("findHint")}</p>
+      <${NameField} autocomplete="off" />
+    <//>
+  `;
+}
+
+export function UserPage({ id, me }) {
+  const [changes, setChanges] = useState(0);
+  return html`
+    <div class="stack" key=${changes}>
+      <${Account} id=${id} isAdmin=${me.role === "admin"} onDone=${() => setChanges(changes + 1)} />
+      <h2>${t("history")}</h2>
+      <div><${Log} user=${id} /></div>
+    </div>
+  `;
+}
+
+function Account({ id, isAdmin, onDone }) {
+  const standing = useResource(`moderation/users/${id}`);
+  const profile = useResource(`users/${id}`, keepUser);
+  if (!standing.value) return html`<${ListEnd} ...${standing} />`;
+  if (!profile.value && !profile.failure?.isNotFound) return html`<${ListEnd} ...${profile} />`;
+  const { role, suspended, legal_hold } = standing.value;
+  // A deleted account has no profile, but its data can still be held.
+  const user = profile.value ?? { id, name: "" };
+  const [first, ...others] = [
+    ...accountKinds({ ...user, suspended }),
+    ...(!legal_hold ? ["legal_hold"] : isAdmin ? ["release_hold"] : []),
+  ];
+  const button = (text, onClick, kind = "") => html`
+    <button class="button ${kind}" onClick=${onClick}>${t(text)}</button>
+  `;
+  const decide = (kinds) => () => showDecision({ target: { user_id: id }, user, kinds, onDone });
+  return html`
+    <ul class="rows flush">
+      <${PersonRow} user=${user} detail=${t(`role.${role}`)}>
+        ${legal_hold && html`<span class="status is-open">${t("underLegalHold")}</span>`}
+        ${suspended && html`<span class="status is-upheld">${t("suspendedTag")}</span>`}
+      <//>
+    </ul>
+    ${user.bio && html`<p class="quoted">${user.bio}</p>`}
+    <div class="buttons choices">
+      ${first && (isAdmin || role === "user") && html`
+        ${button(`kind.${first}`, decide([first]), "main")}
+        ${others.length > 0 && button("otherDecision", decide(others))}
+      `}
+      ${isAdmin && user.name && button("changeRole", () => chooseRole({ ...user, role }, onDone))}
+    </div>
+  `;
+}
+
+function chooseRole(user, onDone) {
+  const ask = (role) => askFirst({
+    title: t(`askRole.${role}`, user), text: t(`roleHint.${role}`), action: t("changeRole"),
+    run: async () => {
+      await call("PUT", `users/${user.id}/role`, { body: { role }, key: newKey() });
+      say(t("roleSet", { role: t(`role.${role}`) }));
+      // An admin can also give up their own role.
+      await loadMe();
+      onDone();
+    },
+  });
+  const item = ([role, icon]) => role !== user.role && { icon, text: t(`role.${role}`), run: () => ask(role) };
+  showMenu(t("changeRole"), Object.entries(ROLES).map(item));
+}
