@@ -95,7 +95,7 @@ pub(crate) async fn show(
         ffmpeg_problem: admin.cover_worker.ffmpeg_problem.clone(),
         stopped: status.stopped.clone(),
         warnings: Vec::new(),
-        suggestions: if_readable(community::suggestions(&admin.replica)).await,
+        suggestions: Vec::new(),
         // The survey is some seconds old, and a new cluster has none yet.
         level: admin.replica.level().unwrap_or(survey.level),
         level_waits_for: survey.waits_for().iter().map(|id| id.0).collect(),
@@ -103,6 +103,7 @@ pub(crate) async fn show(
         restorable: backups.restorable,
         page: state.page_address(&admin.address),
     };
+    shape.suggestions = if_readable(community::suggestions(&admin.replica)).await;
     shape.warnings = warnings_of_cluster(&shape, &members);
     shape.warnings.extend(backups.warnings);
     let of_erasure = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;
