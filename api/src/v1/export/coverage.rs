@@ -26,7 +26,7 @@ const EXPORTED: &[(&str, &str)] = &[
 const EXEMPT: &[(&str, &str)] = &[
     ("names no user", "Watermarks Founded Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
         Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
-        Invited NamesIndexed SiteStored WebhookOf"),
+        Invited NamesIndexed VideosCounted WebhookOf Erasure"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
         ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd"),
     ("a secret", "AccountOf"),
@@ -34,7 +34,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
     ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \
         Waiting BarredFile ServiceAccount"),
-    ("concerns only deleted accounts", "BarredName"),
+    ("a record of a deletion or of an exported decision, without content", "BarredName Journal"),
 ];
 
 #[test]
