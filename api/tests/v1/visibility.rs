@@ -1,6 +1,8 @@
 //! Every read route of the node, for every state and audience of a video, and every kind of viewer.
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use model::level;
 use model::visibility::Role;
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
@@ -9,6 +11,7 @@ use serde_json::{Value, json};
 use super::{Api, id, start};
 use crate::support::client::Got;
 use crate::support::clip::H264;
+use crate::support::node::{Cluster, options};
 
 const AUTHORS: [&str; 4] = ["active", "private", "suspended", "deleted"];
 const STATES: [&str; 4] = ["live", "hold", "take_down", "deleted"];
@@ -398,6 +401,42 @@ async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
 }
 
 #[tokio::test]
+async fn a_node_that_is_cut_off_stops_serving_media_after_the_limit() {
+    let options = api::Options {
+        media_stale_s_max: 5,
+        ..options()
+    };
+    let cluster = Cluster::with(3, options).await;
+    cluster.propose(level::raise(level::LATEST)).await;
+    let anna = Api::new(cluster.client()).register("anna").await;
+    let path = anna.publish("t").await;
+    let video = anna.get(&path).await;
+    let (connected, alone) = (
+        Api::new(cluster.nodes[1].client()),
+        Api::new(cluster.nodes[2].client()),
+    );
+    assert!(alone.gets_files(&video).await);
+    let url = video["play_url"].as_str().unwrap();
+    let status = async |api: &Api| api.fetch(&url[url.find("/media/").unwrap()..]).await.status;
+
+    cluster.cut(1, 3);
+    cluster.cut(2, 3);
+    assert_eq!(status(&alone).await, 200);
+    anna.call(&format!("DELETE {path}")).await.is(204);
+    for (api, expected) in [(&connected, 404), (&alone, 503)] {
+        let mut every = tokio::time::interval(Duration::from_millis(50));
+        let stopped = async {
+            while status(api).await != expected {
+                every.tick().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), stopped)
+            .await
+            .unwrap();
+    }
+}
+
+#[tokio::test]
 async fn a_mute_or_a_label_filter_changes_only_that_viewers_feed() {
     let (_cluster, guest) = start(1).await;
     let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
@@ -434,12 +473,7 @@ async fn a_mute_or_a_label_filter_changes_only_that_viewers_feed() {
 
 #[tokio::test]
 async fn before_the_feature_level_a_private_upload_is_rejected() {
-    let cluster = crate::support::node::Cluster::with_level(
-        1,
-        crate::support::node::options(),
-        model::level::RENDITIONS,
-    )
-    .await;
+    let cluster = Cluster::with_level(1, options(), level::RENDITIONS).await;
     let anna = Api::new(cluster.client()).register("anna").await;
     upload(&anna, "private")
         .await
