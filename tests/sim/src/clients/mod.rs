@@ -145,7 +145,7 @@ impl Client {
             let Some(node) = self.node() else {
                 continue;
             };
-            match self.rng.below(27) {
+            match self.rng.below(26) {
                 0..=2 => self.like(node).await,
                 3..=4 => self.follow(node).await,
                 5..=8 => self.comment(node).await,
@@ -160,7 +160,7 @@ impl Client {
                 21 => self.change_settings(node).await,
                 22 => self.listen(node).await,
                 23 => self.restrict(node).await,
-                24..=25 => self.read_subject(node).await,
+                24 => self.read_subject(node).await,
                 _ => self.glance(node).await,
             }
         }

@@ -14,13 +14,23 @@ use crate::host::CLUSTER;
 
 const PASSWORD: &str = "a-long-secret";
 /// The average number of changes to one video.
-const CHANGES: u64 = 10;
+const CHANGES: u64 = 8;
+const CHANGES_PER_STEP: usize = 4;
 /// The number of videos that the final reads cover.
 const LAST_SUBJECTS: usize = 3;
 
 impl Client {
-    /// Changes the newest subject, or creates the next one.
+    /// Makes a few changes at `node`. Each is followed at once by a read at any node.
     pub(super) async fn restrict(&mut self, node: u64) {
+        for _ in 0..CHANGES_PER_STEP {
+            self.change_subject(node).await;
+            let other = self.rng.pick(&self.lobby.doors.nodes()).copied();
+            self.read_subject(other.unwrap_or(node)).await;
+        }
+    }
+
+    /// Changes the newest subject, or creates the next one.
+    async fn change_subject(&mut self, node: u64) {
         let newest = self.lobby.subjects.lock().last().cloned();
         let Some(subject) = newest.filter(|_| self.rng.below(CHANGES) > 0) else {
             let created = self.create_subject(node).await;
