@@ -87,12 +87,8 @@ fn assert_only_stubs_remain(data: &Path, user: UserId) {
         }
     }
     kinds.dedup();
-    // Later tags belong to the erasure journal and similar records of the deletion itself.
-    kinds.retain(|name| {
-        key::TABLE
-            .iter()
-            .any(|row| row.name == *name && row.tag <= key::BarredName::TAG)
-    });
+    // The erasure journal records the deletion itself, by id.
+    kinds.retain(|name| *name != key::Journal::NAME);
     let expected = [
         "UserById",
         "VideoById",
