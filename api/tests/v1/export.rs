@@ -2,9 +2,9 @@
 use std::process::Command;
 
 use model::id::{UserId, VideoId};
+use model::moderation::Decide;
 use model::moderation::Subject;
 use model::moderation::action::Measure;
-use model::moderation::decide::Decide;
 use reqwest::Response;
 use serde_json::{Value, json};
 use storage::blob::Blobs;
@@ -22,7 +22,7 @@ impl Api {
     }
 
     /// Starts a download from this client's node, without a token.
-    async fn download(&self, url: &str) -> reqwest::Result<Response> {
+    async fn download_export(&self, url: &str) -> reqwest::Result<Response> {
         let route = format!("GET {}", url.split_once("/v1").unwrap().1);
         Self::new(self.client.clone()).request(&route).send().await
     }
@@ -48,7 +48,7 @@ impl Export {
     }
 
     async fn of(api: &Api, url: &str) -> Self {
-        let response = api.download(url).await.unwrap();
+        let response = api.download_export(url).await.unwrap();
         assert_eq!(response.headers()["content-type"], "application/zip");
         assert_eq!(response.headers()["cache-control"], "no-store");
         Self::extract(&response.bytes().await.unwrap())
@@ -194,7 +194,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
 async fn an_export_url_needs_the_password_and_can_be_revoked() {
     let (cluster, guest) = start(1).await;
     let (anna, bob) = (guest.register("anna").await, guest.register("bob").await);
-    let status = async |url: &str| guest.download(url).await.unwrap().status();
+    let status = async |url: &str| guest.download_export(url).await.unwrap().status();
     let wrong = anna.send("POST /me/exports", json!({"password": "secret-bob"}));
     wrong.await.problem(403, "password_wrong", "password");
     anna.publish("one").await;
@@ -212,7 +212,7 @@ async fn an_export_url_needs_the_password_and_can_be_revoked() {
     cluster.blobs.set_down(true);
     let mut downloads = Vec::new();
     for _ in 0..8 {
-        downloads.push(guest.download(&url).await.unwrap());
+        downloads.push(guest.download_export(&url).await.unwrap());
     }
     assert_eq!(status(&url).await, 503);
     let change = json!({"old_password": "secret-anna", "new_password": "secret-new"});
@@ -228,10 +228,9 @@ async fn an_export_url_needs_the_password_and_can_be_revoked() {
     for key in cluster.blobs.keys() {
         cluster.blobs.delete(&key).await.unwrap();
     }
-    assert_aborted(guest.download(&url).await).await;
-    anna.send("POST /me/deletion", json!({"password": "secret-new"}))
-        .await
-        .is(202);
+    assert_aborted(guest.download_export(&url).await).await;
+    let deletion = anna.send("POST /me/deletion", json!({"password": "secret-new"}));
+    assert_eq!(deletion.await.status, 202);
     assert_eq!(status(&url).await, 404);
 }
 
