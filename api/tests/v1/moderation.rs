@@ -55,7 +55,7 @@ impl Api {
 
     async fn plays(&self, video: &Value) -> bool {
         let url = video["play_url"].as_str().unwrap();
-        let path = &url[url.find("/static/").unwrap()..];
+        let path = &url[url.find("/media/").unwrap()..];
         let request = self.client.request(reqwest::Method::GET, path);
         self.client.send(request).await.status == 200
     }
@@ -122,14 +122,18 @@ async fn a_video_is_reported_taken_down_appealed_and_restored() {
         .await
         .problem(400, "text_invalid", "receipt");
     assert_eq!(ben.list("/me/reports", "/status").await, ["actioned"]);
+    appeal_and_restore(&anna, &ben, &mia, &action).await;
+}
 
+/// The moderator mia has taken down a video of anna.
+async fn appeal_and_restore(anna: &Api, ben: &Api, mia: &Api, action: &Value) {
     let mut notice = action.clone();
     assert_eq!(
         notice.as_object_mut().unwrap().remove("moderator_id"),
         Some(mia.id().into())
     );
     assert_eq!(anna.get("/me/actions").await, json!({"items": [notice]}));
-    let appeal = json!({"action_id": id(&action), "text": "it is satire"});
+    let appeal = json!({"action_id": id(action), "text": "it is satire"});
     ben.send("POST /appeals", appeal.clone())
         .await
         .problem(404, "action_not_found", "");
@@ -145,7 +149,7 @@ async fn a_video_is_reported_taken_down_appealed_and_restored() {
     let counts = ["users", "videos", "open_reports", "open_appeals"].map(|name| &stats[name]);
     assert_eq!(counts, [3, 1, 0, 1]);
 
-    mia.act("restore", json!({"action_id": id(&action)}))
+    mia.act("restore", json!({"action_id": id(action)}))
         .await
         .is(201);
     assert_eq!(
@@ -289,7 +293,13 @@ async fn privileged_routes_need_their_role() {
         }
     }
     assert!(routes >= 6);
+}
 
+#[tokio::test]
+async fn only_admins_act_on_moderators_and_admins() {
+    let (cluster, guest) = start(1).await;
+    let moderator = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let admin = guest.register_as(&cluster, "ada", Role::Admin).await;
     let video = admin.upload(clip()).await.is(201);
     for (kind, target) in [
         ("suspend", json!({"user_id": admin.id()})),

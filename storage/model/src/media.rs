@@ -247,6 +247,11 @@ impl RecordCleaning {
             job::enqueue(at, id(Task::Backfill), None);
         }
         if let Some(cleaned) = cleaned {
+            // A takedown now bars the cleaned file instead, which is what an upload would become.
+            if record.access.state == VideoState::TakenDown {
+                let sha256 = record.video.sha256;
+                at.db.delete(&key::BarredFile { sha256, video });
+            }
             replace(at, video, &mut record.video, cleaned)?;
         }
         record.media = Some(Media {

@@ -4,7 +4,9 @@ mod accounts;
 mod cluster;
 mod deletion;
 mod media;
+mod moderation;
 mod privacy;
+mod site;
 mod social;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +51,9 @@ pub(super) struct Video {
     pub(super) covers: Vec<String>,
     pub(super) media: Option<model::media::Media>,
     pub(super) access: Access,
+    /// Of `file`.
+    hash: [u8; 32],
+    is_barred: bool,
 }
 
 #[derive(Debug)]
@@ -114,9 +119,11 @@ pub(super) struct Oracle {
     /// The link of the running command.
     link: Option<u64>,
     pub(super) purges: BTreeSet<model::purge::PurgeId>,
+    pub(super) site: site::Site,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
     processing: media::Processing,
+    moderation: moderation::Moderation,
     /// By id, counted from 1: is it retired?
     members: Vec<bool>,
     is_founded: bool,
@@ -199,9 +206,10 @@ impl Oracle {
 
     fn act(&mut self, command: &Command, now: u64, request_time: u64) -> Expected {
         let stamp = command.stamp;
+        self.site.now = now;
         let actor = self.actor(command.actor, now);
         match &command.operation {
-            Operation::Register(it) => self.register(it, now),
+            Operation::Register(it) => self.admission(None).and_then(|_| self.register(it, now)),
             Operation::Login(it) => self.login(it, now),
             Operation::Logout(it) => {
                 let user = actor?;
@@ -233,6 +241,8 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
+                .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
+                .or_else(|| self.act_on_site(command, now))
                 .or_else(|| self.act_on_deletion(other, &actor, now))
                 .unwrap_or_else(|| self.act_on_account(other, command.actor, actor, now)),
         }
@@ -323,6 +333,7 @@ impl Oracle {
 
     /// Expired requests first, then tokens of both kinds; oldest first.
     fn sweep(&mut self, limit: u32, now: u64, request_time: u64) -> Reply {
+        self.end_suspensions(now);
         let limit = limit as usize;
         let due = self.remembered.keys();
         let due: Vec<_> = due

@@ -271,12 +271,15 @@ impl Query<'_> {
             limit,
             ..
         } = *self;
-        let times: Vec<_> = oracle.videos().iter().map(|it| it.published).collect();
+        // An approval moves a video to the front.
+        let mut videos: Vec<_> = oracle.videos().iter().collect();
+        videos.sort_by_key(|it| it.published);
+        let times: Vec<_> = videos.iter().map(|it| it.published).collect();
         same("feed", &feed::newest(view), &Ok(times.last().copied()))?;
         let bound = cursor(rng, &times);
         let shown = feed::before(view, viewer, bound, limit).map_err(faulty)?;
         let hidden = viewer.map(|me| oracle.standing(me).privacy.hidden_labels);
-        let newest = oracle.videos().iter().rev().filter(|it| {
+        let newest = videos.into_iter().rev().filter(|it| {
             oracle.shows(None, it)
                 && oracle.shows(viewer, it)
                 && !has(&oracle.ties.mutes, viewer, Some(it.author))

@@ -2,7 +2,9 @@
 //! request again. Clocks jump and disagree.
 mod deletion;
 mod media;
+mod moderation;
 mod privacy;
+mod site;
 
 use harness::rng::Rng;
 use model::account::{
@@ -103,6 +105,10 @@ impl Steps {
         };
         let mut operation = if is_next(rng, level::COMMUNITY, 150) {
             self.privacy_operation(rng, oracle, me)
+        } else if is_next(rng, level::COMMUNITY, 170) {
+            self.moderation_operation(rng, oracle)
+        } else if is_next(rng, level::COMMUNITY, 100) {
+            self.site_operation(rng, oracle)
         } else if is_next(rng, level::ACCOUNTS, 350) {
             self.level_7_operation(rng, oracle, me)
         } else if is_next(rng, level::RENDITIONS, 350) {
@@ -320,7 +326,9 @@ impl Steps {
     }
 
     fn publish(&mut self, rng: &mut Rng) -> Publish {
-        let (video, cover) = (self.blob(rng), self.blob(rng));
+        let (mut video, cover) = (self.blob(rng), self.blob(rng));
+        // Some uploads are copies, so that barred files occur.
+        video.sha256[0] = 1 + rng.below(16).to_le_bytes()[0];
         let title = format!("{}", rng.below(1000));
         Publish {
             title,

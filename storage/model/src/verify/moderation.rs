@@ -135,6 +135,10 @@ fn action_indexes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             it.expires == Some(key.expires)
         })?;
     }
+    for entry in view.list::<key::LegalHold>((), None) {
+        let (key, _) = entry?;
+        audit.expect_that(&key, &key::UserById { user: key.user }, "a user", |_| true)?;
+    }
     for entry in view.list::<key::ServiceAccount>((), None) {
         let (key, ()) = entry?;
         audit.expect_that(&key, &key::UserById { user: key.user }, "a user", |_| true)?;

@@ -236,8 +236,12 @@ const ALONE: &[&str] = &[
 
 /// Kinds that may be absent, and whose first number is stored only once.
 const OPTIONAL: &[&str] = &[
+    "CopiedText",
+    "InForce",
     "Invited",
+    "LegalHold",
     "RecoveryOf",
+    "ServiceAccount",
     "SessionStart",
     "UnreadFrom",
     "UsedToday",
@@ -257,7 +261,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let world = world();
     let report = world.recount();
     let expected = Report {
-        users: 7,
+        users: 8,
         videos: 7,
         comments: 21,
         follows: 6,
@@ -387,7 +391,13 @@ fn an_import_that_leads_nowhere_is_found() {
 #[test]
 fn every_stray_key_is_found() {
     let memory = world().memory;
-    let unknown = ["BarredName", "Configured", "Node", "WebhookOf"];
+    let unknown = [
+        "BarredFile",
+        "BarredName",
+        "Configured",
+        "Node",
+        "WebhookOf",
+    ];
     for (key, value) in memory.pairs() {
         let row = key::row(key).unwrap();
         if ALONE.contains(&row.name) || unknown.contains(&row.name) || row.parts.is_empty() {
@@ -455,8 +465,9 @@ fn differences_are_told_in_words() {
         .collect();
     expect![[r#"
         user 1578 follow_count: 9 but 2
-        user 1578 total_favorited: 6 but 5
-        Favorite { video: VideoId(1578), user: UserId(1578) }, expected from FavoriteBy { user: UserId(1578), sequence: Newest(3) }: nothing but 3"#]].assert_eq(&told.join("\n"));
+        user 1578 work_count: 2 but 1
+        user 2734 total_favorited: 6 but 5
+        Favorite { video: VideoId(3758), user: UserId(1578) }, expected from FavoriteBy { user: UserId(1578), sequence: Newest(5) }: nothing but 5"#]].assert_eq(&told.join("\n"));
 }
 
 /// A wrong like count of a video is one difference. Its author's total is right and not reported.

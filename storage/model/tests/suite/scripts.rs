@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use model::apply::Outcome;
 use model::error::Rejection;
 use model::key;
+use model::visibility::{Access, Standing};
 
 use crate::samples;
 
@@ -165,6 +166,8 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", display_name: \"\", bio: \"\", avatar: None",
         ", reply_to: None, reply_count: 0",
         ", media: None",
+        &format!(", standing: {:?}", Standing::default()),
+        &format!(", access: {:?}", Access::default()),
     ];
     unset
         .iter()

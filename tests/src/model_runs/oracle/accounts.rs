@@ -35,6 +35,7 @@ impl Oracle {
     ) -> Expected {
         match operation {
             Operation::SignUp(it) => {
+                self.admission(None)?;
                 let reply = self.register(&it.register, now)?;
                 self.agents.insert(it.register.token, it.user_agent.clone());
                 if let Some(user) = self.users.last_mut() {

@@ -146,6 +146,7 @@ impl Oracle {
         }
         if let Some(cleaned) = &it.cleaned {
             self.take_blob(&cleaned.key)?;
+            self.video(it.video)?.hash = cleaned.sha256;
             let old = std::mem::replace(&mut self.video(it.video)?.file, cleaned.key.clone());
             self.processing.replaced.insert(old, now);
         }

@@ -2,6 +2,7 @@
 use model::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
+use model::moderation::Subject;
 use model::privacy::{SetPrivacy, Sharing};
 use model::visibility::{Access, Audience, Labels, Role, Standing, UserState, VideoState};
 
@@ -203,7 +204,8 @@ impl Oracle {
             .filter(|video| {
                 let states = (video.access.state, self.standing(video.author).state);
                 let is_there = states.0 != VideoState::Deleted && states.1 != UserState::Deleted;
-                let is_moderated = states != (VideoState::Live, UserState::Active);
+                let is_moderated = states != (VideoState::Live, UserState::Active)
+                    || self.is_reported(Subject::Video(id));
                 self.shows(viewer, video) || is_there && is_moderated && self.moderates(viewer)
             });
         found.ok_or(Rejection::VideoNotFound)

@@ -4,36 +4,41 @@ use std::collections::BTreeSet;
 use model::account::CodeHash;
 use model::command::{Command, Operation, Reply};
 use model::error::Rejection;
-use model::id::{UserId, VideoId};
+use model::id::UserId;
 use model::quota::Daily;
 use model::registration::{Invitation, Join};
 use model::time::Timestamp;
 use model::user::fold_name;
+use model::visibility::{UserState, VideoState};
 
 use super::{DAY_MS, Expected, Oracle};
 
 #[derive(Debug, Default)]
-pub(super) struct Site {
+pub(in super::super) struct Site {
     /// The log time of the running command.
     pub(super) now: u64,
     invitations: Vec<Invitation>,
     forms: BTreeSet<u64>,
-    /// The videos that count against the quota for stored bytes.
-    counted: BTreeSet<VideoId>,
+    /// Whether the videos from before the level were counted. No quota for stored bytes is set until then.
+    pub(in super::super) is_counted: bool,
     /// Each counted action: its user, its day, and the setting or the comment text that limits it.
-    actions: Vec<(UserId, u64, String)>,
+    pub(super) actions: Vec<(UserId, u64, String)>,
 }
 
 impl Oracle {
     pub(super) fn act_on_site(&mut self, command: &Command, now: u64) -> Option<Expected> {
-        let moderator = self.actor(command.actor, now).and_then(|user| self.moderator(user));
+        let moderator = self
+            .actor(command.actor, now)
+            .and_then(|user| self.moderator(user));
         Some(match &command.operation {
             Operation::Join(it) => self.join(it, now),
             Operation::IndexNames(it) => {
                 self.site.forms.extend(&it.forms);
                 Ok(Reply::Done)
             }
-            Operation::CreateInvitation(it) if !it.is_operator && moderator.is_err() => moderator.map(|()| Reply::Done),
+            Operation::CreateInvitation(it) if !it.is_operator && moderator.is_err() => {
+                moderator.map(|()| Reply::Done)
+            }
             Operation::CreateInvitation(it) => {
                 let all = &mut self.site.invitations;
                 let id = all.iter().map(|other| other.id + 1).fold(now, u64::max);
@@ -49,12 +54,14 @@ impl Oracle {
             }
             Operation::WithdrawInvitation(it) => moderator.and_then(|()| {
                 let all = &mut self.site.invitations;
-                let place = all.iter().position(|other| other.id == it.id && other.expires.0 > now);
+                let place = all
+                    .iter()
+                    .position(|other| other.id == it.id && other.expires.0 > now);
                 all.remove(place.ok_or(Rejection::InvitationNotFound)?);
                 Ok(Reply::Done)
             }),
             Operation::CountVideos(_) => {
-                self.site.counted = self.videos.iter().map(|video| video.id).collect();
+                self.site.is_counted = true;
                 Ok(Reply::Done)
             }
             Operation::SetWebhook(_) | Operation::AckEvents(_) => Ok(Reply::Done),
@@ -76,17 +83,15 @@ impl Oracle {
         }
     }
 
-    /// Counts a video against its author's quota, once the level allows.
-    pub(super) fn count_video(&mut self, video: VideoId) {
-        if self.level >= 9 {
-            self.site.counted.insert(video);
-        }
-    }
-
     pub(super) fn spend_upload(&mut self, user: UserId, bytes: u64) -> Result<(), Rejection> {
-        let own = self.videos.iter().filter(|it| it.author == user && self.site.counted.contains(&it.id));
+        let own = self
+            .videos
+            .iter()
+            .filter(|it| it.author == user && it.access.state != VideoState::Deleted);
         // A file's size is the number in its key.
-        let used = own.filter_map(|it| it.file.strip_prefix("v/")?.parse::<u64>().ok()).sum();
+        let used = own
+            .filter_map(|it| it.file.strip_prefix("v/")?.parse::<u64>().ok())
+            .sum();
         match self.limit("quota.stored_bytes") {
             Some(limit) if used + bytes > limit => Err(Rejection::StorageQuota { limit, used }),
             _ => self.spend(user, Daily::Uploads, None),
@@ -94,13 +99,29 @@ impl Oracle {
     }
 
     /// Call it after all other checks of the command.
-    pub(super) fn spend(&mut self, user: UserId, quota: Daily, text: Option<&str>) -> Result<(), Rejection> {
+    pub(super) fn spend(
+        &mut self,
+        user: UserId,
+        quota: Daily,
+        text: Option<&str>,
+    ) -> Result<(), Rejection> {
         let (day, retry_ms) = (self.site.now / DAY_MS, DAY_MS - self.site.now % DAY_MS);
         let name = ["uploads", "comments", "conversations"][quota as usize];
         let daily = self.limit(&format!("quota.{name}_per_day"));
-        let daily = daily.map(|limit| (name, limit, Rejection::DailyQuota { quota, limit, retry_ms }));
+        let daily = daily.map(|limit| {
+            (
+                name,
+                limit,
+                Rejection::DailyQuota {
+                    quota,
+                    limit,
+                    retry_ms,
+                },
+            )
+        });
         let repeated = text.zip(self.limit("quota.identical_comments_per_day"));
-        let repeated = repeated.map(|(text, limit)| (text, limit, Rejection::RepeatedComment { limit, retry_ms }));
+        let repeated = repeated
+            .map(|(text, limit)| (text, limit, Rejection::RepeatedComment { limit, retry_ms }));
         let mut actions = Vec::new();
         for (what, limit, rejection) in daily.into_iter().chain(repeated) {
             let action = (user, day, what.to_owned());
@@ -116,8 +137,17 @@ impl Oracle {
     fn join(&mut self, it: &Join, now: u64) -> Expected {
         let invitation = self.admission(it.invitation)?;
         let name = fold_name(&it.sign_up.register.name);
-        let is_taken = self.users.iter().any(|user| fold_name(&user.name) == name);
-        if !is_taken && it.name.conflicting.iter().any(|form| self.site.forms.contains(form)) {
+        let is_taken = self
+            .users
+            .iter()
+            .any(|user| fold_name(&user.name) == name && user.standing.state != UserState::Deleted);
+        if !is_taken
+            && it
+                .name
+                .conflicting
+                .iter()
+                .any(|form| self.site.forms.contains(form))
+        {
             return Err(Rejection::NameConfusable);
         }
         let reply = self.register(&it.sign_up.register, now)?;
@@ -131,7 +161,10 @@ impl Oracle {
     }
 
     fn site_setting(&self, name: &str) -> Option<&str> {
-        self.settings.get(name).filter(|_| self.level >= 9).map(String::as_str)
+        self.settings
+            .get(name)
+            .filter(|_| self.level >= 9)
+            .map(String::as_str)
     }
 
     fn limit(&self, name: &str) -> Option<u64> {

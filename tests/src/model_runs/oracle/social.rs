@@ -5,10 +5,11 @@ use model::conversation::MarkRead;
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::message::SendMessage;
+use model::quota::Daily;
 use model::slot;
 use model::time::Timestamp;
 use model::video::{EditVideo, Publish};
-use model::visibility::{Access, MessagesFrom};
+use model::visibility::{Access, MessagesFrom, VideoState};
 
 use super::{Comment, Expected, Message, Oracle, Video, numbered};
 
@@ -20,9 +21,13 @@ impl Oracle {
         if keys.iter().any(is_gone) {
             return Err(Rejection::BlobRetired);
         }
+        let spent = self.site.actions.len();
+        self.spend_upload(author, it.video.bytes)?;
+        let state = self.admit_upload(author, it.video.sha256);
+        let state = state.inspect_err(|_| self.site.actions.truncate(spent))?;
         self.used.extend(keys.into_iter().cloned());
         let video = VideoId(numbered(self.videos.len() + 1, slot::of_id(author.0)));
-        let after = self.videos.last().map_or(1, |last| last.published.0 + 1);
+        let after = self.videos.iter().map(|it| it.published.0 + 1).fold(1, u64::max);
         let published = Timestamp(stamp.0.max(after));
         self.videos.push(Video {
             id: video,
@@ -34,8 +39,11 @@ impl Oracle {
             media: None,
             access: Access {
                 audience,
+                state,
                 ..Access::default()
             },
+            hash: it.video.sha256,
+            is_barred: false,
         });
         Ok(Reply::Published { video, published })
     }
@@ -57,8 +65,13 @@ impl Oracle {
 
     pub(super) fn edit_video(&mut self, actor: UserId, it: &EditVideo) -> Expected {
         self.owns(actor, it.video)?;
+        let is_reviewed = self.is_reviewed(actor);
         let video = self.videos.iter_mut().find(|video| video.id == it.video);
         let video = video.ok_or(Rejection::VideoNotFound)?;
+        let is_changed = it.title.as_ref().is_some_and(|title| *title != video.title);
+        if is_changed && is_reviewed && video.access.state == VideoState::Live {
+            video.access.state = VideoState::Held;
+        }
         video.title = it.title.as_ref().unwrap_or(&video.title).clone();
         Ok(Reply::Done)
     }
@@ -72,6 +85,7 @@ impl Oracle {
         created: Timestamp,
     ) -> Result<PostedComment, Rejection> {
         self.check_commenter(author, video)?;
+        self.spend(author, Daily::Comments, Some(text))?;
         let id = CommentId(numbered(self.ever.len() + 1, slot::of_id(video.0)));
         self.ever.push((video, id));
         let text = text.to_owned();
@@ -191,6 +205,9 @@ impl Oracle {
         let only = self.settings.get("chat.friends_only");
         if only.is_some_and(|only| only == "true") && !self.are_friends(from, to) {
             return Err(Rejection::FriendsOnly);
+        }
+        if self.between(from, to).is_empty() {
+            self.spend(from, Daily::Conversations, None)?;
         }
         let id = MessageId(numbered(self.messages.len() + 1, slot::of_pair(from, to)));
         let last = self.between(from, to).last().map(|last| last.created.0 + 1);

@@ -2,12 +2,13 @@
 use harness::rng::Rng;
 use model::account::CodeHash;
 use model::command::Operation;
+use model::comment::AddComment;
 use model::outbox::{AckEvents, Hook, SetWebhook, Target};
 use model::quota::CountVideos;
 use model::registration::{CreateInvitation, IndexNames, Join, NameForms, WithdrawInvitation};
 use model::user::SignUp;
 
-use super::{DAY_MS, Oracle, Steps, change_setting, user};
+use super::{DAY_MS, Oracle, Steps, change_setting, user, video};
 
 const SETTINGS: [(&str, &str); 9] = [
     ("registration", "invite"),
@@ -26,7 +27,7 @@ impl Steps {
     pub(super) fn site_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
         let (code, forms) = (CodeHash([[1, 2][rng.index(2)]; 32]), vec![rng.below(8)]);
         let (hook, is_so) = (Hook::ALL[rng.index(2)], rng.in_thousand(800));
-        match rng.below(14) {
+        match rng.below(15) {
             0..3 => Join {
                 sign_up: SignUp {
                     register: self.register(rng, oracle),
@@ -34,10 +35,17 @@ impl Steps {
                     recovery_codes: Vec::new(),
                 },
                 invitation: is_so.then_some(code),
-                name: NameForms { own: forms, conflicting: vec![rng.below(8)] },
+                name: NameForms {
+                    own: forms,
+                    conflicting: vec![rng.below(8)],
+                },
             }
             .into(),
-            3 => IndexNames { last: user(rng, oracle), forms }.into(),
+            3 => IndexNames {
+                last: user(rng, oracle),
+                forms,
+            }
+            .into(),
             4 | 5 => CreateInvitation {
                 code,
                 uses: 1 + rng.below(2),
@@ -46,16 +54,32 @@ impl Steps {
                 is_operator: is_so,
             }
             .into(),
-            6 | 7 => WithdrawInvitation { id: rng.choose(&oracle.invitation_ids()).copied().unwrap_or(0) }.into(),
+            6 | 7 => WithdrawInvitation {
+                id: rng.choose(&oracle.invitation_ids()).copied().unwrap_or(0),
+            }
+            .into(),
             8 => CountVideos {}.into(),
             9 => {
                 let (url, secret) = Default::default();
                 let target = is_so.then_some(Target { url, secret });
                 SetWebhook { hook, target }.into()
             }
-            10 => AckEvents { hook, until: rng.below(40) }.into(),
+            10 => AckEvents {
+                hook,
+                until: rng.below(40),
+            }
+            .into(),
+            // Texts are otherwise random, and would rarely repeat.
+            11 => AddComment {
+                video: video(rng, oracle),
+                text: "0".to_owned(),
+            }
+            .into(),
             _ => {
                 let (name, value) = SETTINGS[rng.index(SETTINGS.len())];
+                if name == "quota.stored_bytes" && !oracle.site.is_counted {
+                    return CountVideos {}.into();
+                }
                 change_setting(rng, oracle, name, value)
             }
         }

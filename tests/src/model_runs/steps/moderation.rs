@@ -1,0 +1,66 @@
+//! Chooses reports, decisions and appeals.
+use harness::rng::Rng;
+use model::command::Operation;
+use model::moderation::action::Measure as M;
+use model::moderation::report::Category;
+use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
+use model::visibility::{Labels, Role};
+
+use super::{MINUTE_MS, Oracle, Steps, change_setting, comment, user, video};
+
+impl Steps {
+    pub(super) fn moderation_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
+        let comment = comment(rng, oracle);
+        let subject = match rng.below(5) {
+            0 => Subject::Comment(comment.video, comment.comment),
+            1 => Subject::User(user(rng, oracle)),
+            _ => Subject::Video(video(rng, oracle)),
+        };
+        let (text, is_so) = (String::new(), rng.in_thousand(400));
+        let (action, is_appealed) = rng
+            .choose(&oracle.adverse_actions())
+            .copied()
+            .unwrap_or_default();
+        let labels = Labels {
+            is_sensitive: rng.in_thousand(700),
+            is_ai_generated: false,
+        };
+        let duration = rng.in_thousand(800).then(|| rng.below(MINUTE_MS));
+        #[rustfmt::skip]
+        let measures = [
+            M::TakeDown, M::Restore, M::Restore, M::Hold, M::Approve, M::Approve, M::Label(labels), M::Suspend(duration),
+            M::Unsuspend, M::Unsuspend, M::ResetBio, M::Dismiss, M::SetRole(Role::ALL[rng.index(3)]),
+        ];
+        match rng.below(30) {
+            0 => IssueServiceToken {
+                name: ["robot", "alice"][rng.index(2)].to_owned(),
+                password_hash: "$0".to_owned(),
+                token: self.some_token(rng, oracle),
+            }
+            .into(),
+            1 => {
+                let review = ["off", "new_accounts", "all"][rng.index(3)];
+                change_setting(rng, oracle, "review", review)
+            }
+            2..7 => FileReport {
+                subject,
+                link: None,
+                category: Category::Spam,
+                text,
+                is_guest: is_so,
+            }
+            .into(),
+            7..14 => FileAppeal { action, text }.into(),
+            _ => Decide {
+                subject: Some(subject),
+                appeal: rng
+                    .in_thousand(if is_appealed { 600 } else { 30 })
+                    .then_some(action),
+                measure: measures[rng.index(measures.len())],
+                reason: text,
+                is_operator: is_so,
+            }
+            .into(),
+        }
+    }
+}
