@@ -107,7 +107,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let features = FEATURES
         .iter()
         .filter(|(name, needed)| level >= *needed && (has_mail || *name != "email"));
-    let text = |spec| site::value(&view, spec).map(|it| it.map(|it| it.replace("\\n", "\n")));
+    let text = |spec| site::value(&view, spec).map(|it| it.as_deref().map(unescape));
     Ok(ok(&Site {
         name: site::value(&view, &site::NAME)?.unwrap_or_default(),
         rules: text(&site::RULES)?,
@@ -129,4 +129,10 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .chain(has_transcoder.then_some("transcoding"))
             .collect(),
     }))
+}
+
+/// Decodes `\n` and `\\`, with which a text of several lines is stored as a setting.
+fn unescape(text: &str) -> String {
+    let parts = text.split("\\\\").map(|part| part.replace("\\n", "\n"));
+    parts.collect::<Vec<_>>().join("\\")
 }

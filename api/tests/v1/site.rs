@@ -1,6 +1,7 @@
 //! Registration modes, invitations, names, quotas and the site's texts, in both APIs.
 use model::id::UserId;
-use model::moderation::{Decide, Measure, Subject};
+use model::moderation::action::Measure;
+use model::moderation::{Decide, Subject};
 use model::setting::{ChangeSettings, SettingEdit};
 use model::visibility::Role;
 use reqwest::multipart::{Form, Part};
@@ -47,7 +48,7 @@ async fn registration_checks_names_and_invitations() {
     sign_up(&api, "Adm\u{456}n", "")
         .await
         .problem(409, "name_reserved", "name");
-    let rules = "Be kind.\\nNo spam.";
+    let rules = r"Be kind.\nNo C:\\new.";
     set(
         &cluster,
         &[
@@ -60,7 +61,7 @@ async fn registration_checks_names_and_invitations() {
     let site = api.get("/site").await;
     assert_eq!(
         [&site["registration"], &site["rules"]],
-        ["invite", "Be kind.\nNo spam."]
+        ["invite", "Be kind.\nNo C:\\new."]
     );
     sign_up(&api, "bob", "")
         .await

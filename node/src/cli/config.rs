@@ -115,7 +115,7 @@ pub(crate) struct ConfigSetArgs {
     /// The setting, for example `api.list_items_max`.
     pub(crate) name: String,
     /// The new value.
-    #[arg(required_unless_present = "default")]
+    #[arg(required_unless_present = "default", allow_hyphen_values = true)]
     pub(crate) value: Option<String>,
     /// Removes the cluster value, so that the default applies again.
     #[arg(long, conflicts_with = "value")]
@@ -214,9 +214,10 @@ async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
 
 async fn set(flags: &ConfigSetArgs) -> Result<()> {
     let mut value = flags.value.clone().unwrap_or_default();
-    // A value is one line, so the lines of these texts are stored with `\n` between them.
+    // A value is one line, so the lines of these texts are stored with `\n` between them, and `\` as `\\`.
     if [site::RULES.name, site::PRIVACY.name, site::CONTACT.name].contains(&flags.name.as_str()) {
-        let lines: Vec<&str> = value.trim().lines().collect();
+        let escaped = value.trim().replace('\\', "\\\\");
+        let lines: Vec<&str> = escaped.lines().collect();
         value = lines.join("\\n").replace('\t', "    ");
     }
     if !flags.default && value.trim().is_empty() {

@@ -370,7 +370,7 @@ impl WithdrawJoinToken {
 impl Configure {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { name, value } = self;
-        let new = setting::check_applied(&name, &value)?;
+        let new = setting::check_applied(at.totals.level, &name, &value)?;
         let stored = at.db.read(&key::Configured { name: name.clone() })?;
         let old = stored.map(|setting| setting.value);
         let old = old.filter(|value| !value.is_empty());

@@ -101,14 +101,22 @@ pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
 
 /// The settings that commands or the leader's plan read from the state. They are the same on every
 /// node. Their ranges and defaults affect how the log is applied, so a new row or a changed range
-/// needs a feature level.
+/// needs a feature level. Append new rows, and extend `applied_at`.
 pub static APPLIED: [SettingSpec; 5] = [
     CHAT_FRIENDS_ONLY,
     VOTERS,
+    TOKEN_LIFETIME_DAYS,
     crate::erasure::DEADLINE,
     crate::moderation::REVIEW,
-    TOKEN_LIFETIME_DAYS,
 ];
+
+/// Returns the rows of [`APPLIED`] that all builds of a feature level know. They store other values unchecked.
+fn applied_at(level: u32) -> &'static [SettingSpec] {
+    match level {
+        crate::level::COMMUNITY.. => &APPLIED,
+        _ => &APPLIED[..3],
+    }
+}
 
 impl SettingKind {
     /// Returns the standard spelling of a value; `None` if it is not allowed.
@@ -241,22 +249,21 @@ pub fn latest_that(
     Ok(None)
 }
 
-/// Reads one of the settings in [`APPLIED`].
+/// Reads one of the settings in [`APPLIED`]. An invalid value, stored before its level, counts as the default.
 pub(crate) fn applied<T: FromStr>(view: &impl View, spec: &SettingSpec) -> Result<T, Fault> {
     let name = spec.name.to_owned();
     let stored = view.read(&key::Configured { name })?;
-    let set = stored.as_ref().map(|setting| setting.value.as_str());
-    let value = set.filter(|value| !value.is_empty()).or(spec.default);
-    let value = value.unwrap_or_default();
+    let set = stored.and_then(|setting| spec.kind.check(&setting.value));
+    let value = set.as_deref().or(spec.default).unwrap_or_default();
     let fault = |_| Fault(format!("the setting {} cannot be {value}", spec.name));
     value.parse().map_err(fault)
 }
 
 /// Validates a value for a setting in [`APPLIED`], and returns its canonical form. The texts of
 /// rejections are stored in replies: never change them.
-pub(crate) fn check_applied(name: &str, value: &str) -> Result<String, Rejection> {
+pub(crate) fn check_applied(level: u32, name: &str, value: &str) -> Result<String, Rejection> {
     let refuse = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
-    let spec = APPLIED.iter().find(|spec| spec.name == name);
+    let spec = applied_at(level).iter().find(|spec| spec.name == name);
     let kind = spec.ok_or_else(|| refuse("is no setting"))?.kind;
     let checked = kind.check(value);
     checked.ok_or_else(|| refuse(&format!("is {}", kind.range())))
@@ -289,7 +296,7 @@ impl ChangeSettings {
 
         let before = at.totals.revision;
         for SettingEdit { name, value, seen } in self.edits {
-            let new = check(&name, &value)?;
+            let new = check(at.totals.level, &name, &value)?;
             let stored = at.db.read(&key::Configured { name: name.clone() })?;
             let latest = stored.as_ref().map_or(0, |setting| setting.revision);
             if latest != seen {
@@ -319,13 +326,13 @@ impl ChangeSettings {
 }
 
 /// Checks an edit as far as all replicas must agree on it.
-fn check(name: &str, value: &str) -> Result<String, Rejection> {
+fn check(level: u32, name: &str, value: &str) -> Result<String, Rejection> {
     let refuse = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
     if value.len() > VALUE_BYTES_MAX {
         return Err(refuse("is too long"));
     }
     let (setting, node) = split_node(name);
-    if !APPLIED.iter().any(|spec| spec.name == setting) {
+    if !applied_at(level).iter().any(|spec| spec.name == setting) {
         return Ok(value.to_owned());
     }
     if node.is_some() {
@@ -334,7 +341,7 @@ fn check(name: &str, value: &str) -> Result<String, Rejection> {
     if value.is_empty() {
         return Ok(String::new());
     }
-    check_applied(name, value)
+    check_applied(level, name, value)
 }
 
 #[cfg(test)]

@@ -68,12 +68,12 @@ pub const CONTACT: SettingSpec = text(
 pub const RULES: SettingSpec = text(
     "site.rules",
     32 << 10,
-    "The rules of the site, as plain text. `\\n` is a line break.",
+    "The rules of the site, as plain text of several lines.",
 );
 pub const PRIVACY: SettingSpec = text(
     "site.privacy",
     32 << 10,
-    "The privacy policy of the site, as plain text. `\\n` is a line break.",
+    "The privacy policy of the site, as plain text of several lines.",
 );
 
 pub static SETTINGS: [SettingSpec; 12] = [

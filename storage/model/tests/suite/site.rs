@@ -160,6 +160,35 @@ pub(crate) fn prepare(world: &mut World) {
 }
 
 #[test]
+fn a_setting_is_validated_only_from_its_level_on() {
+    let change = |world: &mut World, value: &str, seen| {
+        let (name, value) = ("erasure.deadline_s".to_owned(), value.to_owned());
+        let (edits, (author, reason)) =
+            (vec![SettingEdit { name, value, seen }], Default::default());
+        world.run(
+            "",
+            ChangeSettings {
+                edits,
+                author,
+                reason,
+            }
+            .into(),
+        )
+    };
+    let mut world = World::default();
+    world.run("", level::raise(level::RENDITIONS));
+    let default = model::erasure::deadline_ms(&world.memory);
+    assert_eq!(change(&mut world, "soon", 0), Reply::Done);
+    world.run("", level::raise(level::COMMUNITY));
+    assert_eq!(model::erasure::deadline_ms(&world.memory), default);
+    let reply = change(&mut world, "later", 1);
+    assert!(matches!(
+        reply,
+        Reply::Rejected(Rejection::InvalidSetting(_))
+    ));
+}
+
+#[test]
 fn old_videos_are_counted_in_bounded_steps() {
     let mut world = World::default();
     let alice = world.register("alice");
