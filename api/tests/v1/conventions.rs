@@ -104,8 +104,8 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
     {
         let name = parameter["name"].as_str().unwrap();
         let mut values = vec!["%ff"];
-        // Names are free text, and session ids are not numbers.
-        if name != "name" && !route.contains("/sessions/") {
+        // Names and keys are free text, and session ids are not numbers.
+        if !["name", "key"].contains(&name) && !route.contains("/sessions/") {
             values.extend([
                 "-1",
                 "1.5",
@@ -163,6 +163,7 @@ async fn invalid_input_is_named_and_changes_nothing() {
                 values.push(json!(1));
             }
             values.retain(|value| !(value.is_array() && member["type"] == "array"));
+            values.retain(|value| !(value.is_boolean() && member["type"] == "boolean"));
             if let Some(most) = member["maxLength"].as_u64() {
                 values.extend([
                     json!("é".repeat(usize::try_from(most).unwrap() + 1)),

@@ -40,6 +40,17 @@ const LISTS: [(&str, Kind); 11] = [
     ("/conversations/{user_id}/messages?after=0", Kind::Message),
     ("/me/sessions", Kind::Session),
 ];
+/// Lists whose items never move. `lists_with_fixed_keys_are_paged_completely` walks them.
+const FIXED: [&str; 8] = [
+    "/me/blocks",
+    "/me/mutes",
+    "/me/follow-requests",
+    "/me/reports",
+    "/me/actions",
+    "/moderation/reports",
+    "/moderation/actions",
+    "/invites",
+];
 const WALKS_PER_LIST: usize = 4;
 /// The changes during one walk. With the initial items, all lists fit into one page of 100.
 const CHANGES_MAX: usize = 5;
@@ -241,7 +252,47 @@ async fn every_list_is_covered() {
     });
     let lists: BTreeSet<_> = lists.map(|(path, _)| &path["/v1".len()..]).collect();
     let covered = LISTS.map(|(route, _)| route.split('?').next().unwrap());
-    assert_eq!(lists, covered.into(), "add the new list to LISTS");
+    let covered = covered.into_iter().chain(FIXED).collect();
+    assert_eq!(lists, covered, "add the new list to LISTS");
+}
+
+#[tokio::test]
+async fn lists_with_fixed_keys_are_paged_completely() {
+    let (cluster, api) = start(1).await;
+    let owner = api
+        .register_as(&cluster, "owner", model::visibility::Role::Moderator)
+        .await;
+    let admin = api
+        .register_as(&cluster, "chief", model::visibility::Role::Admin)
+        .await;
+    owner
+        .send("PATCH /me/privacy", json!({"private": true}))
+        .await
+        .is(200);
+    for number in 0..5 {
+        let other = api.register(&format!("user{number}")).await;
+        let report = json!({"user_id": other.id(), "category": "spam"});
+        owner.send("POST /reports", report).await.is(201);
+        for kind in ["block", "mute"] {
+            owner
+                .call(&format!("PUT /users/{}/{kind}", other.id()))
+                .await
+                .is(204);
+        }
+        let fan = api.register(&format!("fan{number}")).await;
+        fan.call(&format!("PUT /users/{}/follow", owner.id()))
+            .await
+            .is(204);
+        owner.call("POST /invites").await.is(201);
+        let action = json!({"kind": "reset_bio", "user_id": owner.id(), "reason": "r"});
+        admin.send("POST /moderation/actions", action).await.is(201);
+    }
+    for list in FIXED {
+        let whole = owner.get(list).await;
+        let whole: Vec<_> = whole["items"].as_array().unwrap().iter().map(id).collect();
+        assert!(whole.len() >= 5, "{list}");
+        assert_eq!(owner.list(list, "/id").await, whole, "{list}");
+    }
 }
 
 #[tokio::test]

@@ -42,7 +42,7 @@ async fn users_are_found_and_followed() {
 
     let url = |path: &str| cluster.first().url(path);
     let expected = json!({
-        "id": anna.id(), "name": "anna", "display_name": "", "bio": "",
+        "id": anna.id(), "name": "anna", "display_name": "", "bio": "", "private": false,
         "avatar_url": url(&format!("/static/avatar/{}.png", anna.id())), "share_url": url("/@anna"),
         "follower_count": 2, "following_count": 3, "video_count": 0, "liked_count": 0, "received_like_count": 0,
     });

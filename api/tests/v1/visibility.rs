@@ -38,6 +38,7 @@ impl Case {
             (.., "feed") => "",
             (_, "take_down", _, "media") => "M",
             ("suspended", .., "list") | (_, "hold" | "take_down", _, "list") => "A",
+            ("suspended", "live", "private", _) => "A",
             ("suspended", ..) | (_, "hold" | "take_down", ..) => "AM",
             (_, _, "public" | "followers", _) => "AF",
             _ => "A",
@@ -74,7 +75,7 @@ impl Api {
                 got.status != 200 || is_private == url.contains('?'),
                 "{url}"
             );
-            statuses.insert(got.status);
+            statuses.insert(got.status.as_u16());
         }
         assert!(
             statuses == [200].into() || statuses == [404].into(),
@@ -82,6 +83,19 @@ impl Api {
         );
         statuses.contains(&200)
     }
+}
+
+/// Each video has a file of its own, because a takedown bars its file.
+async fn upload_unique(author: &Api, title: &str) -> Value {
+    let mut file = H264.to_vec();
+    // The encoder's version string, in the first frame.
+    let at = file.windows(4).position(|it| it == b"x264").unwrap();
+    file[at..at + title.len()].copy_from_slice(title.as_bytes());
+    let form = Form::new().part("file", Part::bytes(file));
+    author
+        .upload(form.text("title", title.to_owned()))
+        .await
+        .is(201)
 }
 
 async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) -> Scene {
@@ -98,28 +112,28 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
         .flat_map(|it| AUDIENCES.map(|to| (it, to)))
     {
         let name = format!("{kind}-{state}-{audience}.");
-        let path = author.publish(&format!("title-{name}")).await;
-        let video = author.get(&path).await;
+        let video = upload_unique(&author, &format!("title-{name}")).await;
+        let path = format!("/videos/{}", id(&video));
         fan.call(&format!("PUT {path}/like")).await.is(204);
         let text = json!({"text": format!("comment-{name}")});
         let comment = fan
             .send(&format!("POST {path}/comments"), text)
             .await
             .is(201);
+        // Moderators cannot act on a restricted video that nobody has reported.
+        if ["hold", "take_down"].contains(&state) {
+            let action = json!({"kind": state, "video_id": id(&video), "reason": "r"});
+            moderator
+                .send("POST /moderation/actions", action)
+                .await
+                .is(201);
+        }
         author
             .send(&format!("PATCH {path}"), json!({"audience": audience}))
             .await
             .is(200);
-        let action = json!({"kind": state, "video_id": id(&video), "reason": "r"});
-        match state {
-            "live" => {}
-            "deleted" => drop(author.call(&format!("DELETE {path}")).await.is(204)),
-            _ => drop(
-                moderator
-                    .send("POST /moderation/actions", action)
-                    .await
-                    .is(201),
-            ),
+        if state == "deleted" {
+            author.call(&format!("DELETE {path}")).await.is(204);
         }
         let comment = id(&comment).to_owned();
         cases.push(Case {
@@ -151,9 +165,9 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
                 .status
         }
         "deleted" => author.send("POST /me/deletion", password).await.status,
-        _ => 200,
+        _ => reqwest::StatusCode::OK,
     };
-    assert!(status < 300, "{kind}: {status}");
+    assert!(status.is_success(), "{kind}: {status}");
     Scene { author, fan, cases }
 }
 
@@ -194,7 +208,7 @@ fn outcome(got: &Got) -> (u16, String) {
     let mut body: Value =
         serde_json::from_str(&got.text).unwrap_or_else(|_| got.text.contains("og:").into());
     body.as_object_mut().map(|it| it.remove("request_id"));
-    (got.status, body.to_string())
+    (got.status.as_u16(), body.to_string())
 }
 
 async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
@@ -454,7 +468,7 @@ async fn a_mute_or_a_label_filter_changes_only_that_viewers_feed() {
             false,
         ),
     ] {
-        assert!(bert.send(&route, body).await.status < 300);
+        assert!(bert.send(&route, body).await.status.is_success());
         assert_eq!(
             bert.list("/me/mutes", "/name").await.len(),
             usize::from(route.starts_with("PUT"))

@@ -53,6 +53,24 @@ pub(crate) struct Chain {
     pub(crate) shortfall: Option<String>,
 }
 
+/// Names the clusters that were restored from `cluster`. Their deletions are not applied, because such a cluster
+/// may be a test copy.
+async fn descendants(root: &BackupStore, all: &[(String, Catalog)], cluster: &str) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (other, catalog) in all.iter().filter(|(other, _)| other != cluster) {
+        // An unrelated cluster may use another key, so its files may be unreadable.
+        if let Some((id, _)) = catalog.end()
+            && let Ok(timeline) = catalog.timeline(&root.folder(other), id).await
+            && timeline.ancestors.iter().any(|it| it.cluster_id == cluster)
+        {
+            notes.push(format!(
+                "cluster {other} was restored from this one. What was deleted or taken down there will reappear"
+            ));
+        }
+    }
+    notes
+}
+
 /// Plans a restore from the location `root`, and reads everything that it needs.
 ///
 /// # Errors
@@ -88,6 +106,7 @@ pub(crate) async fn plan(
     } else {
         notes.extend(abandoned(catalog, &history));
     }
+    notes.extend(descendants(root, &all, cluster).await);
 
     let (name, manifest) =
         first_intact(&store, &history, selection, throttle, &mut warnings).await?;

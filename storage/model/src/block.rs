@@ -79,6 +79,14 @@ pub fn list(
         let others: Vec<_> = wanted.map(|(other, _)| *other).collect();
         let mut profiles = user::named_profiles(view, Some(user), &others)?;
         profiles.retain(|it| it.standing.state != UserState::Deleted);
+        // Anybody can be blocked by id, so this list must not reveal more than a name.
+        for it in &mut profiles {
+            if !it.viewpoint(Some(user)).sees_user(&it.standing) {
+                (it.display_name, it.bio, it.avatar, it.standing) = Default::default();
+                (it.follow_count, it.follower_count, it.work_count) = (0, 0, 0);
+                (it.total_favorited, it.favorite_count) = (0, 0);
+            }
+        }
         Ok(profiles)
     })
 }

@@ -116,18 +116,27 @@ pub fn replies(
     limit: usize,
 ) -> Result<Option<Page<CommentItem>>, Fault> {
     let video = video.into();
-    if visibility::video(view, viewer, video, Context::Direct)?.is_none()
-        || visible(view, viewer, video.id, parent)?.is_none()
+    let Some(record) = visibility::video(view, viewer, video, Context::Direct)? else {
+        return Ok(None);
+    };
+    let (video, is_host) = (video.id, viewer == Some(record.author));
+    let top = view.read(&comment_key(video, parent))?;
+    if items(
+        view,
+        viewer,
+        is_host,
+        Vec::from_iter(top.map(|it| (parent, it))),
+    )?
+    .is_empty()
     {
         return Ok(None);
     }
-    let video = video.id;
     let after = after.map(|reply| reply_key(video, parent, reply));
     let entries = view.list((video, parent), after.as_ref()).map(|entry| {
         let id = entry?.0.reply;
         Ok((id.0, (id, referenced(view, video, id)?)))
     });
-    Page::collect(entries, limit, |batch| items(view, viewer, batch)).map(Some)
+    Page::collect(entries, limit, |batch| items(view, viewer, is_host, batch)).map(Some)
 }
 
 /// Returns a comment unless it is missing, or its author is hidden from `viewer`. The caller checks the video.
@@ -153,29 +162,34 @@ fn newest_first(
     limit: usize,
     is_wanted: fn(&record::Comment) -> bool,
 ) -> Result<Option<Page<CommentItem>>, Fault> {
-    if visibility::video(view, viewer, video, Context::Direct)?.is_none() {
+    let Some(record) = visibility::video(view, viewer, video, Context::Direct)? else {
         return Ok(None);
-    }
+    };
     let after = after.map(|id| comment_key(video.id, id));
     let entries = view.list(video.id, after.as_ref());
     let entries =
         entries.map(|entry| entry.map(|(key, it)| (key.comment.0.0, (key.comment.0, it))));
     let page = Page::collect(entries, limit, |mut batch| {
         batch.retain(|(_, comment)| is_wanted(comment));
-        items(view, viewer, batch)
+        items(view, viewer, viewer == Some(record.author), batch)
     });
     page.map(Some)
 }
 
-/// Adds the authors, and removes the comments of those that are hidden.
+/// Adds the authors, and removes the comments of those that are hidden. `is_host`: the video is the viewer's.
 fn items(
     view: &impl View,
     viewer: Option<UserId>,
+    is_host: bool,
     listed: Vec<(CommentId, record::Comment)>,
 ) -> Result<Vec<CommentItem>, Fault> {
     let authors: BTreeSet<_> = listed.iter().map(|(_, comment)| comment.author).collect();
     let authors: Vec<_> = authors.into_iter().collect();
-    let profiles = user::listed_profiles(view, viewer, &authors)?;
+    let mut profiles = user::named_profiles(view, viewer, &authors)?;
+    profiles.retain(|it| {
+        let from = it.viewpoint(viewer);
+        if is_host { from.as_recipient() } else { from }.lists_user(&it.standing)
+    });
     let profiles: BTreeMap<_, _> = profiles.into_iter().map(|it| (it.id, it)).collect();
     let mut items = Vec::with_capacity(listed.len());
     items.extend(listed.into_iter().filter_map(|(id, comment)| {

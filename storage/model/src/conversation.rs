@@ -16,7 +16,6 @@ use crate::record::Unread;
 use crate::transaction::{RuleResult, Transaction};
 use crate::user::{self, Profile};
 use crate::view::View;
-use crate::visibility;
 
 /// Maximum number of messages that one [`MarkRead`] reads.
 pub const MARK_SCAN_MAX: u64 = 1_000;
@@ -65,7 +64,12 @@ fn with_peers(
     user: UserId,
     peers: &[UserId],
 ) -> Result<Vec<ConversationItem>, Fault> {
-    let profiles = user::listed_profiles(view, Some(user), peers)?;
+    let mut profiles = user::named_profiles(view, Some(user), peers)?;
+    profiles.retain(|it| {
+        it.viewpoint(Some(user))
+            .as_recipient()
+            .lists_user(&it.standing)
+    });
     let peers: Vec<_> = profiles.iter().map(|peer| peer.id).collect();
     let last = message::last_of(view, user, &peers)?;
     let unread = view.read_many(peers.iter().map(|&peer| key::UnreadFrom { user, peer }))?;
@@ -111,7 +115,9 @@ pub(crate) fn count_unread(
 impl MarkRead {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let (user, peer) = (at.actor()?, self.peer);
-        visibility::user(&at.db, Some(user), peer)?.ok_or(Rejection::UserNotFound)?;
+        if !message::is_readable(&at.db, user, peer)? {
+            return Err(Rejection::UserNotFound.into());
+        }
         let (key, pair) = (key::UnreadFrom { user, peer }, UserPair::of(user, peer));
         let (Some(unread), Some(head)) = (at.db.read(&key)?, at.db.read(&pair.head())?) else {
             return Ok(Reply::Done);

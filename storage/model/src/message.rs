@@ -16,7 +16,7 @@ use crate::slot;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
-use crate::visibility::{self, MessagesFrom};
+use crate::visibility::{self, MessagesFrom, Viewpoint};
 
 /// The actor sends a message. The text is already checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ pub fn between(
     part: Part,
     limit: usize,
 ) -> Result<Option<Vec<ChatMessage>>, Fault> {
-    if visibility::user(view, Some(me), peer)?.is_none() {
+    if !is_readable(view, me, peer)? {
         return Ok(None);
     }
     let pair = UserPair::of(me, peer);
@@ -109,6 +109,17 @@ pub fn between(
         .filter(|entry| entry.as_ref().map_or(true, is_wanted))
         .take(limit);
     wanted.collect::<Result<Vec<_>, _>>().map(Some)
+}
+
+/// Returns whether `me` may open the conversation with `peer`.
+pub(crate) fn is_readable(view: &impl View, me: UserId, peer: UserId) -> Result<bool, Fault> {
+    if visibility::user(view, Some(me), peer)?.is_some() {
+        return Ok(true);
+    }
+    Ok(view.has(&UserPair::of(me, peer).head())?
+        && Viewpoint::read(view, Some(me), peer)?
+            .as_recipient()
+            .sees_user(&visibility::standing(view, peer)?))
 }
 
 /// Returns the heads of the conversations between `user` and `peers`, in the same order.

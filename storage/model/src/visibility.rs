@@ -163,6 +163,14 @@ impl Access {
 }
 
 impl Viewpoint {
+    /// Returns the viewpoint for what the viewer has received from the user: messages, and comments on the viewer's
+    /// videos. The sender cannot hide these by a block, which would prevent reporting and deleting them.
+    #[must_use]
+    pub fn as_recipient(mut self) -> Self {
+        self.barrier.is_blocked = false;
+        self
+    }
+
     /// Returns whether the viewer may see a profile by its id or name. This includes users whom the viewer
     /// has blocked, so that they can be unblocked.
     #[must_use]

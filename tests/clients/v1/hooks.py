@@ -42,7 +42,7 @@ class Account:
     def call(self, method, path, **body):
         response = self.http.request(method, f"{os.environ['URL']}/v1{path}", headers=self.headers, timeout=60, **body)
         assert response.ok, response.text
-        return response.json()
+        return response.json() if response.content else None
 
     def mailed_code(self):
         address = f"{self.name}@example.org"
@@ -71,15 +71,30 @@ def invitation():
     return owner.call("POST", "/invites", json={})["id"]
 
 
+def upload():
+    return owner.call("POST", "/videos", data={"title": "a clip"}, files={"file": CLIP})["id"]
+
+
+def requester(account):
+    account.call("PATCH", "/me/privacy", json={"private": True})
+    peer.call("PUT", f"/users/{account.id}/follow")
+    return peer.id
+
+
 @schemathesis.hook
 def before_call(_context, case, _kwargs):
     path = case.operation.path
-    # These requests can end a session, change a password or delay later logins, so each gets a new account.
-    account = Account() if re.search("session|password|recovery|email", path) else owner
+    # These requests can end a session, change a password, delay later logins or hide the owner, so each gets a new account.
+    account = Account() if re.search("session|password|recovery|email|deletion|privacy|block|follow-requests", path) else owner
     case.headers.update(account.headers)
     valid = {
         "id": lambda: {"users": peer.id, "videos": video, "me": "current", "moderation": peer.id, "reports": report["id"]}[path.split("/")[2]],
         **({"id": invitation} if "invites" in path else {}),
+        **({"id": lambda: requester(account)} if "follow-requests" in path else {}),
+        **({"id": lambda: peer.id} if "/me/followers" in path else {}),
+        **({"id": upload} if (case.method.upper(), path) == ("DELETE", "/v1/videos/{id}") else {}),
+        "comments_enabled": lambda: True,
+        "audience": lambda: "public",
         "user_id": lambda: peer.id,
         "comment_id": comment,
         "reply_to": comment,

@@ -359,13 +359,21 @@ impl Query<'_> {
         if self.oracle.open(self.viewer, video).is_err() {
             return self.missing(UserId(1), video);
         }
+        let host = self
+            .oracle
+            .open(self.viewer, video)
+            .ok()
+            .map(|it| it.author);
         let after = rng.in_thousand(800).then_some(last);
         let seen = comment::of_video(self.view, self.viewer, video, after, self.limit);
         let seen = listed(seen, |it| (it.id, it.author.id, it.text))?;
         let newest = self.oracle.comments().iter().rev();
         let known = newest
             .filter(|it| it.video == video && after.is_none_or(|after| it.id < after))
-            .filter(|it| self.oracle.lists(self.viewer, it.author))
+            .filter(|it| match host.filter(|_| host == self.viewer) {
+                Some(me) => self.oracle.receives(me, it.author),
+                None => self.oracle.lists(self.viewer, it.author),
+            })
             .take(self.limit)
             .map(|it| (it.id, it.author, it.text.clone()));
         same("comments", &seen, &known.collect())
@@ -465,7 +473,7 @@ impl Query<'_> {
             ))
         });
         let mut known: Vec<_> = known.collect();
-        known.retain(|it| self.oracle.lists(Some(self.user), it.1));
+        known.retain(|it| self.oracle.receives(self.user, it.1));
         known.sort_by_key(|it| Reverse(it.0));
         let after = cursor(rng, &known);
         let seen = conversation::of_user(self.view, self.user, after.map(|it| it.0), self.limit);

@@ -64,6 +64,7 @@ mod tests {
             content_type: String::new(),
         };
         let video = Video {
+            access: Default::default(),
             author: UserId(1),
             title: String::new(),
             video: file.clone(),

@@ -160,6 +160,12 @@ impl Oracle {
             && viewer.map_or(self.active(user).is_ok(), |me| self.reach(me, user).is_ok())
     }
 
+    /// Returns whether lists show `me` what `sender` has sent to `me`.
+    pub(in super::super) fn receives(&self, me: UserId, sender: UserId) -> bool {
+        self.lists(Some(me), sender)
+            || self.lists(None, sender) && !self.ties.blocks.contains(&(me, sender))
+    }
+
     /// Returns whether `viewer` sees what `user` shows only to followers if the account is private.
     pub(in super::super) fn is_inside(&self, viewer: Option<UserId>, user: UserId) -> bool {
         let follows = viewer.is_some_and(|me| me == user || self.follows.contains(&(me, user)));

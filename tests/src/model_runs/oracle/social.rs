@@ -27,7 +27,11 @@ impl Oracle {
         let state = state.inspect_err(|_| self.site.actions.truncate(spent))?;
         self.used.extend(keys.into_iter().cloned());
         let video = VideoId(numbered(self.videos.len() + 1, slot::of_id(author.0)));
-        let after = self.videos.iter().map(|it| it.published.0 + 1).fold(1, u64::max);
+        let after = self
+            .videos
+            .iter()
+            .map(|it| it.published.0 + 1)
+            .fold(1, u64::max);
         let published = Timestamp(stamp.0.max(after));
         self.videos.push(Video {
             id: video,
@@ -131,7 +135,8 @@ impl Oracle {
     }
 
     pub(super) fn mark_read(&mut self, user: UserId, it: &MarkRead) -> Expected {
-        if !self.finds(Some(user), it.peer) {
+        let has_talked = !self.between(user, it.peer).is_empty() && self.finds(None, it.peer);
+        if !self.finds(Some(user), it.peer) && !has_talked {
             return Err(Rejection::UserNotFound);
         }
         for message in &mut self.messages {
