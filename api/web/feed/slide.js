@@ -11,7 +11,7 @@ import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
-import { AUDIENCES, STATUSES, isOwn, isVeiled, reloadVideo } from "../lib/video.js";
+import { AUDIENCES, STATUSES, isOwn, isVeiled, isWithheld, reloadVideo } from "../lib/video.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -138,6 +138,14 @@ function toggle(player) {
 }
 
 function State({ name, video, player }) {
+  if (isWithheld(video)) {
+    return html`
+      <div class="failure">
+        <p>${t("told.take_down")}</p>
+        <a class="button" href="#/settings/status">${t("seeWhy")}</a>
+      </div>
+    `;
+  }
   if (name === "playing") return null;
   if (name === "loading") return html`<div class="spinner" aria-hidden="true"></div>`;
   if (name === "paused") {

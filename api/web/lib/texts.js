@@ -121,6 +121,8 @@ const TEXTS = {
   moreActions: ["More", "更多"],
   inReview: ["In review", "审核中"],
   takenDown: ["Taken down", "已下架"],
+  "told.take_down": ["Your video was taken down", "你的视频已被下架"],
+  seeWhy: ["See why", "查看原因"],
   "badge.unlisted": ["Unlisted", "凭链接可见"],
   "badge.followers": ["Followers only", "粉丝可见"],
   "badge.private": ["Private", "私密"],

@@ -16,6 +16,11 @@ export function isOwn(video) {
   return video.author.id === account.value?.id;
 }
 
+/** The author of a video that was taken down still sees its entry, but the server withholds its files. */
+export function isWithheld(video) {
+  return video.status === "taken_down" && isOwn(video);
+}
+
 /** A sensitive video is hidden behind a warning until the viewer reveals it. */
 export function isVeiled(video) {
   return video.labels.includes("sensitive") && !video.isRevealed && !isOwn(video);

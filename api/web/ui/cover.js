@@ -1,9 +1,23 @@
 // The cover image of a video.
+import { useState } from "preact/hooks";
+
 import { html } from "./html.js";
 import { reachable } from "../lib/server.js";
-import { reloadVideo } from "../lib/video.js";
+import { isWithheld, reloadVideo } from "../lib/video.js";
 
-/** If the image fails to load, its URL may have expired. The parent must call `useRecords` to show the new one. */
-export function Cover({ video, ...image }) {
-  return html`<img src=${reachable(video.cover_url)} alt="" onError=${() => reloadVideo(video)} ...${image} />`;
+/**
+ * If the image fails to load, its URL may have expired, so the video is reloaded. A placeholder is shown until the
+ * URL changes; the parent must call `useRecords` to notice that.
+ */
+export function Cover({ video, alt = "", ...image }) {
+  const [failed, setFailed] = useState(null);
+  const src = reachable(video.cover_url);
+  if (src === failed || isWithheld(video)) {
+    return html`<div class="no-cover"><small class="off-screen">${alt}</small></div>`;
+  }
+  const onError = () => {
+    setFailed(src);
+    reloadVideo(video);
+  };
+  return html`<img src=${src} alt=${alt} onError=${onError} ...${image} />`;
 }
