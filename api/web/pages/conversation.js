@@ -35,7 +35,7 @@ export function Conversation({ peer, own }) {
   // Touch screens have no hover, so the menu reveals the report button of each message.
   const [isPicking, setPicking] = useState(false);
   useRecords();
-  // If the user does not exist, loading the messages reports it.
+  // If the user does not exist, loading the messages reports it. One who blocks the viewer is known from the inbox.
   useEffect(() => { read(`users/${peer}`).then(keepUser, () => {}); }, []);
 
   const send = async (text, key) => {
