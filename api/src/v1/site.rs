@@ -9,11 +9,12 @@ use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 
 /// The features that depend on the cluster's feature level.
-const FEATURES: [(&str, u32); 7] = [
+const FEATURES: [(&str, u32); 8] = [
     ("accounts", level::ACCOUNTS),
     ("conversations", level::UNREAD_COUNTS),
     ("deletion", level::COMMUNITY),
     ("email", level::ACCOUNTS),
+    ("moderation", level::COMMUNITY),
     ("privacy", level::COMMUNITY),
     ("replies", level::REPLIES),
     ("video_editing", level::VIDEO_EDITING),
@@ -46,7 +47,7 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `email`, `privacy`, `replies`,
+    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `email`, `moderation`, `privacy`, `replies`,
     /// `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
@@ -106,7 +107,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let features = FEATURES
         .iter()
         .filter(|(name, needed)| level >= *needed && (has_mail || *name != "email"));
-    let text = |spec| site::value(&view, spec).map(|it| it.map(|it| it.replace("\\n", "\n")));
+    let text = |spec| site::value(&view, spec).map(|it| it.as_deref().map(unescape));
     Ok(ok(&Site {
         name: site::value(&view, &site::NAME)?.unwrap_or_default(),
         rules: text(&site::RULES)?,
@@ -128,4 +129,10 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .chain(has_transcoder.then_some("transcoding"))
             .collect(),
     }))
+}
+
+/// Decodes `\n` and `\\`, with which a text of several lines is stored as a setting.
+fn unescape(text: &str) -> String {
+    let parts = text.split("\\\\").map(|part| part.replace("\\n", "\n"));
+    parts.collect::<Vec<_>>().join("\\")
 }
