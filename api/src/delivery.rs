@@ -1,5 +1,17 @@
-//! Sends videos and covers from the bucket to players: URLs, byte ranges, buffering and bucket outages.
+//! Sends videos and covers to players, from the node's disk cache or from the bucket.
+//!
+//! A file is handled in slices. `player` streams one response. It takes each slice from `cache`, or else from
+//! `fetch`, which requests it from the bucket once for all viewers. Callers authorise a request first; nothing
+//! here decides who may see a file.
+pub(crate) mod cache;
+mod eviction;
+pub(crate) mod fetch;
+mod hot;
+pub(crate) mod keeper;
 pub(crate) mod outage;
 pub(crate) mod player;
 pub(crate) mod range;
+pub(crate) mod sendfile;
+pub(crate) mod slice;
+mod slice_file;
 pub(crate) mod url;

@@ -23,6 +23,8 @@ pub mod words;
 
 use axum::Router;
 
+pub use crate::delivery::cache::{CacheOptions, CacheStats, MediaCache};
+pub use crate::delivery::keeper::CacheKeeper;
 pub use crate::http::error::Code;
 pub use crate::http::recent_requests::{MinuteCount, RecentRequests};
 pub use crate::limits::refusals::{Refusals, RefusedClient};

@@ -87,7 +87,44 @@ pub fn describe() {
         "Unix time of the earliest expiry in the served certificate chain (https.certificate_file): a replaced \
          file is loaded within seconds"
     );
+    describe_delivery();
     begin();
+}
+
+fn describe_delivery() {
+    describe_counter!(
+        "yin_media_sent_bytes_total",
+        Unit::Bytes,
+        "Bytes of videos and images that were sent, by result: miss if the response had to request them from the \
+         bucket, otherwise hit"
+    );
+    describe_counter!(
+        "yin_media_fetched_bytes_total",
+        Unit::Bytes,
+        "Bytes that were read from the bucket for viewers, including read-ahead and warming: the difference to the \
+         sent bytes is the traffic saved"
+    );
+    describe_gauge!(
+        "yin_media_cache_bytes",
+        Unit::Bytes,
+        "Size of the disk cache of videos and covers"
+    );
+    describe_gauge!(
+        "yin_media_cache_limit_bytes",
+        Unit::Bytes,
+        "Size that the media cache may reach: storage.media_cache_bytes, or less while disk space is short"
+    );
+    describe_counter!(
+        "yin_media_cache_errors_total",
+        Unit::Count,
+        "Reads and writes of the media cache that failed, timed out or found corruption: the bucket is used \
+         instead, and the log has the cause"
+    );
+    for result in ["hit", "miss"] {
+        counter!("yin_media_sent_bytes_total", "result" => result).absolute(0);
+    }
+    counter!("yin_media_fetched_bytes_total").absolute(0);
+    counter!("yin_media_cache_errors_total").absolute(0);
 }
 
 /// Prometheus does not see the first events of a counter that appears with them.

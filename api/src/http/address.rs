@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::{Extensions, HeaderMap};
 
+use crate::delivery::sendfile::FileSlot;
 use crate::http::forwarded;
 use crate::limits::connections::Usage;
 
@@ -71,6 +72,8 @@ pub(crate) struct ConnectionInfo {
     pub(crate) usage: Arc<Usage>,
     /// The peer uses HTTPS.
     pub(crate) is_secure: bool,
+    /// Set only for plain HTTP/1, which can use `sendfile`.
+    pub(crate) file_slot: Option<FileSlot>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,6 +164,7 @@ mod tests {
             address: SocketAddr::new(peer.parse().unwrap(), 1),
             here: None,
             round_trip: None,
+            file_slot: None,
             usage: Arc::new(Usage::new(Instant::now())),
             is_secure: false,
         });

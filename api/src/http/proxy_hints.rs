@@ -137,6 +137,7 @@ mod tests {
             address: "10.0.0.1:50000".parse().unwrap(),
             here: Some("10.0.0.2:8080".parse().unwrap()),
             round_trip: None,
+            file_slot: None,
             usage: Arc::new(Usage::new(Instant::now())),
             is_secure: false,
         };

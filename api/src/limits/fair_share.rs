@@ -73,22 +73,12 @@ impl<K: Hash + Eq + Clone> Pool<K> {
 
     /// Like [`Pool::slot`], but waits until one is free.
     pub(crate) async fn slot_within(&self, client: Option<K>, wait: Duration) -> Option<Share<K>> {
-        self.amount_within(client, 1, wait).await
-    }
-
-    /// Waits until the client may have `amount` more.
-    pub(crate) async fn amount_within(
-        &self,
-        client: Option<K>,
-        amount: u64,
-        wait: Duration,
-    ) -> Option<Share<K>> {
         let mut share = self.share(client);
         let taken = async {
             loop {
                 // Subscribes first, so that it misses no returned share.
                 let given_back = self.0.given_back.notified();
-                if share.grow(amount) {
+                if share.grow(1) {
                     return;
                 }
                 given_back.await;

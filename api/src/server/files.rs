@@ -1,8 +1,6 @@
 //! `/media/…` and `/static/…`: videos and covers from the bucket, and default user images.
 //!
 //! Paths contain ids, never bucket keys, so clients cannot reach other blobs.
-use std::net::IpAddr;
-
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequestParts, Path, State};
@@ -23,9 +21,11 @@ use storage::blob;
 use storage::state::SharedView;
 
 use crate::delivery::outage::RESTART_MAX;
+use crate::delivery::player::{Player, Viewer};
 use crate::delivery::range::RequestedBytes;
+use crate::delivery::slice::MediaFile;
 use crate::delivery::url;
-use crate::http::address::Origin;
+use crate::http::address::{ConnectionInfo, Origin};
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::log_throttle::is_new_cause;
 use crate::http::trace::RequestTrace;
@@ -75,14 +75,11 @@ pub(crate) async fn media(
         }
         _ => None,
     };
-    serve(
-        &app,
-        &permit,
-        &method,
-        &headers,
-        &blob.ok_or(Code::FileNotFound)?,
-    )
-    .await
+    let file = MediaFile {
+        video: (kind != "avatar").then_some(VideoId(id)),
+        blob: blob.ok_or(Code::FileNotFound)?,
+    };
+    serve(&app, &permit, &method, &headers, file).await
 }
 
 enum Located {
@@ -135,7 +132,7 @@ pub(crate) async fn picture(
 /// A request's place until its answer begins. Sending a body needs none.
 pub(crate) struct RequestPermit {
     _slot: RequestSlot,
-    client: Option<IpAddr>,
+    viewer: Viewer,
     trace: RequestTrace,
 }
 
@@ -146,9 +143,13 @@ impl FromRequestParts<App> for RequestPermit {
         let proxies = &app.parsed.proxies;
         let origin = Origin::of(&head.extensions, &head.headers, proxies);
         let trace = RequestTrace::current();
+        let connection = head.extensions.get::<ConnectionInfo>();
         Ok(Self {
             _slot: app.enter(&origin, trace.steps().route)?,
-            client: origin.client,
+            viewer: Viewer {
+                client: origin.client,
+                slot: connection.and_then(|it| it.file_slot.clone()),
+            },
             trace,
         })
     }
@@ -189,18 +190,22 @@ async fn serve(
     permit: &RequestPermit,
     method: &Method,
     headers: &HeaderMap,
-    blob: &BlobRef,
+    file: MediaFile,
 ) -> HandlerResult {
+    let blob = &file.blob;
     let etag = etag(&blob.sha256);
     let requested = RequestedBytes::of(method, headers, &etag, blob.bytes);
     let mut response = head(requested, &etag, &blob.content_type, blob.bytes, FOR_EVER)?;
     let range = requested.range(blob.bytes);
     if !range.is_empty() && *method == Method::GET {
-        app.bucket.check(RESTART_MAX).await?;
-        let blobs = &app.parts.blobs;
-        let stream = app.players.play(permit.client, blobs, &blob.key, range);
-        let stream = permit.trace.time_bucket("bucket read", stream).await;
         let bytes = blob.bytes;
+        let player = Player::new(&app.fetcher, file, range, permit.viewer.clone());
+        let stream = if player.is_cached() {
+            player.play().await
+        } else {
+            app.bucket.check(RESTART_MAX).await?;
+            permit.trace.time_bucket("bucket read", player.play()).await
+        };
         let stream = stream.inspect_err(|error| log_if_missing(error, bytes))?;
         let stream = stream.inspect_err(move |error| log_if_missing(error, bytes));
         *response.body_mut() = Body::from_stream(stream);

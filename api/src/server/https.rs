@@ -23,8 +23,9 @@ use crate::server::certificate::{HttpsFiles, UnusableCertificate, UsedCertificat
 
 /// The first byte of each connection with TLS. No request of HTTP begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// The longest record of TLS. One connection buffers about as much when its client does not read.
-const BUFFER_BYTES: usize = 16 << 10;
+/// The most that one system call sends: three TLS records. A connection buffers as much when its client does not
+/// read. With one record, every HTTP/2 frame would need two calls.
+const BUFFER_BYTES: usize = 48 << 10;
 /// What balancers and supervisors ask without a certificate.
 const CHECKS: [&str; 2] = ["/healthz", "/readyz"];
 
@@ -167,6 +168,7 @@ mod tests {
             address: SocketAddr::new(peer.parse().unwrap(), 5_000),
             here: None,
             round_trip: None,
+            file_slot: None,
             usage: Arc::new(Usage::new(Instant::now())),
             is_secure: false,
         });

@@ -10,7 +10,7 @@ use axum::body::{Body, Bytes, HttpBody};
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use axum::{BoxError, Router};
-use http::Request;
+use http::{Request, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tower::{Service, ServiceExt, service_fn};
 
+use crate::delivery::sendfile::{FileSlot, PlainSocket};
 use crate::edge::handshake;
 use crate::http::address::{ConnectionInfo, Networks};
 use crate::http::body::{Drain, GuardedBody};
@@ -223,6 +224,7 @@ async fn serve_connection(
         address,
         here: stream.local_addr().ok(),
         round_trip: handshake::round_trip(&stream),
+        file_slot: None,
         usage: Arc::clone(&usage),
         is_secure: false,
     };
@@ -231,6 +233,10 @@ async fn serve_connection(
         match open(stream, https.as_ref(), &stop).await? {
             None => Ok(()),
             Some(Opened::Plain(stream)) => {
+                let slot = FileSlot::default();
+                let stream = PlainSocket::new(stream, slot.clone());
+                let file_slot = Some(slot);
+                let peer = ConnectionInfo { file_slot, ..peer };
                 answer(server, stream, router, peer, idle_max, stop).await
             }
             Some(Opened::Secure(stream)) => {
@@ -403,7 +409,11 @@ where
     service_fn(move |request: Request<B>| {
         peer.usage.asked();
         let mut request = request.map(Body::new);
-        request.extensions_mut().insert(peer.clone());
+        let mut peer = peer.clone();
+        // HTTP/2 reads its frames, so it must not get a mapped file.
+        peer.file_slot
+            .take_if(|_| request.version() >= Version::HTTP_2);
+        request.extensions_mut().insert(peer);
         router.clone().oneshot(request)
     })
 }

@@ -15,8 +15,9 @@ use raft::replica::Replica;
 use storage::blob::Blobs;
 use tokio::sync::watch;
 
+use crate::delivery::cache::MediaCache;
+use crate::delivery::fetch::Fetcher;
 use crate::delivery::outage::BucketWatch;
-use crate::delivery::player::Players;
 use crate::edge::Edge;
 use crate::http::address::Origin;
 use crate::http::base_url::BaseUrl;
@@ -53,6 +54,8 @@ pub struct NodeParts {
     pub cluster: String,
     pub replica: Replica,
     pub blobs: Arc<dyn Blobs>,
+    /// The disk cache of videos and covers. Without one, every response is read from `blobs`.
+    pub cache: Option<MediaCache>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
     pub blocking: Arc<dyn BlockingExecutor>,
@@ -153,7 +156,7 @@ pub(crate) struct AppState {
     pub(crate) poll_slots: Pool<IpAddr>,
     pub(crate) drain: Drain,
     pub(crate) pictures: Arc<Pictures>,
-    pub(crate) players: Players,
+    pub(crate) fetcher: Fetcher,
     pub(crate) bucket: BucketWatch,
     pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
@@ -196,6 +199,7 @@ impl App {
             room: Arc::clone(&parts.room),
             pictures: Arc::clone(&pictures),
         };
+        let fetcher = Fetcher::new(Arc::clone(&parts.blobs), parts.cache.clone());
         Ok(Self(Arc::new(AppState {
             routes,
             parsed,
@@ -214,10 +218,10 @@ impl App {
             poll_slots: Pool::new(options.chat_waiting_max as u64),
             drain: Drain::default(),
             pictures,
-            players: Players::default(),
             bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
-            newest_videos: NewestVideos::default(),
+            newest_videos: NewestVideos::new(fetcher.clone()),
+            fetcher,
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             long_polls: LongPolls::default(),

@@ -10,6 +10,8 @@ use parking_lot::RwLock;
 use raft::position::Position;
 use storage::state::SharedView;
 
+use crate::delivery::fetch::Fetcher;
+
 /// How many ids are cached. Older pages need a scan.
 const NEWEST_MAX: usize = 1_024;
 /// How many variants of the first page an API caches.
@@ -17,11 +19,19 @@ const VARIANTS_MAX: usize = 4;
 
 /// Caches the ids of the newest videos for all requests. One list serves views of any age (see [`Head`]), and
 /// only new videos make it stale.
-#[derive(Debug, Default)]
-pub(crate) struct NewestVideos(RwLock<Arc<Head>>);
+pub(crate) struct NewestVideos {
+    head: RwLock<Arc<Head>>,
+    fetcher: Fetcher,
+}
 
 impl NewestVideos {
-    /// Returns at most `limit` videos that were published before `bound`, newest first.
+    pub(crate) fn new(fetcher: Fetcher) -> Self {
+        let head = RwLock::default();
+        Self { head, fetcher }
+    }
+
+    /// Returns at most `limit` videos that were published before `bound`, newest first, and warms the media cache
+    /// with them.
     pub(crate) fn page(
         &self,
         view: &SharedView,
@@ -29,15 +39,17 @@ impl NewestVideos {
         bound: Option<Timestamp>,
         limit: usize,
     ) -> Result<Vec<VideoItem>, Fault> {
-        feed::before_by(&*self.covering(view)?, view, viewer, bound, limit)
+        let items = feed::before_by(&*self.covering(view)?, view, viewer, bound, limit)?;
+        self.fetcher.warm(&items);
+        Ok(items)
     }
 
     fn covering(&self, view: &SharedView) -> Result<Arc<Head>, Fault> {
-        let known = Arc::clone(&self.0.read());
+        let known = Arc::clone(&self.head.read());
         if known.covers(view)? {
             return Ok(known);
         }
-        let mut cached = self.0.write();
+        let mut cached = self.head.write();
         if !cached.covers(view)? {
             *cached = Arc::new(cached.advance(view, NEWEST_MAX)?);
         }

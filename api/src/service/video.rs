@@ -231,6 +231,8 @@ impl<F: UploadForm> Upload<F> {
         };
         if is_unused {
             stored.remove(&call.app.uploads).await;
+        } else if let Ok(Reply::Published { video, .. }) = written.as_ref().map(|it| &it.reply) {
+            call.app.fetcher.keep_upload(*video, &stored).await;
         }
         Ok((caller, written?))
     }

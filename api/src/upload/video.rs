@@ -14,6 +14,7 @@ use media::Clip;
 use model::video::BlobRef;
 use sha2::{Digest, Sha256};
 use storage::blob::{self, Blobs, Writer};
+use tempfile::TempPath;
 use tokio::time::{self, Instant};
 use tokio_util::io::ReaderStream;
 
@@ -119,6 +120,9 @@ pub(crate) struct StoredVideo {
     pub(crate) clip: Clip,
     /// The cover is provisional.
     pub(crate) needs_cover: bool,
+    /// The local copies, for the cache.
+    pub(crate) video_file: TempPath,
+    pub(crate) cover_bytes: Bytes,
 }
 
 impl ReceivedVideo {
@@ -159,15 +163,18 @@ impl ReceivedVideo {
         let video = video?;
         let cover = async {
             let (cover, needs_cover) = cover?;
-            let cover = put(uploads, &cover, self.bucket_wait);
-            Ok((trace.time_bucket("bucket write", cover).await?, needs_cover))
+            let blob = put(uploads, &cover, self.bucket_wait);
+            let blob = trace.time_bucket("bucket write", blob).await?;
+            Ok((blob, cover.bytes, needs_cover))
         };
         match cover.await {
-            Ok((cover, needs_cover)) => Ok(StoredVideo {
+            Ok((cover, cover_bytes, needs_cover)) => Ok(StoredVideo {
                 video,
                 cover,
                 clip,
                 needs_cover,
+                video_file: cleaned,
+                cover_bytes,
             }),
             Err(error) => {
                 remove(&*uploads.parts.blobs, &video.key).await;

@@ -173,6 +173,7 @@ impl Node {
         let edge = api::edge::Edge::default();
         let bounds = api::Bounds::new(&options, CONNECTIONS_MAX, GRACE).unwrap();
         let parts = api::NodeParts {
+            cache: None,
             mailer: None,
             node: NodeId(id),
             cluster: CLUSTER.to_owned(),

@@ -30,6 +30,9 @@ pub(crate) struct StatusResponse {
     pub(crate) failures_left: i64,
     pub(crate) disk_free_bytes: u64,
     pub(crate) is_disk_low: bool,
+    /// `None` if the cache could not be opened.
+    #[serde(default)]
+    pub(crate) media_cache: Option<api::CacheStats>,
     /// Why this node cannot store or fetch videos, and which setting to change.
     pub(crate) bucket_problem: Option<String>,
     /// The state of each circuit breaker: `closed`, `half-open` or `open`. Requests through an open one fail

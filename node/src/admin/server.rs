@@ -59,6 +59,8 @@ pub(crate) struct AdminContext {
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) bucket: MonitoredBucket,
     pub(crate) sweeper: Sweeper,
+    /// `None` if it could not be opened.
+    pub(crate) cache: Option<api::MediaCache>,
     pub(crate) reserve: Arc<Reserve>,
     pub(crate) ca_certificate: Vec<u8>,
     pub(crate) address: String,

@@ -82,6 +82,7 @@ pub(crate) async fn show(
         failures_left,
         disk_free_bytes: disk.free_bytes,
         is_disk_low: disk.is_low,
+        media_cache: admin.cache.as_ref().map(api::MediaCache::stats),
         bucket_problem: admin.bucket.problem(),
         breakers: admin
             .breakers()
@@ -182,6 +183,11 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     if disk_space::check(&admin.reserve).is_low {
         warnings.push(format!(
             "this node is low on disk space and rejects writes: `du -h --max-depth=1 {data}` shows the usage"
+        ));
+    }
+    if admin.cache.is_none() {
+        warnings.push(format!(
+            "the media cache could not be opened: run `rm -r {data}/cache` and restart this node"
         ));
     }
     warnings.extend(admin.misplaced.borrow().clone());

@@ -62,6 +62,7 @@ fn status(status: &StatusResponse) -> String {
             ),
         ),
         ("free disk", gib(status.disk_free_bytes)),
+        ("media cache", media_cache(status)),
         ("circuit breakers", breakers(status)),
         ("ffmpeg", ffmpeg(status)),
         ("feature level", level(status)),
@@ -106,6 +107,18 @@ fn readiness(readiness: &ReadinessResponse) -> String {
         return "ready".to_owned();
     }
     format!("not ready: {}", readiness.reasons.join("; "))
+}
+
+fn media_cache(status: &StatusResponse) -> String {
+    let Some(cache) = status.media_cache else {
+        return "none".to_owned();
+    };
+    let size = format!("{} of {}", gib(cache.bytes), gib(cache.limit_bytes));
+    let saved = gib(cache.hit_bytes);
+    match (100 * cache.hit_bytes).checked_div(cache.hit_bytes + cache.miss_bytes) {
+        Some(ratio) => format!("{size}, hit ratio {ratio} %, {saved} saved since the start"),
+        None => size,
+    }
 }
 
 fn ffmpeg(status: &StatusResponse) -> String {

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 const SCHEME: &str = "s3://";
 /// The folders of a data directory whose contents a node deletes or moves.
-const CLEARED: [&str; 7] = [
+const CLEARED: [&str; 8] = [
     "backup",
+    "cache",
     "drill",
     "log",
     "logs",

@@ -18,7 +18,7 @@ const DRAIN_S_MAX: u64 = 3_600;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Config {
-    /// Data directory: identity, log, state, snapshots, upload spool, admin socket.
+    /// Data directory: identity, log, state, snapshots, upload spool, media cache, admin socket.
     pub(crate) data: PathBuf,
     pub(crate) http: HttpConfig,
     /// The certificate that enables HTTPS on the client address.
@@ -129,6 +129,10 @@ pub(crate) struct StorageConfig {
     pub(crate) block_cache_bytes: u64,
     /// The cache of single values in front of RocksDB; 0 turns it off.
     pub(crate) value_cache_bytes: u64,
+    /// Maximum size of the disk cache of videos and covers; 0 disables it.
+    pub(crate) media_cache_bytes: u64,
+    /// Bandwidth for fetching the beginnings of the videos in feed responses; 0 disables that.
+    pub(crate) media_warm_bytes_per_second: u64,
     /// Maximum size of the log files in `logs`; 0 disables them.
     pub(crate) logs_bytes_max: u64,
 }
@@ -219,6 +223,8 @@ impl Default for StorageConfig {
             log_segment_bytes: 64 << 20,
             block_cache_bytes: 64 << 20,
             value_cache_bytes: 64 << 20,
+            media_cache_bytes: 10 << 30,
+            media_warm_bytes_per_second: 8 << 20,
             logs_bytes_max: 64 << 20,
         }
     }

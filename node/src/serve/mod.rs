@@ -4,6 +4,7 @@ pub(crate) mod gossip_reporter;
 pub(crate) mod http_api;
 pub(crate) mod leadership;
 pub(crate) mod logins;
+mod media_cache;
 pub(crate) mod membership_jobs;
 pub(crate) mod node;
 pub(crate) mod operator_ports;

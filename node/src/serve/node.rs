@@ -163,6 +163,7 @@ struct RunningNode {
     directory: Arc<DataDirectory>,
     bucket: MonitoredBucket,
     sweeper: Sweeper,
+    cache: Option<api::MediaCache>,
     cover_worker: media::worker::CoverWorker,
     runner: Runner,
     stores: LogAndState,
@@ -231,6 +232,7 @@ impl RunningNode {
         endpoint.set_admission(Arc::new(services.admission.clone()));
         recover::retire_former(&directory, &replica, NodeId(identity.node)).await?;
         Ok(Self {
+            cache: super::media_cache::open(directory.path(), &config.storage).await,
             identity,
             directory,
             bucket,

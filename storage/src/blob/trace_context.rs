@@ -17,7 +17,7 @@ pub async fn within<F: Future>(parent: String, work: F) -> F::Output {
 }
 
 /// Returns `work` for a task of its own, which does not know the parent of this one.
-pub(super) fn inherited<F: Future>(work: F) -> impl Future<Output = F::Output> {
+pub fn inherited<F: Future>(work: F) -> impl Future<Output = F::Output> {
     let parent = PARENT.try_with(Clone::clone).ok();
     async move {
         match parent {

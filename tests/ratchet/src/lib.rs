@@ -324,6 +324,7 @@ async fn start(dir: &std::path::Path, value_cache_bytes: usize) -> (Replica, Rou
 
 fn router(replica: &Replica, dir: &std::path::Path) -> Router {
     let parts = api::NodeParts {
+        cache: None,
         mailer: None,
         node: NodeId(1),
         cluster: "0123456789abcdef0123456789abcdef".to_owned(),

@@ -340,6 +340,7 @@ impl Boot {
         let router = api::router(
             ground.shape.api(),
             api::NodeParts {
+                cache: None,
                 mailer: None,
                 node: NodeId(self.id),
                 cluster: CLUSTER.to_owned(),

@@ -129,6 +129,7 @@ struct NodeOverview {
     /// Its requests in the last hour; `None` if it did not report them.
     requests: Option<u64>,
     failed: Option<u64>,
+    media_cache: Option<api::CacheStats>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -290,6 +291,7 @@ fn nodes(
             disk_free_bytes: it.disk_free_bytes / DISK_STEP_BYTES * DISK_STEP_BYTES,
             requests: sum(|minute| minute.requests),
             failed: sum(|minute| minute.failed),
+            media_cache: parts.get(&it.node).and_then(|part| part.media_cache),
         }
     });
     nodes.collect()

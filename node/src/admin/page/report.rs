@@ -36,6 +36,7 @@ pub(crate) struct PageReport {
     /// The problems in its log in the last day, by kind.
     pub(crate) problems: Vec<ProblemCount>,
     pub(crate) warnings: Vec<String>,
+    pub(crate) media_cache: Option<api::CacheStats>,
 }
 
 /// Serves this node's report to other nodes.
@@ -53,6 +54,7 @@ pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> PageReport 
     PageReport {
         minutes: minutes.unwrap_or_default(),
         problems: status::if_readable(problems(state, admin)).await,
+        media_cache: admin.cache.as_ref().map(api::MediaCache::stats),
         warnings: status::warnings_of_node(admin),
     }
 }

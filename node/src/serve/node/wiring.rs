@@ -21,6 +21,7 @@ use crate::membership::certificates::{RenewCertificate, UpdateAccess};
 use crate::serve::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
 use crate::serve::leadership::PlaceLeader;
+use crate::serve::media_cache;
 use crate::serve::membership_jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
 use crate::telemetry::traffic::report::{self, ReportTraffic};
 
@@ -31,6 +32,7 @@ impl RunningNode {
             cluster_id: self.identity.cluster_id.clone(),
             config: config.clone(),
             bucket: self.bucket.clone(),
+            cache: self.cache.clone(),
             data: self.directory.path().to_owned(),
             replica: self.replica.for_clients(),
             logins: self.services.logins.clone(),
@@ -71,6 +73,7 @@ impl RunningNode {
             members: self.gossip.members(),
             bucket: self.bucket.clone(),
             sweeper: self.sweeper.clone(),
+            cache: self.cache.clone(),
             public_url: config.api.public_url.clone(),
             reserve: self.reserve.clone(),
             ca_certificate: self.identity.ca_certificate.0.clone(),
@@ -142,6 +145,7 @@ impl RunningNode {
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
+        jobs.extend(self.cache.clone().map(|it| media_cache::job(it, replica())));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
         jobs

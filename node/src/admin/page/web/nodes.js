@@ -52,19 +52,20 @@ export function Nodes({ of: { nodes } }) {
             <th scope="col" class="number">Free disk</th>
             <th scope="col" class="number on-wide">Requests</th>
             <th scope="col" class="number on-wide">Errors</th>
+            <th scope="col" class="on-wide">Media cache</th>
             <th scope="col" class="on-wide">Reason for role</th>
           </tr>
         </thead>
         ${names.map((zone) => html`
           <tbody key=${zone}>
-            <tr><th scope="rowgroup" colspan="8">${zone ? `Zone ${zone}` : "No zone"}</th></tr>
+            <tr><th scope="rowgroup" colspan="9">${zone ? `Zone ${zone}` : "No zone"}</th></tr>
             ${zones.get(zone).map((node) => html`<${Node} key=${node.node} node=${node} />`)}
           </tbody>
         `)}
       </table>
       <p class="note">
         Lag: log entries that a node still has to apply. Load: requests in
-        progress.<span class="on-wide"> Requests and errors: in the last hour.</span>
+        progress.<span class="on-wide"> Requests and errors: in the last hour. Media cache: since the node started.</span>
       </p>
     <//>
   `;
@@ -82,9 +83,17 @@ function Node({ node }) {
       <td class="number">${is_alive ? gib(node.disk_free_bytes) : "–"}</td>
       <td class="number on-wide">${figure(requests)}</td>
       <td class="number on-wide ${failed > 0 ? "is-bad" : ""}">${figure(failed)}</td>
+      <td class="on-wide">${describeCache(node.media_cache)}</td>
       <td class="on-wide">${node.why}</td>
     </tr>
   `;
+}
+
+function describeCache(cache) {
+  if (!cache) return "–";
+  const sent = cache.hit_bytes + cache.miss_bytes;
+  const effect = sent ? `, ${Math.floor((100 * cache.hit_bytes) / sent)} % hits, ${gib(cache.hit_bytes)} saved` : "";
+  return gib(cache.bytes) + effect;
 }
 
 export function Requests({ of: { minutes } }) {

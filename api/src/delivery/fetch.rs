@@ -1,0 +1,333 @@
+//! Fills the cache: from the bucket, with one request per slice for all viewers, and from uploads.
+//!
+//! A slice is read from the bucket at full speed into a buffer, from which viewers copy as the bytes arrive. The
+//! buffer stays only while a viewer is reading, in case the cache lacks the slice. A paused player therefore holds
+//! neither a connection to the bucket nor a buffer. The memory of all buffers is limited, and shared fairly among
+//! client addresses.
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::TryStreamExt as _;
+use memmap2::MmapMut;
+use model::id::VideoId;
+use model::video::{BlobRef, VideoItem};
+use parking_lot::Mutex;
+use storage::blob::{Blobs, ByteRange, Error, trace_context};
+use tokio::io::AsyncReadExt as _;
+use tokio::sync::watch;
+use tokio::time::{self, Instant};
+
+use crate::delivery::cache::{MediaCache, report};
+use crate::delivery::eviction::PROBATION_SHARE;
+use crate::delivery::slice::{COPY_BYTES, MediaFile, SLICE_BYTES, SliceKey, first, locate};
+use crate::limits::fair_share::{Pool, Share};
+use crate::upload::video::StoredVideo;
+
+/// The maximum number of buffers: 512 MiB.
+const BUFFERS_MAX: u64 = 1_024;
+/// A buffer that no viewer has read for this long is freed.
+pub(super) const PAUSE: Duration = Duration::from_secs(3);
+/// Warming may use the budget of this much time at once, which by default covers a page of the feed.
+const WARM_BURST: Duration = Duration::from_secs(4);
+/// At most this many slices of an upload are kept: 64 MiB.
+const UPLOAD_SLICES_MAX: u64 = 128;
+
+/// The source of all files that a node sends. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Fetcher(Arc<Shared>);
+
+struct Shared {
+    blobs: Arc<dyn Blobs>,
+    cache: Option<MediaCache>,
+    fetches: Mutex<HashMap<SliceKey, watch::Sender<Buffer>>>,
+    buffers: Pool<IpAddr>,
+    /// The time up to which the budget for warming is spent.
+    warmed_until: Mutex<Instant>,
+}
+
+struct Buffer {
+    /// Pages of its own, which an allocator would keep after their use. `None` once the fetch has ended.
+    data: Option<MmapMut>,
+    filled: usize,
+    error: Option<Error>,
+    was_read: AtomicBool,
+}
+
+/// A viewer's subscription to the fetch of a slice.
+pub(super) struct Fetch {
+    buffer: watch::Receiver<Buffer>,
+    /// Whether this viewer caused the request to the bucket.
+    pub(super) is_own: bool,
+}
+
+/// Frees the buffer and ends the viewers' wait, however the task of a fetch ends.
+struct RunningFetch {
+    fetcher: Fetcher,
+    file: MediaFile,
+    index: u64,
+    buffer: watch::Sender<Buffer>,
+    _share: Share<IpAddr>,
+}
+
+impl Fetcher {
+    pub(crate) fn new(blobs: Arc<dyn Blobs>, cache: Option<MediaCache>) -> Self {
+        Self(Arc::new(Shared {
+            blobs,
+            cache,
+            fetches: Mutex::default(),
+            buffers: Pool::new(BUFFERS_MAX),
+            warmed_until: Mutex::new(Instant::now()),
+        }))
+    }
+
+    /// Returns the cache, if it may have this file.
+    pub(super) fn cache(&self, file: &MediaFile) -> Option<&MediaCache> {
+        file.video.and(self.0.cache.as_ref())
+    }
+
+    pub(super) fn is_cached(&self, file: &MediaFile, index: u64) -> bool {
+        let cache = self.cache(file);
+        cache.is_some_and(|cache| cache.contains(file.key(index)))
+    }
+
+    /// Joins or starts the fetch of a slice. Waits for memory for at most `patience`.
+    pub(super) async fn fetch(
+        &self,
+        client: Option<IpAddr>,
+        file: &MediaFile,
+        index: u64,
+        patience: Duration,
+    ) -> Result<Fetch, Error> {
+        if let Some(running) = self.0.fetches.lock().get(&file.key(index)) {
+            return Ok(Fetch::joining(running));
+        }
+        let share = self.0.buffers.slot_within(client, patience).await;
+        let share = share.ok_or_else(|| unavailable("too many videos are being sent"))?;
+        self.start(file, index, share)
+    }
+
+    /// Joins or starts the fetch of a slice that is not needed yet, unless it is cached or memory is short.
+    pub(super) fn prefetch(
+        &self,
+        client: Option<IpAddr>,
+        file: &MediaFile,
+        index: u64,
+    ) -> Option<Fetch> {
+        if self.is_cached(file, index) || !self.0.buffers.has_plenty() {
+            return None;
+        }
+        self.start(file, index, self.0.buffers.slot(client)?).ok()
+    }
+
+    fn start(&self, file: &MediaFile, index: u64, share: Share<IpAddr>) -> Result<Fetch, Error> {
+        let mut fetches = self.0.fetches.lock();
+        if let Some(running) = fetches.get(&file.key(index)) {
+            return Ok(Fetch::joining(running));
+        }
+        let data = MmapMut::map_anon(locate(&file.span(index)).1.len());
+        let (sender, buffer) = watch::channel(Buffer {
+            data: Some(data.map_err(unavailable)?),
+            filled: 0,
+            error: None,
+            was_read: false.into(),
+        });
+        fetches.insert(file.key(index), sender.clone());
+        drop(fetches);
+        let running = RunningFetch {
+            fetcher: self.clone(),
+            file: file.clone(),
+            index,
+            buffer: sender,
+            _share: share,
+        };
+        tokio::spawn(trace_context::inherited(running.run()));
+        let is_own = true;
+        Ok(Fetch { buffer, is_own })
+    }
+
+    /// Starts to fetch the covers and the beginnings of the videos on a feed page, as far as the budget allows.
+    pub(crate) fn warm(&self, items: &[VideoItem]) {
+        let files = items.iter().flat_map(|item| {
+            let id = item.id;
+            [(id, item.playable()), (id, &item.cover)]
+        });
+        self.warm_files(files);
+    }
+
+    pub(super) fn warm_files<'a>(&self, files: impl Iterator<Item = (VideoId, &'a BlobRef)>) {
+        let Some(cache) = &self.0.cache else { return };
+        // Each fetch is charged a whole slice, which also limits the request rate.
+        let rate = cache.options().warm_bytes_per_second;
+        let cost = (SLICE_BYTES as u64 * 1_000_000).checked_div(rate);
+        let Some(cost) = cost.map(Duration::from_micros) else {
+            return;
+        };
+        let now = Instant::now();
+        for (_, (video, blob)) in (0..unused_slices_max(cache)).zip(files) {
+            if cache.contains(SliceKey::new(Some(video), blob, 0)) {
+                continue;
+            }
+            let mut warmed_until = self.0.warmed_until.lock();
+            if *warmed_until >= now + WARM_BURST {
+                return;
+            }
+            let (video, blob) = (Some(video), blob.clone());
+            let fetch = self.prefetch(None, &MediaFile { video, blob }, 0);
+            if fetch.is_some_and(|fetch| fetch.is_own) {
+                *warmed_until = now.max(*warmed_until) + cost;
+            }
+        }
+    }
+
+    /// Caches a video that this node has just stored in the bucket, and its cover.
+    pub(crate) async fn keep_upload(&self, video: VideoId, stored: &StoredVideo) {
+        let Some(cache) = &self.0.cache else { return };
+        let [file, cover] = [&stored.video, &stored.cover].map(|blob| MediaFile {
+            video: Some(video),
+            blob: blob.clone(),
+        });
+        let kept = async {
+            keep(
+                cache,
+                &file,
+                tokio::fs::File::open(&stored.video_file).await?,
+            )
+            .await?;
+            keep(cache, &cover, &stored.cover_bytes[..]).await
+        };
+        kept.await.unwrap_or_else(|error| report(&error));
+    }
+}
+
+/// Returns how many slices can be inserted before the first of them is evicted unused.
+fn unused_slices_max(cache: &MediaCache) -> u64 {
+    cache.limit_bytes() / PROBATION_SHARE / SLICE_BYTES as u64
+}
+
+async fn keep(
+    cache: &MediaCache,
+    file: &MediaFile,
+    mut source: impl tokio::io::AsyncRead + Unpin,
+) -> std::io::Result<()> {
+    let slices = file.slices().min(UPLOAD_SLICES_MAX);
+    for index in 0..slices.min(unused_slices_max(cache)) {
+        let mut data = vec![0; locate(&file.span(index)).1.len()];
+        source.read_exact(&mut data).await?;
+        if !cache.store(file, index, data).await {
+            break;
+        }
+    }
+    Ok(())
+}
+
+impl Fetch {
+    fn joining(running: &watch::Sender<Buffer>) -> Self {
+        Self {
+            buffer: running.subscribe(),
+            is_own: false,
+        }
+    }
+
+    /// Waits for the beginning of `wanted`, a range of the slice, and returns a copy. Returns `None` if the
+    /// buffer was freed.
+    pub(super) async fn read(&mut self, wanted: &Range<usize>) -> Result<Option<Bytes>, Error> {
+        let is_ready = |buffer: &Buffer| buffer.filled > wanted.start || buffer.data.is_none();
+        let buffer = self.buffer.wait_for(is_ready).await.map_err(unavailable)?;
+        let Some(data) = &buffer.data else {
+            return buffer.error.clone().map_or(Ok(None), Err);
+        };
+        let arrived = wanted.start..wanted.end.min(buffer.filled);
+        let frame = &data[first(&arrived, COPY_BYTES)];
+        Ok(Some(Bytes::copy_from_slice(frame)))
+    }
+
+    /// Keeps the buffer for at least another [`PAUSE`].
+    pub(super) fn keep_alive(&self) {
+        self.buffer.borrow().was_read.store(true, Relaxed);
+    }
+}
+
+impl RunningFetch {
+    async fn run(self) {
+        if let Err(error) = self.download().await {
+            return self.buffer.send_modify(|it| it.error = Some(error));
+        }
+        let cache = self.fetcher.cache(&self.file);
+        if let Some(cache) = cache.filter(|cache| cache.limit_bytes() > 0) {
+            let data = self.buffer.borrow().data.as_deref().map(<[u8]>::to_vec);
+            let is_stored = cache.store(&self.file, self.index, data.unwrap_or_default());
+            if is_stored.await && !self.fetcher.0.buffers.has_plenty() {
+                return;
+            }
+        }
+        while time::timeout(PAUSE, self.buffer.closed()).await.is_err()
+            && self.buffer.borrow().was_read.swap(false, Relaxed)
+        {}
+    }
+
+    /// Fills the buffer. An interrupted response is resumed as long as each attempt makes progress.
+    async fn download(&self) -> Result<(), Error> {
+        let span = self.file.span(self.index);
+        let position = || span.start + self.buffer.borrow().filled as u64;
+        while position() < span.end {
+            let start = position();
+            let result = self.request(start..span.end).await;
+            if position() == start {
+                return result.and(Err(unavailable("the bucket returned no data")));
+            }
+            if let Err(error) = result {
+                tracing::debug!(%error, "reading a blob was interrupted: requesting the rest");
+            }
+        }
+        Ok(())
+    }
+
+    async fn request(&self, range: Range<u64>) -> Result<(), Error> {
+        let (blobs, key) = (&self.fetcher.0.blobs, &self.file.blob.key);
+        let wanted = ByteRange::Bounded(range.start, range.end - 1);
+        let mut found = blobs.read(key, wanted).await?;
+        if found.range.end < range.end {
+            // The blob was truncated after it was stored.
+            let key = format!("{key} from byte {} on", found.range.end);
+            return Err(Error::NotFound { key });
+        }
+        if found.range != range {
+            return Err(unavailable("the bucket returned the wrong range"));
+        }
+        while let Some(chunk) = found.stream.try_next().await? {
+            metrics::counter!("yin_media_fetched_bytes_total").increment(chunk.len() as u64);
+            let fits = self.buffer.send_if_modified(|buffer| {
+                let end = buffer.filled + chunk.len();
+                let data = buffer.data.as_mut();
+                let Some(room) = data.and_then(|data| data.get_mut(buffer.filled..end)) else {
+                    return false;
+                };
+                room.copy_from_slice(&chunk);
+                buffer.filled = end;
+                true
+            });
+            if !fits {
+                return Err(unavailable("the bucket returned too many bytes"));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Drop for RunningFetch {
+    fn drop(&mut self) {
+        let key = self.file.key(self.index);
+        self.fetcher.0.fetches.lock().remove(&key);
+        self.buffer.send_modify(|buffer| buffer.data = None);
+    }
+}
+
+pub(super) fn unavailable(why: impl ToString) -> Error {
+    let why = why.to_string();
+    Error::Unavailable { why }
+}

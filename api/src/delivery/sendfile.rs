@@ -1,0 +1,254 @@
+//! Sends cached slices with `sendfile` over plain HTTP/1.1, underneath hyper.
+//!
+//! hyper accepts only bytes, so a slice's file is mapped and passed as a frame of the body. For a socket with
+//! vectored writes, hyper's HTTP/1 server hands frames on without reading them. [`PlainSocket`] recognises the
+//! mapping's addresses, and sends that range from the file instead.
+//!
+//! **No code may read the mapping**: a disk error would raise SIGBUS. TLS and HTTP/2 read their frames, so they
+//! never get one.
+#![allow(
+    unsafe_code,
+    reason = "mapping a file and mincore have no safe interface"
+)]
+use std::fs::File;
+use std::io::{self, IoSlice};
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use memmap2::{Mmap, MmapOptions};
+use parking_lot::Mutex;
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::task::JoinHandle;
+
+use crate::delivery::slice::SLICE_BYTES;
+
+/// How long pages that were in memory are assumed to stay there.
+const RESIDENT_FOR: Duration = Duration::from_secs(1);
+const PAGES_MAX: usize = SLICE_BYTES / 4_096;
+
+/// An open slice, and the addresses that stand for it.
+#[derive(Debug)]
+pub(super) struct MappedSlice {
+    file: File,
+    map: Mmap,
+    opened: Instant,
+}
+
+impl MappedSlice {
+    /// Maps the first `bytes` of `file`, at most a slice. Does not access the disk.
+    pub(super) fn new(file: File, bytes: usize) -> io::Result<Self> {
+        // SAFETY: cache files are written once, before they are opened here, and the mapping is never read.
+        let map = unsafe { MmapOptions::new().len(bytes.min(SLICE_BYTES)).map(&file) }?;
+        let opened = Instant::now();
+        Ok(Self { file, map, opened })
+    }
+
+    /// Returns whether all pages are in the page cache, so that `sendfile` will not wait for the disk.
+    pub(super) fn is_resident(&self) -> bool {
+        let mut pages = [1_u8; PAGES_MAX];
+        let start = self.map.as_ptr().cast_mut().cast();
+        // SAFETY: the range is mapped. The kernel writes one byte per page, and no page is smaller than 4 KiB.
+        let result = unsafe { libc::mincore(start, self.map.len(), pages.as_mut_ptr()) };
+        result == 0 && pages.iter().all(|page| page & 1 == 1)
+    }
+
+    /// Reads the file into the page cache. Blocks.
+    pub(super) fn load(&self) -> io::Result<()> {
+        self.file.read_exact_at(&mut vec![0; self.map.len()], 0)
+    }
+
+    /// Returns the file offset that `buffer` stands for, if it is part of this mapping.
+    fn offset_of(&self, buffer: &[u8]) -> Option<u64> {
+        let offset = buffer.as_ptr().addr().checked_sub(self.map.as_ptr().addr());
+        offset.filter(|it| *it < self.map.len()).map(|it| it as u64)
+    }
+}
+
+struct Frame(Arc<MappedSlice>);
+
+impl AsRef<[u8]> for Frame {
+    fn as_ref(&self) -> &[u8] {
+        &self.0.map
+    }
+}
+
+/// The slice that a connection is sending. There is at most one, which bounds the open files.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FileSlot(Arc<Mutex<Weak<MappedSlice>>>);
+
+impl FileSlot {
+    pub(super) fn is_free(&self) -> bool {
+        self.0.lock().strong_count() == 0
+    }
+
+    /// Returns a frame that the connection sends from the file. It occupies the slot until it is dropped.
+    pub(super) fn frame(&self, slice: MappedSlice, range: Range<usize>) -> Bytes {
+        let slice = Arc::new(slice);
+        *self.0.lock() = Arc::downgrade(&slice);
+        Bytes::from_owner(Frame(slice)).slice(range)
+    }
+}
+
+/// A connection without TLS.
+pub(crate) struct PlainSocket {
+    stream: TcpStream,
+    slot: FileSlot,
+    /// Reloads the pages of a slice that were reclaimed while the player was paused.
+    loading: Option<JoinHandle<io::Result<()>>>,
+}
+
+impl PlainSocket {
+    pub(crate) fn new(stream: TcpStream, slot: FileSlot) -> Self {
+        Self {
+            stream,
+            slot,
+            loading: None,
+        }
+    }
+
+    fn poll_resident(
+        &mut self,
+        context: &mut Context<'_>,
+        slice: &Arc<MappedSlice>,
+    ) -> Poll<io::Result<()>> {
+        if self.loading.is_none() && slice.opened.elapsed() > RESIDENT_FOR && !slice.is_resident() {
+            let slice = Arc::clone(slice);
+            self.loading = Some(tokio::task::spawn_blocking(move || slice.load()));
+        }
+        let Some(loading) = &mut self.loading else {
+            return Poll::Ready(Ok(()));
+        };
+        let loaded = ready!(Pin::new(loading).poll(context));
+        self.loading = None;
+        Poll::Ready(loaded?)
+    }
+}
+
+impl AsyncWrite for PlainSocket {
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffers: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let slice = self.slot.0.lock().upgrade();
+        let found = slice.and_then(|slice| {
+            let mut buffers = buffers.iter().enumerate();
+            let found = buffers.find_map(|(at, buffer)| Some((at, slice.offset_of(buffer)?)));
+            found.map(|(at, offset)| (slice, at, offset))
+        });
+        let Some((slice, at, mut offset)) = found else {
+            return Pin::new(&mut self.stream).poll_write_vectored(context, buffers);
+        };
+        let has_head = buffers[..at].iter().any(|buffer| !buffer.is_empty());
+        loop {
+            ready!(self.stream.poll_write_ready(context))?;
+            ready!(self.poll_resident(context, &slice))?;
+            let stream = &self.stream;
+            let sent = stream.try_io(Interest::WRITABLE, || {
+                if has_head {
+                    let flags = libc::MSG_MORE | libc::MSG_NOSIGNAL;
+                    return SockRef::from(stream).send_vectored_with_flags(&buffers[..at], flags);
+                }
+                let (offset, bytes) = (Some(&mut offset), buffers[at].len());
+                Ok(rustix::fs::sendfile(stream, &slice.file, offset, bytes)?)
+            });
+            match sent {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                sent => return Poll::Ready(sent),
+            }
+        }
+    }
+
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(buffer)])
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+impl AsyncRead for PlainSocket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, buffer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::extract::Request;
+    use axum::{Router, routing};
+
+    use super::*;
+    use crate::http::address::ConnectionInfo;
+
+    fn file_of(byte: u8) -> File {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(&vec![byte; SLICE_BYTES], 0).unwrap();
+        file
+    }
+
+    #[tokio::test]
+    async fn the_server_sends_the_file_and_never_reads_the_mapping() {
+        let respond = async |request: Request| {
+            let connection = request.extensions().get::<ConnectionInfo>().unwrap();
+            let Some(slot) = &connection.file_slot else {
+                return Bytes::from("no slot");
+            };
+            let mut slice = MappedSlice::new(file_of(1), SLICE_BYTES).unwrap();
+            // As after a long pause, the pages are gone. Reading the mapping would now raise SIGBUS.
+            slice.opened -= 2 * RESIDENT_FOR;
+            slice.file.set_len(0).unwrap();
+            slice.file = file_of(2);
+            slot.frame(slice, 7..SLICE_BYTES)
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let bounds = crate::Bounds::new(&crate::Options::default(), 9, Duration::ZERO).unwrap();
+        let router = Router::new().route("/", routing::get(respond));
+        let never = std::future::pending();
+        tokio::spawn(crate::serve(listener, router, never, bounds));
+        harness::client::provide_tls();
+        let get = async |client: &reqwest::Client| {
+            let response = client.get(&url).send().await.unwrap();
+            response.bytes().await.unwrap()
+        };
+        let client = reqwest::Client::new();
+        for _ in 0..3 {
+            assert!(get(&client).await == vec![2; SLICE_BYTES - 7]);
+        }
+        let http2 = reqwest::Client::builder().http2_prior_knowledge();
+        assert_eq!(get(&http2.build().unwrap()).await, "no slot");
+    }
+
+    #[test]
+    fn missing_pages_are_detected_without_reading_them() {
+        let slice = MappedSlice::new(file_of(1), SLICE_BYTES).unwrap();
+        assert!(slice.is_resident());
+        slice.file.set_len(4_096).unwrap();
+        assert!(!slice.is_resident() && slice.load().is_err());
+    }
+}

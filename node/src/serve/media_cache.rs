@@ -1,0 +1,51 @@
+//! Opens the cache of videos and covers, and runs its background job.
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use api::{CacheKeeper, CacheOptions, MediaCache};
+use async_trait::async_trait;
+use jobs::{Job, Progress, Spec};
+use raft::replica::Replica;
+
+use crate::config::settings::StorageConfig;
+
+/// Opens the cache in the data directory. If that fails, the node runs without one.
+pub(crate) async fn open(data: &Path, storage: &StorageConfig) -> Option<MediaCache> {
+    let options = CacheOptions {
+        directory: data.join("cache"),
+        bytes_max: storage.media_cache_bytes,
+        reserve_bytes: storage.disk_reserve_bytes.max(storage.spool_reserve_bytes),
+        warm_bytes_per_second: storage.media_warm_bytes_per_second,
+    };
+    let opened = async { tokio::task::spawn_blocking(|| MediaCache::open(options)).await? };
+    let report = |error: &std::io::Error| {
+        tracing::error!(%error, "cannot open the media cache: all videos are read from the bucket");
+    };
+    opened.await.inspect_err(report).ok()
+}
+
+/// Returns the job that removes deleted videos from the cache, and shrinks it when disk space is short.
+pub(crate) fn job(cache: MediaCache, replica: Replica) -> Box<dyn Job> {
+    Box::new(KeepCache(CacheKeeper::new(cache, replica)))
+}
+
+struct KeepCache(CacheKeeper);
+
+#[async_trait]
+impl Job for KeepCache {
+    fn spec(&self) -> Spec {
+        Spec::every_node("media-cache").every(Duration::from_secs(1))
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        match self.0.work().await.context("cleaning the media cache")? {
+            true => Ok(Progress::More),
+            false => Ok(Progress::Done),
+        }
+    }
+
+    async fn wait(&mut self) {
+        self.0.wait().await;
+    }
+}
