@@ -15,3 +15,6 @@ pub(crate) mod sendfile;
 pub(crate) mod slice;
 mod slice_file;
 pub(crate) mod url;
+
+#[cfg(test)]
+mod tests;

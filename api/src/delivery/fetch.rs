@@ -95,6 +95,11 @@ impl Fetcher {
         cache.is_some_and(|cache| cache.contains(file.key(index)))
     }
 
+    #[cfg(test)]
+    pub(super) fn is_idle(&self) -> bool {
+        self.0.fetches.lock().is_empty()
+    }
+
     /// Joins or starts the fetch of a slice. Waits for memory for at most `patience`.
     pub(super) async fn fetch(
         &self,

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use model::event::Event;
 use model::id::VideoId;
-use model::visibility::VideoState;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use raft::subscriber::{Subscriber, Update};
@@ -60,9 +59,7 @@ impl CacheKeeper {
                 return self.cache.mark_all_unchecked();
             };
             let changed = events.iter().filter(|event| match event {
-                Event::VideoEdited { video } | Event::VideoAccessChanged { video, .. } => {
-                    self.cache.mark_unchecked(video.0)
-                }
+                Event::VideoEdited { video } => self.cache.mark_unchecked(video.0),
                 _ => false,
             });
             if changed.count() > 0 {
@@ -90,7 +87,6 @@ impl CacheKeeper {
         let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await;
         let view = reading.map_err(io::Error::other)?.view;
         let record = model::video::record(&view, VideoId(video)).map_err(io::Error::other)?;
-        let record = record.filter(|record| record.access.state != VideoState::Deleted);
         self.cache.retain(video, |cached| {
             let mut files = record.iter().flat_map(|record| record.blobs());
             files.any(|file| content(&file.sha256) == cached)

@@ -9,6 +9,8 @@ import { Store, keep, keptStore, readKept } from "../lib/store.js";
 const AHEAD_S = 2;
 /** When a video waits so long without any data, its node may be gone. */
 const SILENCE_MS = 1_000;
+/** A larger video is not prefetched, because the viewer may never reach it. */
+const PREFETCH_BYTES_MAX = 8_000_000;
 const FORMAT = "videoFormat";
 export const GONE = "videoGone";
 export const UNREACHABLE = "videoUnreachable";
@@ -29,6 +31,8 @@ class Player {
   #source = null;
   /** When the source began to load; `null` once its bandwidth is measured. */
   #loadedAt = null;
+  /** Aborts the prefetch of this video; `null` if none was started. */
+  #prefetching = null;
 
   constructor(element = document.createElement("video")) {
     this.element = element;
@@ -44,8 +48,10 @@ class Player {
     }
     // Some phones load the next video only once it plays. The time until then says nothing about the connection.
     element.addEventListener("play", () => {
+      this.#prefetching?.abort();
       if (element.networkState === HTMLMediaElement.NETWORK_IDLE) this.#loadedAt = null;
     });
+    element.addEventListener("suspend", () => this.#prefetch());
     element.addEventListener("error", () => this.#failed());
   }
 
@@ -54,6 +60,8 @@ class Player {
     // A video that is left before it was ahead shows a slow connection.
     if (this.#isLoading) this.#measureBandwidth();
     this.#loadedAt = null;
+    this.#prefetching?.abort();
+    this.#prefetching = null;
     this.video = video;
     this.#failures = 0;
     this.#dataAt = performance.now();
@@ -123,6 +131,22 @@ class Player {
     const { buffered, currentTime, duration } = this.element;
     const end = buffered.length ? buffered.end(buffered.length - 1) : 0;
     return end >= Math.min(currentTime + AHEAD_S, duration - 0.1);
+  }
+
+  /**
+   * The next video normally starts from its element's buffer. If the browser declines to preload it, this puts the
+   * file into the HTTP cache instead. It must be the whole file: Chromium revalidates a part before it plays it.
+   */
+  #prefetch() {
+    const { element } = this;
+    const isDeclined = this.video && this !== current && element.readyState === HTMLMediaElement.HAVE_NOTHING;
+    const isCheap = this.#source?.bytes > 0 && this.#source.bytes <= PREFETCH_BYTES_MAX;
+    if (!isDeclined || !isCheap || this.#prefetching || navigator.connection?.saveData) return;
+    this.#prefetching = new AbortController();
+    // If this fails, the element loads the video when it plays.
+    fetch(element.src, { priority: "low", signal: this.#prefetching.signal })
+      .then((response) => response.blob())
+      .catch(() => {});
   }
 
   /** Measures only the start of a download: later, the browser slows it down on purpose. */

@@ -9,6 +9,7 @@ mod case;
 mod cgroup;
 mod cluster;
 mod compare;
+mod delivery;
 mod depth;
 mod failover;
 mod goals;
@@ -50,6 +51,8 @@ enum Command {
     Run(Box<Run>),
     /// Compares the CPU time of requests with that of an older build.
     Compare(compare::Compare),
+    /// Compares video delivery with nginx's cache.
+    Delivery(delivery::Delivery),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]
     Serve(Serve),
@@ -158,6 +161,7 @@ fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Run(run) => rounds::run(&run),
         Command::Compare(compare) => compare.run(),
+        Command::Delivery(delivery) => delivery.run(),
         Command::Serve(serve) => match serve {
             Serve::Web { listen } => yardstick::web::serve(listen),
             Serve::Stack {

@@ -14,7 +14,7 @@ use dev_s3::{Disk, Options, Server};
 
 use harness::process::run;
 
-struct Unsynced;
+pub(crate) struct Unsynced;
 
 impl Disk for Unsynced {
     /// No sync is needed, since the run uses the data only after all of it was synced.

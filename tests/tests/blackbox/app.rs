@@ -46,6 +46,12 @@ async fn a_picture_moves_soon_on_a_slow_line() {
     play_in_long_runs("first-picture.mjs", "chromium").await;
 }
 
+#[tokio::test]
+#[ignore = "long: needs a browser and a cluster of its own"]
+async fn the_next_video_starts_without_a_round_trip() {
+    play_in_long_runs("next-video.mjs", "chromium").await;
+}
+
 async fn play_in_long_runs(script: &str, program: &str) {
     // Firefox plays videos with the libraries of ffmpeg, and `first-picture.mjs` makes some with ffmpeg.
     if tier::skipped_by("YIN_WITHOUT_CHROMIUM") || tier::skipped_by("YIN_WITHOUT_FFMPEG") {

@@ -95,7 +95,7 @@ async fn replace_bucket(cluster: &mut Cluster, faults: &FaultInjector) -> Server
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     let _exclusive = concurrency::exclusive().await;
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
     let author = client.register("author").await;

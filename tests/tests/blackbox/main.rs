@@ -38,6 +38,7 @@ mod load;
 mod logins;
 mod logs;
 mod machine;
+mod media_cache;
 mod monitoring;
 mod mutated;
 mod page;

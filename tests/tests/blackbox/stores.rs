@@ -330,7 +330,7 @@ async fn forget_half_an_upload(cluster: &mut Cluster) {
 #[tokio::test]
 async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
     let _exclusive = concurrency::exclusive().await;
-    let mut cluster = Cluster::start_without_transcoding().await;
+    let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n[media]\njobs_max = 0\n").await;
     cluster.kill(0);
     // One answer takes longer than the node waits for a store that is down.
     let config = cluster.dir.path().join("yin.toml");

@@ -88,6 +88,7 @@ async fn alerts_about_the_bucket() {
     let alerts = ["YinBucketUnusable", "YinBucketFails"];
     watched.until_silent(&alerts).await;
     watched.cluster.s3.kill();
+    std::fs::remove_dir_all(watched.cluster.nodes[0].data.join("cache")).expect("removed");
     watched
         .until_firing(&alerts, async || {
             // Each waits for the bucket for a while.
