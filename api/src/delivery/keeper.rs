@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use model::event::Event;
 use model::id::VideoId;
+use model::visibility::VideoState;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use raft::subscriber::{Subscriber, Update};
@@ -59,7 +60,9 @@ impl CacheKeeper {
                 return self.cache.mark_all_unchecked();
             };
             let changed = events.iter().filter(|event| match event {
-                Event::VideoEdited { video } => self.cache.mark_unchecked(video.0),
+                Event::VideoEdited { video } | Event::VideoAccessChanged { video, .. } => {
+                    self.cache.mark_unchecked(video.0)
+                }
                 _ => false,
             });
             if changed.count() > 0 {
@@ -67,7 +70,7 @@ impl CacheKeeper {
             }
         }
         // The replica has stopped.
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 
     async fn compare_videos(&self) -> io::Result<bool> {
@@ -87,6 +90,7 @@ impl CacheKeeper {
         let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await;
         let view = reading.map_err(io::Error::other)?.view;
         let record = model::video::record(&view, VideoId(video)).map_err(io::Error::other)?;
+        let record = record.filter(|record| record.access.state != VideoState::Deleted);
         self.cache.retain(video, |cached| {
             let mut files = record.iter().flat_map(|record| record.blobs());
             files.any(|file| content(&file.sha256) == cached)

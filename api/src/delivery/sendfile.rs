@@ -44,6 +44,9 @@ pub(super) struct MappedSlice {
 impl MappedSlice {
     /// Maps the first `bytes` of `file`, at most a slice. Does not access the disk.
     pub(super) fn new(file: File, bytes: usize) -> io::Result<Self> {
+        if file.metadata()?.len() < bytes as u64 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
         // SAFETY: cache files are written once, before they are opened here, and the mapping is never read.
         let map = unsafe { MmapOptions::new().len(bytes.min(SLICE_BYTES)).map(&file) }?;
         let opened = Instant::now();
@@ -248,7 +251,9 @@ mod tests {
     fn missing_pages_are_detected_without_reading_them() {
         let slice = MappedSlice::new(file_of(1), SLICE_BYTES).unwrap();
         assert!(slice.is_resident());
-        slice.file.set_len(4_096).unwrap();
-        assert!(!slice.is_resident() && slice.load().is_err());
+        slice.file.set_len(0).unwrap();
+        assert!(!slice.is_resident());
+        assert!(slice.load().is_err());
+        assert!(MappedSlice::new(slice.file, SLICE_BYTES).is_err());
     }
 }

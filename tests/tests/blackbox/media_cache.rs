@@ -12,8 +12,8 @@ use tests::damage::flip_bit;
 /// The video has six slices, and its cover one.
 const FILES: usize = 7;
 
-/// Publishes a video of 3 MB. Returns its path and its bytes.
-async fn publish(node: &Node, author: &str) -> (String, Vec<u8>) {
+/// Publishes a video of 3 MB. Returns its path, its bytes and the token of its author.
+async fn publish(node: &Node, author: &str) -> (String, Vec<u8>, String) {
     let (client, mut rng) = (node.client(), Rng::named(1, author));
     let filler = (0..3_000_000).map(|_| rng.next_u64().to_le_bytes()[0] | 0x80);
     let video = harness::clip::with_filler(&clip(), &filler.collect::<Vec<_>>());
@@ -22,7 +22,7 @@ async fn publish(node: &Node, author: &str) -> (String, Vec<u8>) {
     let feed = client.get_newest("/douyin/feed/", &[]).await;
     let url = feed["video_list"][0]["play_url"].as_str().expect("a URL");
     let path = url.strip_prefix(&node.url()).expect("of this node");
-    (path.to_owned(), video)
+    (path.to_owned(), video, login.token)
 }
 
 /// Compares random ranges, and then the whole video, with what was uploaded.
@@ -59,7 +59,7 @@ async fn restart(cluster: &mut Cluster, n: usize) {
 #[tokio::test]
 async fn cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
     let mut cluster = Cluster::start_configured(2, "[media]\njobs_max = 0\n").await;
-    let (path, video) = publish(&cluster.nodes[0], "anna").await;
+    let (path, video, _) = publish(&cluster.nodes[0], "anna").await;
     await_files(&cluster.nodes[0], FILES).await;
     // The other node warms the first slice and the cover.
     let other = cluster.nodes[1].client();
@@ -96,4 +96,32 @@ async fn cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
     restart(&mut cluster, 0).await;
     check(&cluster.nodes[0], &path, &video).await;
     await_files(&cluster.nodes[0], 0).await;
+}
+
+#[tokio::test]
+async fn a_deleted_video_leaves_every_cache() {
+    let mut cluster = Cluster::start_configured(3, "[media]\njobs_max = 0\n").await;
+    let (path, video, token) = publish(&cluster.nodes[0], "anna").await;
+    check(&cluster.nodes[2], &path, &video).await;
+    await_files(&cluster.nodes[2], FILES - 1).await;
+    cluster.stop(2).await;
+    // This response still fetches slices after the deletion.
+    let viewer = cluster.nodes[1].client();
+    let playing = viewer.raw(Method::GET, &path).send().await;
+    let playing = playing.expect("a response");
+
+    let author = cluster.nodes[0].client();
+    let feed = author.get("/douyin/feed/", &[]).await;
+    let target = format!("/v1/videos/{}", feed["video_list"][0]["id"]);
+    let deleted = author.raw(Method::DELETE, &target).bearer_auth(token);
+    assert_eq!(deleted.send().await.expect("a response").status(), 204);
+    let gone = author.raw(Method::GET, &path).send().await;
+    assert_eq!(gone.expect("a response").status(), 404);
+    await_files(&cluster.nodes[1], 0).await;
+    // The response breaks off if the blob has already been deleted.
+    drop(playing.bytes().await);
+    restart(&mut cluster, 2).await;
+    for node in &cluster.nodes {
+        await_files(node, 0).await;
+    }
 }
