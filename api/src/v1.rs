@@ -10,6 +10,7 @@ mod feed;
 mod me;
 mod openapi;
 mod paging;
+mod privacy;
 pub(crate) mod problem;
 mod scalar;
 mod session;
@@ -50,6 +51,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Login,  Required, routes!(account::change_password)),
     endpoint(Login,  Required, routes!(account::create_recovery_codes)),
     endpoint(Login,  Required, routes!(account::set_email)),
+    endpoint(Login,  Required, routes!(account::delete_account)),
     endpoint(Login,  Public,   routes!(account::verify_email)),
     endpoint(Login,  Public,   routes!(account::request_password_reset)),
     endpoint(Login,  Public,   routes!(account::reset_password)),
@@ -62,9 +64,21 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Optional, routes!(user::list_following)),
     endpoint(Write,  Required, routes!(user::follow_user)),
     endpoint(Write,  Required, routes!(user::unfollow_user)),
+    endpoint(Write,  Required, routes!(privacy::update_privacy)),
+    endpoint(Write,  Required, routes!(privacy::block_user)),
+    endpoint(Write,  Required, routes!(privacy::unblock_user)),
+    endpoint(Write,  Required, routes!(privacy::mute_user)),
+    endpoint(Write,  Required, routes!(privacy::unmute_user)),
+    endpoint(Read,   Required, routes!(privacy::list_blocks)),
+    endpoint(Read,   Required, routes!(privacy::list_mutes)),
+    endpoint(Read,   Required, routes!(privacy::list_follow_requests)),
+    endpoint(Write,  Required, routes!(privacy::accept_follow_request)),
+    endpoint(Write,  Required, routes!(privacy::decline_follow_request)),
+    endpoint(Write,  Required, routes!(privacy::remove_follower)),
     endpoint(Upload, Required, routes!(video::upload_video)),
     endpoint(Read,   Optional, routes!(video::get_video)),
     endpoint(Write,  Required, routes!(video::update_video)),
+    endpoint(Write,  Required, routes!(video::delete_video)),
     endpoint(Write,  Required, routes!(video::choose_cover)),
     endpoint(Write,  Required, routes!(video::like_video)),
     endpoint(Write,  Required, routes!(video::unlike_video)),

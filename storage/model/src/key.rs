@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 
 use crate::account::Recovery;
 use crate::backup::BackupStatus;
+use crate::block::Barrier;
 use crate::bucket::Bucket;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::command::{Reply, RequestId};
@@ -18,6 +19,7 @@ use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::{IdempotencyKey, KeyedReply};
 use crate::job::{Job, Task, Transcoders};
 use crate::profile::AvatarId;
+use crate::purge::{Part, Pending};
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
     SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
@@ -272,6 +274,8 @@ keys! {
     0x27 FormerFile { video: VideoId, tag: u64 } => ();
     /// An unfinished media job.
     0x28 QueuedJob { task: Task, author: UserId, video: VideoId } => Job;
+    /// How often a video has left the feed or returned to it; absent: never.
+    0x29 FeedRevision {} => u64;
 
     /// `user` likes `video`; the value is the edge's sequence.
     0x30 Favorite { video: VideoId, user: UserId } => u64;
@@ -294,6 +298,12 @@ keys! {
     0x43 Friend { user: UserId, sequence: Newest<u64> } => UserId;
     /// The list position of an ended follow, so that pagination can continue from it.
     0x44 FollowEnded { follower: UserId, followee: UserId } => u64;
+    /// A request to follow a private account, and its time.
+    0x45 FollowRequest { followee: UserId, follower: UserId } => Timestamp;
+    /// The same request under the user who made it.
+    0x46 Requested { follower: UserId, followee: UserId } => Timestamp;
+    /// The blocks and mutes between two users; also stored under `other`.
+    0x47 BarrierOf { user: UserId, other: UserId } => Barrier;
 
     /// The summary of a conversation; `low` is the smaller id of the two.
     0x50 ConversationOf { low: UserId, high: UserId } => Conversation;
@@ -309,6 +319,22 @@ keys! {
 
     /// The id of an object that had the id `old` in another system; `noun` as in [`crate::import`].
     0x61 Imported { noun: u64, old: u64 } => u64;
+
+    // Deletion.
+    /// An unfinished purge.
+    0x70 QueuedPurge { part: Part, owner: UserId, video: VideoId } => Pending;
+    /// A user's comments and replies, oldest first; from level 9 on.
+    0x71 CommentBy { author: UserId, comment: CommentId } => VideoId;
+    /// The name of a deleted account: the first 8 bytes of the SHA-256 of its folded form.
+    0x72 BarredName { hash: u64 } => ();
+
+    // Erasure.
+
+    // Moderation.
+    /// An account whose data must not be purged, and since when.
+    0x80 LegalHold { user: UserId } => Timestamp;
+
+    // Registration, quotas and webhooks.
 }
 
 /// Returns the stored form of a part of this type.
@@ -381,15 +407,22 @@ impl KeyPart for Newest<u64> {
     }
 }
 
-impl KeyPart for Task {
-    fn write(&self, out: &mut KeyBytes) {
-        (*self as u64).write(out);
-    }
-    fn read(rest: &mut &[u8]) -> Option<Self> {
-        let number = usize::try_from(u64::read(rest)?).ok()?;
-        Self::ALL.get(number).copied()
-    }
+/// Implements [`KeyPart`] for enums by the variant's index in their `ALL`.
+macro_rules! numbered {
+    ($($name:ident)*) => {$(
+        impl KeyPart for $name {
+            fn write(&self, out: &mut KeyBytes) {
+                (*self as u64).write(out);
+            }
+            fn read(rest: &mut &[u8]) -> Option<Self> {
+                let number = usize::try_from(u64::read(rest)?).ok()?;
+                Self::ALL.get(number).copied()
+            }
+        }
+    )*};
 }
+
+numbered! { Part Task }
 
 impl KeyPart for TokenHash {
     fn write(&self, out: &mut KeyBytes) {

@@ -9,10 +9,12 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::VideoId;
 use crate::job::{self, JobId, Task};
+use crate::privacy::Sharing;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction};
-use crate::video::{BlobRef, Publish};
+use crate::video::{self, BlobRef, Publish};
 use crate::view::View;
+use crate::visibility::{Labels, VideoState};
 use crate::{bucket, key, record, replaced};
 
 /// The number of hash bytes in a file's [`tag`].
@@ -120,9 +122,16 @@ impl record::Video {
         std::iter::once(&self.video).chain(renditions.map(|it| &it.file))
     }
 
-    /// Returns every blob that the video references.
+    /// Returns every blob that the video references. A stub references none.
     pub fn blobs(&self) -> impl Iterator<Item = &BlobRef> {
-        self.sources().chain([&self.cover])
+        let all = self.sources().chain([&self.cover]);
+        all.filter(|blob| !blob.key.is_empty())
+    }
+
+    /// Returns whether the video awaits a [`RecordCleaning`].
+    #[must_use]
+    pub fn needs_cleaning(&self) -> bool {
+        self.media.is_none() && self.access.state != VideoState::Deleted
     }
 }
 
@@ -156,6 +165,15 @@ pub(crate) fn replace(
 
 impl PublishVideo {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        self.publish(at, Sharing::default(), Labels::default())
+    }
+
+    pub(crate) fn publish(
+        self,
+        at: &mut Transaction<'_, impl View>,
+        sharing: Sharing,
+        labels: Labels,
+    ) -> RuleResult {
         let author = at.actor()?;
         let (status, task) = match self.properties.need {
             Need::Nothing => (Status::Ready, None),
@@ -170,7 +188,7 @@ impl PublishVideo {
             renditions: Vec::new(),
         };
 
-        let (video, published) = self.publish.insert(at, Some(media))?;
+        let (video, published) = self.publish.insert(at, Some(media), sharing, labels)?;
         for task in task
             .into_iter()
             .chain(self.needs_cover.then_some(Task::Cover))
@@ -197,7 +215,11 @@ impl RecordCleaning {
             properties,
         } = self;
         let key = key::VideoById { video };
-        let mut record = at.db.read(&key)?.ok_or(Rejection::VideoNotFound)?;
+        let record = at
+            .db
+            .read(&key)?
+            .filter(|it| it.access.state != VideoState::Deleted);
+        let mut record = record.ok_or(Rejection::VideoNotFound)?;
         if record.media.is_some() {
             return Err(Rejection::JobTaken.into());
         }
@@ -239,11 +261,8 @@ impl RecordCleaning {
 impl ChooseCover {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, time_ms } = self;
-        let author = at.actor()?;
-        let record = at.db.read(&key::VideoById { video })?;
-        if record.ok_or(Rejection::VideoNotFound)?.author != author {
-            return Err(Rejection::NotTheAuthor.into());
-        }
+        let author = at.active_actor()?;
+        video::own(at, video)?;
 
         let task = Task::Cover;
         job::enqueue(

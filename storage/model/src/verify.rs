@@ -6,8 +6,10 @@
 mod accounts;
 mod conversations;
 mod cursor;
+mod deletion;
 mod imports;
 mod media;
+mod privacy;
 mod sessions;
 mod threads;
 mod totals;
@@ -75,6 +77,8 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     sessions::recount(&mut audit)?;
     accounts::recount(&mut audit)?;
     media::recount(&mut audit)?;
+    privacy::recount(&mut audit)?;
+    deletion::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;

@@ -7,6 +7,7 @@ use api::Https;
 use api::seam::SystemRandom;
 use jobs::Job;
 use jobs::media::MediaJobs;
+use jobs::purge::Purger;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
 use raft::leader_placement::LeaderPlacement;
@@ -131,6 +132,7 @@ impl RunningNode {
                 interval: Duration::from_secs(30),
                 limit: 1_000,
             }),
+            Box::new(Purger::new(replica(), Duration::from_secs(1), 200)),
             self.bucket.sweep_job(self.sweeper.clone()),
             ReportTraffic::job(me, replica(), feeds()),
             report::track_hour(me, replica(), self.clock.clone(), feeds()),
@@ -142,6 +144,7 @@ impl RunningNode {
             }),
         ];
         jobs.extend(self.media_jobs(config, http_api));
+        jobs.push(jobs::freshness::job(replica()));
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());

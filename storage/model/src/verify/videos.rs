@@ -9,12 +9,15 @@ use crate::media::Status;
 use crate::read::Read;
 use crate::record::{Video, VideoCounts};
 use crate::view::View;
+use crate::visibility::VideoState;
+use crate::{level, purge};
 
 pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault> {
     let view = audit.view;
     let mut counts = Cursor::new(view, |key: &key::VideoCount| key.video);
     let mut likes = Cursor::new(view, |key: &key::Favorite| key.video);
     let mut comments = Cursor::new(view, |key: &key::CommentOn| key.video);
+    let is_indexed = audit.totals.level >= level::COMMUNITY && purge::are_comments_indexed(view)?;
     for entry in view.list((), None) {
         let (key, record): (key::VideoById, Video) = entry?;
         let id = key.video;
@@ -40,6 +43,13 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
             let count = comment.comment.0.0 >> SLOT_BITS;
             audit.seen.comments = audit.seen.comments.max(count);
             threads::comment(audit, &comment, &record)?;
+            if is_indexed {
+                let index = key::CommentBy {
+                    author: record.author,
+                    comment: comment.comment.0,
+                };
+                audit.expect(&comment, &index, id)?;
+            }
             let author = key::UserById {
                 user: record.author,
             };
@@ -68,28 +78,24 @@ fn one_video<'v, V: View>(
     let Video {
         author, published, ..
     } = record;
-    audit.expect(
-        key,
-        &key::Feed {
-            published: Newest(published),
-        },
-        video,
-    )?;
-    audit.expect(
-        key,
-        &key::PublishedBy {
-            author,
-            video: Newest(video),
-        },
-        (),
-    )?;
+    if record.access.is_published() {
+        let published = Newest(published);
+        audit.expect(key, &key::Feed { published }, video)?;
+    }
+    let is_deleted = record.access.state == VideoState::Deleted;
+    if is_deleted {
+        super::deletion::video(audit, video, &record)?;
+    } else {
+        let video = Newest(video);
+        audit.expect(key, &key::PublishedBy { author, video }, ())?;
+    }
     for blob in record.blobs() {
         let blob = blob.key.clone();
         audit.expect(key, &key::UsedBlob { key: blob }, video)?;
     }
     if record
         .media
-        .is_some_and(|media| media.status == Status::Processing)
+        .is_some_and(|media| media.status == Status::Processing && !is_deleted)
     {
         let task = Task::Transcode;
         let job = key::QueuedJob {
@@ -136,8 +142,8 @@ fn feed<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         audit.expect_that(
             &key,
             &record,
-            "a video published at that time",
-            move |record| record.published == published,
+            "a live, public video published at that time",
+            move |record| record.published == published && record.access.is_published(),
         )?;
     }
     Ok(())

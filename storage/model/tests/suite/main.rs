@@ -5,6 +5,7 @@
 )]
 
 mod corruption;
+mod deletion;
 mod formats;
 mod keys;
 mod laws;
@@ -12,6 +13,7 @@ mod limits;
 mod marks;
 mod names;
 mod overlay;
+mod privacy;
 mod refounding;
 mod samples;
 mod scripts;

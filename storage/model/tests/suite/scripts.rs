@@ -19,8 +19,9 @@ use model::key;
 
 use crate::samples;
 
-mod line;
-mod media;
+mod deletion;
+pub(crate) mod line;
+pub(crate) mod media;
 mod player;
 
 use line::Line;

@@ -5,6 +5,7 @@ use model::error::Rejection;
 use model::id::UserId;
 use model::token::{SessionId, TokenHash};
 use model::video::BlobRef;
+use model::visibility::UserState;
 
 use super::{DAY_MS, Expected, HOUR_MS, Oracle, User};
 
@@ -14,7 +15,7 @@ pub(in super::super) struct Account {
     pub(in super::super) display_name: String,
     pub(in super::super) bio: String,
     pub(in super::super) avatar: Option<u64>,
-    avatars: Vec<(u64, String)>,
+    pub(super) avatars: Vec<(u64, String)>,
     pub(in super::super) codes: Vec<CodeHash>,
     resets: Vec<(CodeHash, u64)>,
     from_operator: Option<(CodeHash, u64)>,
@@ -59,7 +60,7 @@ impl Oracle {
                 };
             }
             Operation::EditProfile(it) => {
-                let own = &mut self.user(actor?)?.account;
+                let own = &mut self.user(self.active(actor?)?)?.account;
                 own.display_name = it
                     .display_name
                     .as_ref()
@@ -67,7 +68,9 @@ impl Oracle {
                     .clone();
                 own.bio = it.bio.as_ref().unwrap_or(&own.bio).clone();
             }
-            Operation::SetAvatar(it) => self.set_avatar(actor?, it.image.as_ref(), now)?,
+            Operation::SetAvatar(it) => {
+                self.set_avatar(self.active(actor?)?, it.image.as_ref(), now)?
+            }
             Operation::ChangePassword(it) => {
                 let user = actor?;
                 self.verified(user, &it.verified_hash)?
@@ -115,12 +118,13 @@ impl Oracle {
         Ok(self.end(it.user, |_| true))
     }
 
-    fn user(&mut self, id: UserId) -> Result<&mut User, Rejection> {
+    pub(super) fn user(&mut self, id: UserId) -> Result<&mut User, Rejection> {
         let found = self.users.iter_mut().find(|user| user.id == id);
+        let found = found.filter(|user| user.standing.state != UserState::Deleted);
         found.ok_or(Rejection::UserNotFound)
     }
 
-    fn verified(&mut self, id: UserId, password: &str) -> Result<&mut User, Rejection> {
+    pub(super) fn verified(&mut self, id: UserId, password: &str) -> Result<&mut User, Rejection> {
         let user = Some(self.user(id)?).filter(|user| user.password == password);
         user.ok_or(Rejection::PasswordChanged)
     }
@@ -148,7 +152,7 @@ impl Oracle {
             .collect()
     }
 
-    fn end(&mut self, user: UserId, is_ended: impl Fn(TokenHash) -> bool) -> Reply {
+    pub(super) fn end(&mut self, user: UserId, is_ended: impl Fn(TokenHash) -> bool) -> Reply {
         let mut ended = self.sessions_of(user);
         ended.retain(|(_, token)| is_ended(*token) && self.sessions.remove(token).is_some());
         let sessions = ended.into_iter().map(|(_, token)| token.into()).collect();

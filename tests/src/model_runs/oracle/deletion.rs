@@ -1,0 +1,115 @@
+//! The oracle's rules for deletions. One step does a whole purge here; [`super::super::purges`] checks that
+//! smaller steps have the same result.
+use std::collections::BTreeSet;
+
+use model::command::{Operation, Reply};
+use model::deletion::ForceDelete;
+use model::error::Rejection;
+use model::id::{UserId, VideoId};
+use model::purge::{Part, PurgeId};
+use model::visibility::{UserState, VideoState};
+
+use super::{Expected, Oracle};
+
+impl Oracle {
+    /// Returns `None` for other operations.
+    pub(super) fn act_on_deletion(
+        &mut self,
+        operation: &Operation,
+        actor: &Result<UserId, Rejection>,
+        now: u64,
+    ) -> Option<Expected> {
+        Some(match operation {
+            Operation::DeleteVideo(it) => actor.clone().and_then(|me| {
+                if self.open(Some(me), it.video)?.author != me {
+                    return Err(Rejection::NotTheAuthor);
+                }
+                self.delete_video(it.video)
+            }),
+            Operation::DeleteAccount(it) => actor.clone().and_then(|me| {
+                self.verified(me, &it.verified_hash)?;
+                self.delete_account(me)
+            }),
+            Operation::ForceDelete(ForceDelete::Video(video)) => self.delete_video(*video),
+            Operation::ForceDelete(ForceDelete::Account(user)) => self.delete_account(*user),
+            Operation::Purge(it) => self.purge(it.id, now),
+            Operation::RaiseLevel(it) if self.level < 9 && it.to >= 9 && !self.ever.is_empty() => {
+                self.purges.insert(PurgeId::COMMENT_INDEX);
+                return None;
+            }
+            _ => return None,
+        })
+    }
+
+    fn delete_video(&mut self, id: VideoId) -> Expected {
+        let video = self.video(id)?;
+        video.access.state = VideoState::Deleted;
+        let author = video.author;
+        self.processing.jobs.retain(|job, _| job.video != id);
+        self.purges.insert(PurgeId::of_video(author, id));
+        Ok(Reply::Done)
+    }
+
+    fn delete_account(&mut self, user: UserId) -> Expected {
+        self.user(user)?.standing.state = UserState::Deleted;
+        let parts = [Part::Account, Part::Comments];
+        self.purges
+            .extend(parts.map(|part| PurgeId::of_user(part, user)));
+        Ok(self.end(user, |_| true))
+    }
+
+    fn purge(&mut self, id: PurgeId, now: u64) -> Expected {
+        let PurgeId { part, owner, video } = id;
+        let waits = part == Part::Comments && self.purges.contains(&PurgeId::COMMENT_INDEX);
+        if waits || !self.purges.remove(&id) {
+            return Err(Rejection::JobTaken);
+        }
+        let mut files = Vec::new();
+        match part {
+            Part::Video => {
+                self.likes.retain(|like| like.1 != video);
+                self.comments.retain(|it| it.video != video);
+                for it in self.videos.iter().filter(|it| it.id == video) {
+                    let renditions = it.media.iter().flat_map(|media| &media.renditions);
+                    files.extend(renditions.map(|it| it.file.key.clone()));
+                    files.extend(it.covers.last().into_iter().chain([&it.file]).cloned());
+                }
+            }
+            Part::Account => {
+                let own = self.videos.iter().filter(|it| it.author == owner);
+                let own = own.filter(|it| it.access.state != VideoState::Deleted);
+                for video in own.map(|it| it.id).collect::<Vec<_>>() {
+                    self.delete_video(video)?;
+                }
+                for user in self.users.iter_mut().filter(|it| it.id == owner) {
+                    files.extend(user.account.avatars.drain(..).map(|it| it.1));
+                }
+                self.likes.retain(|like| like.0 != owner);
+                let ties = &mut self.ties;
+                for edges in [
+                    &mut self.follows,
+                    &mut ties.requests,
+                    &mut ties.blocks,
+                    &mut ties.mutes,
+                ] {
+                    edges.retain(|edge| edge.0 != owner && edge.1 != owner);
+                }
+                self.purges
+                    .insert(PurgeId::of_user(Part::References, owner));
+            }
+            Part::Comments => {
+                let own = self.comments.iter().filter(|it| it.author == owner);
+                let own: BTreeSet<_> = own.map(|it| it.id).collect();
+                self.comments.retain(|it| {
+                    !own.contains(&it.id) && !own.contains(&it.reply_to.unwrap_or(it.id))
+                });
+            }
+            Part::References => self.purges.retain(|it| it.part != part || it.owner < owner),
+            Part::CommentIndex => {}
+        }
+        self.processing
+            .replaced
+            .extend(files.into_iter().map(|file| (file, now)));
+        Ok(Reply::Done)
+    }
+}
