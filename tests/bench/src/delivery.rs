@@ -3,7 +3,7 @@
 //! One node serves 200 videos to 32 clients with Zipf popularity. nginx caches the same URLs from that node.
 use std::fmt::Write as _;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
