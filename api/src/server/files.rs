@@ -1,7 +1,6 @@
 //! `/media/…` and `/static/…`: videos and covers from the bucket, and default user images.
 //!
 //! Paths contain ids, never bucket keys, so clients cannot reach other blobs.
-use std::net::IpAddr;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -24,9 +23,11 @@ use storage::blob;
 use storage::state::SharedView;
 
 use crate::delivery::outage::RESTART_MAX;
+use crate::delivery::player::{Player, Viewer};
 use crate::delivery::range::RequestedBytes;
+use crate::delivery::slice::MediaFile;
 use crate::delivery::url;
-use crate::http::address::Origin;
+use crate::http::address::{ConnectionInfo, Origin};
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::log_throttle::is_new_cause;
 use crate::http::trace::RequestTrace;
@@ -76,7 +77,11 @@ pub(crate) async fn media(
         _ => Err(Code::FileNotFound.into()),
     });
     match located.await? {
-        Located::Current(blob) => serve(&app, &permit, &method, &headers, &blob, keep).await,
+        Located::Current(blob) => {
+            let video = (kind != "avatar").then_some(VideoId(id));
+            let file = MediaFile { video, blob };
+            serve(&app, &permit, &method, &headers, file, keep).await
+        }
         Located::ReplacedBy(blob) => {
             let mut location = url::file_name(VideoId(id), &blob);
             location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
@@ -146,7 +151,7 @@ pub(crate) async fn picture(
 /// A request's place until its answer begins. Sending a body needs none.
 pub(crate) struct RequestPermit {
     _slot: RequestSlot,
-    client: Option<IpAddr>,
+    viewer: Viewer,
     trace: RequestTrace,
 }
 
@@ -157,9 +162,13 @@ impl FromRequestParts<App> for RequestPermit {
         let proxies = &app.parsed.proxies;
         let origin = Origin::of(&head.extensions, &head.headers, proxies);
         let trace = RequestTrace::current();
+        let connection = head.extensions.get::<ConnectionInfo>();
         Ok(Self {
             _slot: app.enter(&origin, trace.steps().route)?,
-            client: origin.client,
+            viewer: Viewer {
+                client: origin.client,
+                slot: connection.and_then(|it| it.file_slot.clone()),
+            },
             trace,
         })
     }
@@ -202,19 +211,23 @@ async fn serve(
     permit: &RequestPermit,
     method: &Method,
     headers: &HeaderMap,
-    blob: &BlobRef,
+    file: MediaFile,
     keep: HeaderValue,
 ) -> HandlerResult {
+    let blob = &file.blob;
     let etag = etag(&blob.sha256);
     let requested = RequestedBytes::of(method, headers, &etag, blob.bytes);
     let mut response = head(requested, &etag, &blob.content_type, blob.bytes, keep)?;
     let range = requested.range(blob.bytes);
     if !range.is_empty() && *method == Method::GET {
-        app.bucket.check(RESTART_MAX).await?;
-        let blobs = &app.parts.blobs;
-        let stream = app.players.play(permit.client, blobs, &blob.key, range);
-        let stream = permit.trace.time_bucket("bucket read", stream).await;
         let bytes = blob.bytes;
+        let player = Player::new(&app.fetcher, file, range, permit.viewer.clone());
+        let stream = if player.is_cached() {
+            player.play().await
+        } else {
+            app.bucket.check(RESTART_MAX).await?;
+            permit.trace.time_bucket("bucket read", player.play()).await
+        };
         let stream = stream.inspect_err(|error| log_if_missing(error, bytes))?;
         let stream = stream.inspect_err(move |error| log_if_missing(error, bytes));
         *response.body_mut() = Body::from_stream(stream);

@@ -41,6 +41,7 @@ mod load;
 mod logins;
 mod logs;
 mod machine;
+mod media_cache;
 mod moderation;
 mod monitoring;
 mod mutated;

@@ -25,6 +25,7 @@ use crate::serve::erasure::EraseFiles;
 use crate::serve::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
 use crate::serve::leadership::PlaceLeader;
+use crate::serve::media_cache;
 use crate::serve::membership_jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
 use crate::serve::webhooks::Deliver;
 use crate::telemetry::traffic::report::{self, ReportTraffic};
@@ -36,6 +37,7 @@ impl RunningNode {
             cluster_id: self.identity.cluster_id.clone(),
             config: config.clone(),
             bucket: self.bucket.clone(),
+            cache: self.cache.clone(),
             data: self.directory.path().to_owned(),
             replica: self.replica.for_clients(),
             logins: self.services.logins.clone(),
@@ -76,6 +78,7 @@ impl RunningNode {
             members: self.gossip.members(),
             bucket: self.bucket.clone(),
             sweeper: self.sweeper.clone(),
+            cache: self.cache.clone(),
             public_url: config.api.public_url.clone(),
             reserve: self.reserve.clone(),
             ca_certificate: self.identity.ca_certificate.0.clone(),
@@ -155,6 +158,7 @@ impl RunningNode {
         let settings = &self.services.settings;
         jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
         jobs.push(community::metrics_job(replica()));
+        jobs.extend(self.cache.clone().map(|it| media_cache::job(it, replica())));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
         jobs
