@@ -240,6 +240,13 @@ impl Town {
         kinds
     }
 
+    /// Returns the kinds of keys that contain `id`, except the erasure journal, which records the deletion itself.
+    fn kinds_naming(&self, id: impl std::fmt::Debug) -> Vec<String> {
+        let mut kinds = self.kinds_with(&format!("{id:?}"));
+        kinds.retain(|kind| kind != key::Journal::NAME);
+        kinds
+    }
+
     fn set_hold(&mut self, user: UserId, is_on: bool) {
         let value = is_on.then(|| Timestamp(1).encode());
         self.world
@@ -259,7 +266,7 @@ fn an_account_is_purged_completely_in_steps_of_any_size() {
         previous = steps;
 
         assert_eq!(town.kinds_with("gone"), ["ReplacedBlob"]);
-        let kinds = town.kinds_with(&format!("{:?}", town.gone));
+        let kinds = town.kinds_naming(town.gone);
         assert_eq!(
             kinds,
             [
@@ -270,7 +277,7 @@ fn an_account_is_purged_completely_in_steps_of_any_size() {
                 "Inbox"
             ]
         );
-        assert_eq!(town.kinds_with(&format!("{:?}", town.video)), ["VideoById"]);
+        assert_eq!(town.kinds_naming(town.video), ["VideoById"]);
         let report = town.world.recount();
         assert_eq!(
             [report.comments, report.favorites, report.follows],
