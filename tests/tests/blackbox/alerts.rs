@@ -24,7 +24,7 @@ use crate::monitoring::{self, Scraper};
 use crate::traces::figure;
 
 /// Times in alerts.yaml, and shorter ones. Lags are shorter, too, since few writes come in that time.
-const FAST_MOTION: [(&str, &str); 9] = [
+const FAST_MOTION: [(&str, &str); 10] = [
     ("[5m]", "[15s]"),
     ("[10m]", "[30s]"),
     ("[15m]", "[45s]"),
@@ -33,6 +33,7 @@ const FAST_MOTION: [(&str, &str); 9] = [
     ("offset 5m", "offset 15s"),
     ("offset 10m", "offset 30s"),
     ("\"transcode\"}) > 1800", "\"transcode\"}) > 5"),
+    ("event_age_seconds) > 600", "event_age_seconds) > 5"),
     ("lag_entries > 20000", "lag_entries > 200"),
 ];
 const FIRES_WITHIN: Duration = Duration::from_secs(240);

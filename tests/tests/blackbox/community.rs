@@ -2,7 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use harness::client::{Login, answered, clip};
@@ -23,6 +23,9 @@ use crate::backups::run;
 #[derive(Default)]
 struct Receiver {
     is_up: bool,
+    first_attempt: Option<Instant>,
+    /// The time between the first and the last rejected request.
+    outage: Duration,
     /// The bodies by `webhook-id`.
     rejected: BTreeMap<String, Value>,
     accepted: BTreeMap<String, Value>,
@@ -59,6 +62,7 @@ async fn receive(mut stream: BufReader<TcpStream>, receiver: &Mutex<Receiver>) -
             200
         }
         it => {
+            it.outage = it.first_attempt.get_or_insert_with(Instant::now).elapsed();
             it.rejected.insert(id, body);
             503
         }
@@ -184,7 +188,8 @@ async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
     cluster.kill(old_leader);
     let leader = &cluster.nodes[cluster.leader().await];
     if tier::is_long() {
-        tokio::time::sleep(Duration::from_secs(60)).await;
+        let is_long_enough = || async { (receiver.lock().outage.as_secs() >= 60).then_some(()) };
+        wait::until("a minute of failed attempts", 3 * PATIENCE, is_long_enough).await;
     }
     receiver.lock().is_up = true;
     wait::until("empty queues", 2 * PATIENCE, || async {

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use harness::client::{Client, clip};
 use harness::cluster::Node;
 
-use super::{NO_FAULT, NO_TOKENS, Watched, add_faults, count, set_fault};
+use super::{NO_FAULT, NO_TOKENS, Watched, add_faults, count, set_fault, tell};
 use crate::https::{PemFiles, make_certificate};
 
 /// Sets the soft limit of open files of a running node.
@@ -117,4 +117,22 @@ async fn alerts_about_an_https_certificate() {
     watched.until_firing(&ends, async || {}).await;
     files.write_pair(&make_certificate(90));
     watched.until_silent(&ends).await;
+}
+
+#[tokio::test]
+#[ignore = "long: waits for alerts to fire"]
+async fn an_alert_about_a_webhook_whose_receiver_is_down() {
+    let Some(watched) = Watched::start(1, |_, _| {}).await else {
+        return;
+    };
+    let node = &watched.cluster.nodes[0];
+    let nowhere = harness::ports::free_address().expect("a free port");
+    let url = format!("http://{nowhere}/");
+    assert!(tell(node, &["webhook", "set", "moderation", &url]));
+    node.client().register("anna").await;
+    watched
+        .until_firing(&["YinWebhookStuck"], async || {})
+        .await;
+    assert!(tell(node, &["webhook", "skip", "moderation"]));
+    watched.until_silent(&["YinWebhookStuck"]).await;
 }
