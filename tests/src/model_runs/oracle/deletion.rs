@@ -7,7 +7,7 @@ use model::deletion::ForceDelete;
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::purge::{Part, PurgeId};
-use model::visibility::{Role, UserState, VideoState};
+use model::visibility::{UserState, VideoState};
 
 use super::{Expected, Oracle};
 
@@ -82,7 +82,7 @@ impl Oracle {
                     self.delete_video(video)?;
                 }
                 for user in self.users.iter_mut().filter(|it| it.id == owner) {
-                    user.standing.role = Role::User;
+                    (user.standing.role, user.standing.privacy) = Default::default();
                     files.extend(user.account.avatars.drain(..).map(|it| it.1));
                 }
                 self.forget_appeals(owner);
