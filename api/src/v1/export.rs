@@ -31,6 +31,8 @@ use utoipa::ToSchema;
 
 use self::archive::Archive;
 use self::contents::{Document, LISTS, Page};
+use crate::delivery::player::{Player, Viewer};
+use crate::delivery::slice::MediaFile;
 use crate::http::address::Origin;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::Unbuffered;
@@ -223,9 +225,14 @@ impl Download {
             .add_text(&format!("{folder}{name}"), format!("{json:#}\n"))
             .await?;
         for (name, blob) in files {
-            let (players, blobs) = (&self.app.players, &self.app.parts.blobs);
-            let content = players.play(self.origin.client, blobs, &blob.key, 0..blob.bytes);
-            let content = content
+            // Without a video, the file bypasses the media cache.
+            let (range, file) = (0..blob.bytes, MediaFile { video: None, blob });
+            let viewer = Viewer {
+                client: self.origin.client,
+                slot: None,
+            };
+            let content = Player::new(&self.app.fetcher, file, range, viewer)
+                .play()
                 .await
                 .map_err(io::Error::other)?
                 .map_err(io::Error::other);

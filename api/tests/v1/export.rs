@@ -85,21 +85,52 @@ async fn assert_aborted(response: reqwest::Result<Response>) {
     assert!(Export::extract(&received).await.is_none());
 }
 
+async fn put(api: &Api, user: &Api, what: &str) {
+    api.call(&format!("PUT /users/{}/{what}", user.id()))
+        .await
+        .is(204);
+}
+
+async fn post(api: &Api, path: &str, text: &str) -> Value {
+    api.send(&format!("POST {path}"), json!({"text": text}))
+        .await
+        .is(201)
+}
+
+/// Gives anna a friend, conversations, follow requests, mutes, and a user who blocks her.
+async fn relate([anna, friend, pest, shy]: [&Api; 4]) {
+    put(anna, friend, "follow").await;
+    put(friend, anna, "follow").await;
+    for peer in [friend, pest] {
+        post(
+            anna,
+            &format!("/conversations/{}/messages", peer.id()),
+            "hi",
+        )
+        .await;
+        post(
+            peer,
+            &format!("/conversations/{}/messages", anna.id()),
+            "ho",
+        )
+        .await;
+    }
+    for (api, user) in [(anna, shy), (shy, anna)] {
+        user.send("PATCH /me/privacy", json!({"private": true}))
+            .await
+            .is(200);
+        put(api, user, "follow").await;
+    }
+    put(anna, friend, "mute").await;
+    put(shy, anna, "mute").await;
+    put(pest, anna, "block").await;
+}
+
 #[tokio::test]
 async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let (cluster, guest) = start(2).await;
     let (anna, friend) = (guest.register("anna").await, guest.register("friend").await);
     let (pest, shy) = (guest.register("pest").await, guest.register("shy").await);
-    let put = async |api: &Api, user: &Api, what: &str| {
-        api.call(&format!("PUT /users/{}/{what}", user.id()))
-            .await
-            .is(204);
-    };
-    let post = async |api: &Api, path: &str, text: &str| {
-        api.send(&format!("POST {path}"), json!({"text": text}))
-            .await
-            .is(201)
-    };
     let (own, other) = (anna.publish("mine").await, friend.publish("theirs").await);
     let avatar = anna.get(&own).await["cover_url"].clone();
     let cover = reqwest::get(avatar.as_str().unwrap())
@@ -113,31 +144,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     anna.call(&format!("PUT {other}/like")).await.is(204);
     let comment = post(&anna, &format!("{other}/comments"), "\"nice\" 好").await;
     post(&friend, &format!("{own}/comments"), "not anna's").await;
-    put(&anna, &friend, "follow").await;
-    put(&friend, &anna, "follow").await;
-    for peer in [&friend, &pest] {
-        post(
-            &anna,
-            &format!("/conversations/{}/messages", peer.id()),
-            "hi",
-        )
-        .await;
-        post(
-            peer,
-            &format!("/conversations/{}/messages", anna.id()),
-            "ho",
-        )
-        .await;
-    }
-    for (api, user) in [(&anna, &shy), (&shy, &anna)] {
-        user.send("PATCH /me/privacy", json!({"private": true}))
-            .await
-            .is(200);
-        put(api, user, "follow").await;
-    }
-    put(&anna, &friend, "mute").await;
-    put(&shy, &anna, "mute").await;
-    put(&pest, &anna, "block").await;
+    relate([&anna, &friend, &pest, &shy]).await;
     anna.send(&format!("PATCH {own}"), json!({"audience": "private"}))
         .await
         .is(200);

@@ -149,6 +149,12 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
         .call(&format!("PUT /users/{}/block", blocked.id()))
         .await
         .is(204);
+    make(&author, kind, moderator).await;
+    Scene { author, fan, cases }
+}
+
+/// Gives `author` the state `kind`.
+async fn make(author: &Api, kind: &str, moderator: &Api) {
     let suspend = json!({"kind": "suspend", "user_id": author.id(), "reason": "r"});
     let password = json!({"password": format!("secret-author-{kind}")});
     let status = match kind {
@@ -168,7 +174,6 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
         _ => reqwest::StatusCode::OK,
     };
     assert!(status.is_success(), "{kind}: {status}");
-    Scene { author, fan, cases }
 }
 
 /// Fills in a route. `None` for routes whose parameters name no user, video or comment, and for media.
@@ -345,22 +350,13 @@ async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
 
     let video = upload(&anna, "unlisted").await.is(201);
     let path = format!("/videos/{}", id(&video));
-    let key = video["share_url"]
-        .as_str()
-        .unwrap()
-        .split_once('?')
-        .unwrap()
-        .1;
+    let share_url = video["share_url"].as_str().unwrap();
+    let (_, key) = share_url.split_once('?').unwrap();
     guest.call(&format!("GET {path}?key=1")).await.is(404);
     let linked = guest.get(&format!("{path}?{key}")).await;
     assert!(elsewhere.gets_files(&linked).await);
-    assert!(
-        guest
-            .fetch(&format!("/v/{}?{key}", id(&video)))
-            .await
-            .text
-            .contains("og:video")
-    );
+    let page = guest.fetch(&format!("/v/{}?{key}", id(&video))).await;
+    assert!(page.text.contains("og:video"));
     bert.send(&format!("POST {path}/comments"), json!({"text": "hi"}))
         .await
         .is(404);

@@ -84,7 +84,7 @@ pub(crate) async fn plan(
     let (cluster, catalog) = choose_cluster(root, &all, selection).await?;
     let store = root.folder(cluster);
     catalog.check_key(&store).await?;
-    let (mut notes, mut warnings) = (Vec::new(), Vec::new());
+    let (mut notes, mut warnings) = (descendants(root, &all, cluster).await, Vec::new());
     let id = choose_timeline(catalog, selection)?;
     if catalog.conflicts.contains(&id) {
         warnings.push(format!(
@@ -106,7 +106,6 @@ pub(crate) async fn plan(
     } else {
         notes.extend(abandoned(catalog, &history));
     }
-    notes.extend(descendants(root, &all, cluster).await);
 
     let (name, manifest) =
         first_intact(&store, &history, selection, throttle, &mut warnings).await?;

@@ -86,6 +86,11 @@ fn status(status: &StatusResponse) -> String {
     let roles = status.roles.iter();
     let roles = roles.map(|(node, why)| [format!("node {node}"), why.clone()]);
     let mut text = table(rows.into_iter().chain(roles));
+    add_notes(status, &mut text);
+    text
+}
+
+fn add_notes(status: &StatusResponse, text: &mut String) {
     if status.failures_left == 0 && status.voters_alive == status.voters.len() {
         text.push_str(
             "\nnote: if a voter fails, all writes stop. Three nodes tolerate one failure",
@@ -102,7 +107,6 @@ fn status(status: &StatusResponse) -> String {
         text.push_str("\nwarning: ");
         text.push_str(warning);
     }
-    text
 }
 
 /// `yin status --ready`.

@@ -93,6 +93,33 @@ fn describe_cluster() {
         Unit::Count,
         "Revision of the cluster settings that this node has applied. It should be the same on all nodes"
     );
+    describe_backups();
+    describe_counter!(
+        "yin_leader_moves_total",
+        Unit::Count,
+        "Leadership transfers from this node to the zone that receives most writes. A steady rise means \
+         that the write load keeps shifting between zones"
+    );
+    describe_counter!(
+        "yin_traces_sent_total",
+        Unit::Count,
+        "Traces accepted by the collector (trace.endpoint)"
+    );
+    describe_counter!(
+        "yin_traces_lost_total",
+        Unit::Count,
+        "Traces that were not exported, by the label why: collector (the export failed) or queue (the \
+         queue was full). Requests are not affected"
+    );
+    describe_gauge!(
+        "yin_certificate_expires_seconds",
+        Unit::Seconds,
+        "Unix time at which this node's certificate expires. It is renewed after 30 of its 90 days. If \
+         fewer than 50 days remain, renewal is failing, and yin jobs gives the reason"
+    );
+}
+
+fn describe_backups() {
     describe_gauge!(
         "yin_backup_time_seconds",
         Unit::Seconds,
@@ -117,29 +144,6 @@ fn describe_cluster() {
         "yin_backup_failures_total",
         Unit::Count,
         "Backups, test restores and log archiving runs that failed on this node. yin status gives the reason"
-    );
-    describe_counter!(
-        "yin_leader_moves_total",
-        Unit::Count,
-        "Leadership transfers from this node to the zone that receives most writes. A steady rise means \
-         that the write load keeps shifting between zones"
-    );
-    describe_counter!(
-        "yin_traces_sent_total",
-        Unit::Count,
-        "Traces accepted by the collector (trace.endpoint)"
-    );
-    describe_counter!(
-        "yin_traces_lost_total",
-        Unit::Count,
-        "Traces that were not exported, by the label why: collector (the export failed) or queue (the \
-         queue was full). Requests are not affected"
-    );
-    describe_gauge!(
-        "yin_certificate_expires_seconds",
-        Unit::Seconds,
-        "Unix time at which this node's certificate expires. It is renewed after 30 of its 90 days. If \
-         fewer than 50 days remain, renewal is failing, and yin jobs gives the reason"
     );
 }
 

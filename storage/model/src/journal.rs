@@ -17,7 +17,7 @@ use crate::time::Timestamp;
 use crate::transaction::Transaction;
 use crate::view::View;
 use crate::visibility::{Access, Standing, UserState, VideoState};
-use crate::{comment, deletion, user, video};
+use crate::{comment, deletion, moderation, quota, user, video};
 
 /// One entry. Its JSON form is the format of the journal's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +79,7 @@ pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fau
         entries.iter().try_for_each(|entry| {
             entry.change.apply(&mut at)?;
             record(&mut at)?;
+            quota::follow_events(&mut at)?;
             at.events.clear();
             Ok(())
         })
@@ -178,10 +179,10 @@ impl Change {
                 if at.db.has(&key::UserById { user })? && at.db.has(&key)? != is_held {
                     if is_held {
                         at.db.put(&key, &at.now);
+                        at.emit(Event::LegalHoldChanged { user });
                     } else {
-                        at.db.delete(&key);
+                        moderation::release_hold(at, user)?;
                     }
-                    at.emit(Event::LegalHoldChanged { user });
                 }
             }
         }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::action::FileAppeal;
 pub use self::decide::Decide;
+pub(crate) use self::decide::release_hold;
 use self::queue::Queue;
 pub use self::report::FileReport;
 pub use self::role::IssueServiceToken;

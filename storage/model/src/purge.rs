@@ -8,11 +8,13 @@ mod stages;
 use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
+use crate::erasure;
 use crate::error::{Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Key as _};
+use crate::moderation::Subject;
 use crate::read::Read;
-use crate::time::Timestamp;
+use crate::time::{self, Timestamp};
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
@@ -176,11 +178,20 @@ pub fn next(view: &impl View, part: Part, from: UserId) -> Result<Option<PurgeId
         .flat_map(|from| list(view, part, from))
     {
         let (id, pending) = entry?;
-        if is_ready(view, id, &pending)? {
+        if is_ready(view, id, &pending)? && !awaits_moderator(view, id, &pending)? {
             return Ok(Some(id));
         }
     }
     Ok(None)
+}
+
+/// A reported video keeps its files for a tenth of the erasure deadline, or until its case is closed. Otherwise its
+/// author could destroy the evidence before a moderator can place a legal hold.
+fn awaits_moderator(view: &impl View, id: PurgeId, pending: &Pending) -> Result<bool, Fault> {
+    let waited_ms = time::log_time(view)?.0.saturating_sub(pending.queued.0);
+    Ok(id.part == Part::Video
+        && view.has(&Subject::Video(id.video).open_case())?
+        && waited_ms < erasure::deadline_ms(view)? / 10)
 }
 
 fn is_ready(view: &impl View, id: PurgeId, pending: &Pending) -> Result<bool, Fault> {

@@ -304,7 +304,8 @@ pub fn video(
     // Most requests need no further reads.
     if let Some(user) = viewer.filter(|_| !from.sees_video(access, &author, context)) {
         from.has_link |= view.has(&key::Favorite { video, user })?;
-        let is_moderated = access.state != VideoState::Live || author.state != UserState::Active;
+        let is_moderated = access.state != VideoState::Live
+            || (author.state != UserState::Active && access.audience != Audience::Private);
         from.reviews = is_moderator(view, viewer)?
             && (is_moderated || view.has(&Subject::Video(video).open_case())?);
     }

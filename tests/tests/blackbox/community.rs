@@ -197,9 +197,18 @@ async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
         (list.matches("\"queued\": 0").count() == 2).then_some(())
     })
     .await;
+    check_events(
+        std::mem::take(&mut *receiver.lock()),
+        &videos,
+        &user.id.to_string(),
+    );
+    cluster.verify().await;
+}
+
+fn check_events(receiver: Receiver, videos: &[&str], user: &str) {
     let Receiver {
         rejected, accepted, ..
-    } = std::mem::take(&mut *receiver.lock());
+    } = receiver;
     for (id, body) in &rejected {
         assert_eq!(accepted.get(id), Some(body), "{id}");
     }
@@ -217,7 +226,6 @@ async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
     let files = videos
         .iter()
         .flat_map(|id| ["video", "cover"].map(|it| format!("/media/{it}/{id}-")));
-    let expected = files.chain([format!("/media/avatar/{}-", user.id)]);
+    let expected = files.chain([format!("/media/avatar/{user}-")]);
     assert_eq!(BTreeSet::from_iter(prefixes), BTreeSet::from_iter(expected));
-    cluster.verify().await;
 }

@@ -130,10 +130,10 @@ impl Decide {
                 user
             }
             Subject::Video(video) => {
-                // Otherwise a moderator could hold any private video in order to watch it.
+                // Otherwise a moderator could hold any restricted video in order to watch it.
                 let is_hidden = |it: &crate::record::Video| {
-                    let access = (it.access.audience, it.access.state);
-                    !self.is_operator && access == (Audience::Private, VideoState::Live)
+                    let is_restricted = it.access.audience != Audience::Public;
+                    !self.is_operator && is_restricted && it.access.state == VideoState::Live
                 };
                 let record = video::record(view, video)?.filter(|it| !is_hidden(it));
                 record.ok_or(Rejection::VideoNotFound)?.author
@@ -248,7 +248,7 @@ fn reset(at: &mut Transaction<'_, impl View>, user: UserId, measure: Measure) ->
 }
 
 /// Ends a legal hold, and makes the sweep return to the copied texts that it skipped.
-fn release_hold(at: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+pub(crate) fn release_hold(at: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     at.db.delete(&key::LegalHold { user });
     at.emit(Event::LegalHoldChanged { user });
     if let Some((oldest, _)) = first(at.db.list::<key::CopiedText>(user, None), 1)?.pop() {

@@ -182,7 +182,8 @@ impl FileReport {
         Ok(Reply::Recorded { id: report })
     }
 
-    /// Returns the author and the text of the subject, if `reporter` can see it.
+    /// Returns the author and the text of the subject, if `reporter` can see it. A user or comment that guests can see
+    /// can always be reported, so that a block does not prevent it.
     fn look(&self, view: &impl View, reporter: Option<UserId>) -> Result<(UserId, String), Error> {
         let video = |id| {
             let link = self.link;
@@ -191,7 +192,9 @@ impl FileReport {
         };
         match self.subject {
             Subject::User(user) => {
-                let it = visibility::user(view, reporter, user)?.ok_or(Rejection::UserNotFound)?;
+                let it =
+                    visibility::user(view, reporter, user)?.or(visibility::user(view, None, user)?);
+                let it = it.ok_or(Rejection::UserNotFound)?;
                 let text = [it.name, it.display_name, it.bio].join("\n");
                 Ok((user, text.trim_end().to_owned()))
             }
@@ -199,6 +202,7 @@ impl FileReport {
             Subject::Comment(id, comment) => {
                 video(id)?;
                 let it = comment::visible(view, reporter, id, comment)?;
+                let it = it.or(comment::visible(view, None, id, comment)?);
                 let it = it.ok_or(Rejection::CommentNotFound)?;
                 Ok((it.author, it.text))
             }

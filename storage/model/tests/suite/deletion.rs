@@ -118,6 +118,18 @@ impl Town {
         let thread = town.comment("bob", bobs, None);
         town.comment("gone", bobs, Some(thread));
         town.comment("carol", second, None);
+        town.add_relations([carol, dora], second);
+        town
+    }
+
+    fn add_relations(&mut self, [carol, dora]: [UserId; 2], second: VideoId) {
+        let Self {
+            gone,
+            video,
+            bob,
+            bobs,
+            ..
+        } = *self;
         for (name, user, video) in [
             ("gone", bob, bobs),
             ("bob", gone, video),
@@ -141,15 +153,15 @@ impl Town {
                 }
                 .into(),
             ] {
-                town.run(name, operation);
+                self.run(name, operation);
             }
         }
         for (name, user) in [("gone", carol), ("dora", gone)] {
-            town.run(name, Follow { user });
-            town.run(name, Unfollow { user });
+            self.run(name, Follow { user });
+            self.run(name, Unfollow { user });
         }
         for name in ["gone", "dora"] {
-            town.run(
+            self.run(
                 name,
                 SetPrivacy {
                     is_private: Some(true),
@@ -157,9 +169,9 @@ impl Town {
                 },
             );
         }
-        town.run("dora", Follow { user: gone });
-        town.run("gone", Follow { user: dora });
-        town.run(
+        self.run("dora", Follow { user: gone });
+        self.run("gone", Follow { user: dora });
+        self.run(
             "gone",
             SetMute {
                 user: carol,
@@ -167,14 +179,13 @@ impl Town {
             },
         );
         let operation = Box::new(Like { video }.into());
-        town.run(
+        self.run(
             "gone",
             Idempotent {
                 key: idempotency_key("k"),
                 operation,
             },
         );
-        town
     }
 
     fn run(&mut self, actor: &str, operation: impl Into<Operation>) -> Reply {
@@ -287,6 +298,45 @@ fn an_account_is_purged_completely_in_steps_of_any_size() {
     }
 }
 
+/// Returns commands about a deleted user and that user's video.
+fn racing(user: UserId, video: VideoId) -> [Operation; 10] {
+    let text = String::new;
+    [
+        Like { video }.into(),
+        AddComment {
+            video,
+            text: text(),
+        }
+        .into(),
+        EditVideo {
+            video,
+            title: Some(text()),
+        }
+        .into(),
+        ChooseCover { video, time_ms: 0 }.into(),
+        Follow { user }.into(),
+        SetBlock { user, is_on: true }.into(),
+        SendMessage {
+            to: user,
+            text: text(),
+        }
+        .into(),
+        IssueResetCode {
+            user,
+            code: CODE,
+            mailed_to: None,
+        }
+        .into(),
+        ResetPassword {
+            user,
+            code: CODE,
+            password_hash: text(),
+        }
+        .into(),
+        ForceDelete::Account(user).into(),
+    ]
+}
+
 #[test]
 fn commands_that_race_with_a_purge_are_rejected() {
     let mut town = Town::new();
@@ -299,7 +349,6 @@ fn commands_that_race_with_a_purge_are_rejected() {
             verified_hash: "$h".to_owned(),
         },
     );
-    let text = String::new;
     town.purge(1, |town| {
         let is_video_deleted = town.kinds_with(&format!("Newest({video:?})")).is_empty();
         let job = JobId {
@@ -323,41 +372,7 @@ fn commands_that_race_with_a_purge_are_rejected() {
             }
             .into(),
         ];
-        let racing: [Operation; 10] = [
-            Like { video }.into(),
-            AddComment {
-                video,
-                text: text(),
-            }
-            .into(),
-            EditVideo {
-                video,
-                title: Some(text()),
-            }
-            .into(),
-            ChooseCover { video, time_ms: 0 }.into(),
-            Follow { user }.into(),
-            SetBlock { user, is_on: true }.into(),
-            SendMessage {
-                to: user,
-                text: text(),
-            }
-            .into(),
-            IssueResetCode {
-                user,
-                code: CODE,
-                mailed_to: None,
-            }
-            .into(),
-            ResetPassword {
-                user,
-                code: CODE,
-                password_hash: text(),
-            }
-            .into(),
-            ForceDelete::Account(user).into(),
-        ];
-        for operation in racing
+        for operation in racing(user, video)
             .into_iter()
             .chain(media.into_iter().filter(|_| is_video_deleted))
         {

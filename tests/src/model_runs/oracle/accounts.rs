@@ -70,7 +70,7 @@ impl Oracle {
                 own.bio = it.bio.as_ref().unwrap_or(&own.bio).clone();
             }
             Operation::SetAvatar(it) => {
-                self.set_avatar(self.active(actor?)?, it.image.as_ref(), now)?
+                self.set_avatar(self.active(actor?)?, it.image.as_ref(), now)?;
             }
             Operation::ChangePassword(it) => {
                 let user = actor?;

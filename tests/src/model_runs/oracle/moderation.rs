@@ -176,8 +176,10 @@ impl Oracle {
         }
         let user = self.owner(it.subject)?;
         match it.subject {
-            Subject::User(_) if !self.finds(by, user) => return Err(Rejection::UserNotFound),
-            Subject::Comment(..) if !self.lists(by, user) => {
+            Subject::User(_) if !self.finds(by, user) && !self.finds(None, user) => {
+                return Err(Rejection::UserNotFound);
+            }
+            Subject::Comment(..) if !self.lists(by, user) && !self.lists(None, user) => {
                 return Err(Rejection::CommentNotFound);
             }
             _ => {}
@@ -233,7 +235,7 @@ impl Oracle {
             (None, Some(subject)) => {
                 let reported = self.moderation.reports.iter().find(|it| it.0 == subject);
                 let mut hidden = self.videos.iter().filter(|it| {
-                    (it.access.audience, it.access.state) == (Audience::Private, VideoState::Live)
+                    it.access.audience != Audience::Public && it.access.state == VideoState::Live
                 });
                 if by.is_some()
                     && reported.is_none()
@@ -349,7 +351,7 @@ impl Oracle {
                     (M::Restore, TakenDown) => video.access.state = Live,
                     (M::Approve, Held) => {
                         (video.access.state, video.published) =
-                            (Live, Timestamp(stamp.0.max(newest + 1)))
+                            (Live, Timestamp(stamp.0.max(newest + 1)));
                     }
                     _ => return Err(ActionNotApplicable),
                 }
@@ -362,7 +364,7 @@ impl Oracle {
             }
             (M::Suspend(_), ..) => owner.standing.state = UserState::Suspended,
             (M::Unsuspend, ..) if owner.standing.state == UserState::Suspended => {
-                owner.standing.state = UserState::Active
+                owner.standing.state = UserState::Active;
             }
             (M::ResetBio, ..) => (owner.account.bio, about) = (String::new(), None),
             (M::SetRole(role), ..) => (owner.standing.role, about) = (role, None),

@@ -210,7 +210,8 @@ impl Oracle {
             .filter(|video| {
                 let states = (video.access.state, self.standing(video.author).state);
                 let is_there = states.0 != VideoState::Deleted && states.1 != UserState::Deleted;
-                let is_moderated = states != (VideoState::Live, UserState::Active)
+                let is_moderated = states.0 != VideoState::Live
+                    || states.1 != UserState::Active && video.access.audience != Audience::Private
                     || self.is_reported(Subject::Video(id));
                 self.shows(viewer, video) || is_there && is_moderated && self.moderates(viewer)
             });

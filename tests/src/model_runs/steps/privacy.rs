@@ -22,7 +22,6 @@ impl Steps {
         me: UserId,
     ) -> Operation {
         let (user, video, link) = (user(rng, oracle), video(rng, oracle), rng.below(3));
-        let flag = |rng: &mut Rng| [None, Some(false), Some(true)][rng.index(3)];
         let audiences = [
             Audience::Public,
             Audience::Unlisted,
@@ -86,26 +85,31 @@ impl Steps {
                 });
                 WithLink { link, operation }.into()
             }
-            6 => {
-                let senders = [
-                    MessagesFrom::Everyone,
-                    MessagesFrom::Following,
-                    MessagesFrom::Nobody,
-                ];
-                SetPrivacy {
-                    is_private: flag(rng),
-                    hides_likes: flag(rng),
-                    messages_from: senders.get(rng.index(5)).copied(),
-                    default_audience: audience.filter(|_| is_on),
-                    hides_sensitive: flag(rng),
-                    hides_ai_generated: flag(rng),
-                }
-                .into()
-            }
+            6 => set_privacy(rng, audience.filter(|_| is_on)).into(),
             7 => SetBlock { user, is_on }.into(),
             8 => SetMute { user, is_on }.into(),
             9..11 => AcceptFollower { user }.into(),
             _ => RemoveFollower { user }.into(),
         }
+    }
+}
+
+fn flag(rng: &mut Rng) -> Option<bool> {
+    [None, Some(false), Some(true)][rng.index(3)]
+}
+
+fn set_privacy(rng: &mut Rng, default_audience: Option<Audience>) -> SetPrivacy {
+    let senders = [
+        MessagesFrom::Everyone,
+        MessagesFrom::Following,
+        MessagesFrom::Nobody,
+    ];
+    SetPrivacy {
+        is_private: flag(rng),
+        hides_likes: flag(rng),
+        messages_from: senders.get(rng.index(5)).copied(),
+        default_audience,
+        hides_sensitive: flag(rng),
+        hides_ai_generated: flag(rng),
     }
 }

@@ -462,28 +462,16 @@ impl Player {
                 format!("newest {newest:?}\n") + &list(Some(items), item_line)
             }
             "comments" => self.comments(args, viewer, limit),
-            "following" => list(
-                relation::following(
-                    view,
-                    viewer,
-                    user(),
-                    after_user.and_then(|it| place(user(), it)),
-                    limit,
-                )
-                .unwrap(),
-                profile,
-            ),
-            "followers" => list(
-                relation::followers(
-                    view,
-                    viewer,
-                    user(),
-                    after_user.and_then(|it| place(it, user())),
-                    limit,
-                )
-                .unwrap(),
-                profile,
-            ),
+            "following" => {
+                let after = after_user.and_then(|it| place(user(), it));
+                let page = relation::following(view, viewer, user(), after, limit);
+                list(page.unwrap(), profile)
+            }
+            "followers" => {
+                let after = after_user.and_then(|it| place(it, user()));
+                let page = relation::followers(view, viewer, user(), after, limit);
+                list(page.unwrap(), profile)
+            }
             "friends" => {
                 let viewer = viewer.unwrap_or_else(user);
                 list(
