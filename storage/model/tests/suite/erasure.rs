@@ -111,6 +111,19 @@ fn a_state_from_before_the_level_repeats_later_changes_in_order() {
 }
 
 #[test]
+fn a_repeated_deletion_frees_its_quota() {
+    let mut world = World::at(1000);
+    world.run("", level::raise(level::COMMUNITY));
+    world.register("anna");
+    let video = world.publish("anna", "a");
+    let mut restored = world.memory.clone();
+    world.run("anna", DeleteVideo { video }.into());
+    let entries = journal::entries(&world.memory, 1..=1).unwrap();
+    restored.commit(journal::repeat(&restored, &entries).unwrap());
+    assert_eq!(verify::recount(&restored).unwrap().differences, []);
+}
+
+#[test]
 fn a_repeat_gets_the_text_although_only_the_comment_stores_it() {
     let mut world = World::at(1000);
     world.register("anna");

@@ -1,12 +1,14 @@
 //! Samples of moderation's commands and records. Its rules are in `scripts/moderation.txt`.
 use model::command::{Operation, Reply};
+use model::deletion::DeleteVideo;
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
-use model::key;
 use model::moderation::action::Measure;
 use model::moderation::report::Category;
 use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
+use model::purge::{self, Part};
 use model::read::Read as _;
+use model::{erasure, key, level};
 
 use crate::formats::line;
 use crate::world::{World, token};
@@ -95,4 +97,21 @@ fn service() -> Operation {
         token: token("robot"),
     }
     .into()
+}
+
+#[test]
+fn the_purge_of_a_reported_video_waits_for_a_limited_time() {
+    let mut world = World::at(1000);
+    world.run("", level::raise(level::COMMUNITY));
+    for name in ["anna", "ben"] {
+        world.register(name);
+    }
+    let video = world.publish("anna", "a");
+    world.run("ben", report(Subject::Video(video)));
+    world.run("anna", DeleteVideo { video }.into());
+    let next = |world: &World| purge::next(&world.memory, Part::Video, UserId(0)).unwrap();
+    assert_eq!(next(&world), None);
+    world.now += erasure::deadline_ms(&world.memory).unwrap() / 10;
+    world.register("carl");
+    assert!(next(&world).is_some());
 }
