@@ -11,7 +11,6 @@ pub(crate) mod keeper;
 pub(crate) mod outage;
 pub(crate) mod player;
 pub(crate) mod range;
-pub(crate) mod sendfile;
 pub(crate) mod slice;
 mod slice_file;
 pub(crate) mod url;

@@ -14,4 +14,5 @@ pub(crate) mod proxy_hints;
 pub(crate) mod recent_requests;
 pub(crate) mod response;
 pub(crate) mod route;
+pub(crate) mod sendfile;
 pub(crate) mod trace;

@@ -20,10 +20,10 @@ use tokio::sync::Semaphore;
 
 use crate::delivery::eviction::Index;
 use crate::delivery::hot::{BLOCK_BYTES, HotBlocks};
-use crate::delivery::sendfile::FileSlot;
 use crate::delivery::slice::{COPY_BYTES, MediaFile, SliceKey, first};
 use crate::delivery::slice_file::{Loaded, Plan, SliceFile, read_at};
 use crate::http::log_throttle::is_new_cause;
+use crate::http::sendfile::FileSlot;
 
 /// The concurrency limit for disk operations, and so for the threads that a hanging disk can block.
 const DISK_THREADS: usize = 16;

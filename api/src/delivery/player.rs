@@ -10,8 +10,8 @@ use storage::blob::Error;
 use tokio::time::{self, Instant};
 
 use crate::delivery::fetch::{Fetch, Fetcher, unavailable};
-use crate::delivery::sendfile::FileSlot;
 use crate::delivery::slice::{MediaFile, SLICE_BYTES, locate};
+use crate::http::sendfile::FileSlot;
 
 /// The response begins after this time even if its first bytes are missing: some players time out when they
 /// see no response for eight seconds.

@@ -5,7 +5,7 @@ use model::id::VideoId;
 use model::video::BlobRef;
 
 /// The size of every slice of a file except the last: about two seconds of video.
-pub(super) const SLICE_BYTES: usize = 512 << 10;
+pub(super) const SLICE_BYTES: usize = crate::http::sendfile::MAPPED_BYTES_MAX;
 /// The size of a frame that is copied for one response. A paused player holds two of them at most.
 pub(super) const COPY_BYTES: usize = 16 << 10;
 

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use rustix::io::{ReadWriteFlags, preadv2};
 
-use crate::delivery::sendfile::MappedSlice;
 use crate::delivery::slice::{SLICE_BYTES, SliceKey};
+use crate::http::sendfile::MappedSlice;
 
 /// File systems allocate space in units of about this size.
 const ALLOCATION_BYTES: u64 = 4 << 10;

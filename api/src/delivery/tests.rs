@@ -22,8 +22,8 @@ use tokio::time;
 use super::cache::{CacheOptions, MediaCache};
 use super::fetch::{Fetcher, PAUSE};
 use super::player::{PATIENCE, Player, Viewer};
-use super::sendfile::FileSlot;
 use super::slice::{MediaFile, SLICE_BYTES};
+use crate::http::sendfile::FileSlot;
 
 const SLICE: u64 = SLICE_BYTES as u64;
 

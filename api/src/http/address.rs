@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use http::{Extensions, HeaderMap};
 
-use crate::delivery::sendfile::FileSlot;
 use crate::http::forwarded;
+use crate::http::sendfile::FileSlot;
 use crate::limits::connections::Usage;
 
 /// The trusted proxies: only their `X-Forwarded-*` headers are used.

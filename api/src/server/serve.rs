@@ -22,11 +22,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tower::{Service, ServiceExt, service_fn};
 
-use crate::delivery::sendfile::{FileSlot, PlainSocket};
 use crate::edge::handshake;
 use crate::http::address::{ConnectionInfo, Networks};
 use crate::http::body::{Drain, GuardedBody};
 use crate::http::log_throttle::is_new_cause;
+use crate::http::sendfile::{FileSlot, PlainSocket};
 use crate::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
 use crate::limits::refusals::Refusals;
 use crate::options::{InvalidSetting, Options};

@@ -18,6 +18,8 @@ use tokio::task::JoinSet;
 
 use crate::process::{await_port, start, stop};
 
+/// Part of the workload: how long a viewer watches the first video of a feed before swiping on.
+const WATCH_TIME: Duration = Duration::from_secs(2);
 const VIDEOS: usize = 200;
 const CLIENTS: u64 = 32;
 const RANGE_BYTES: u64 = 256 << 10;
@@ -222,8 +224,7 @@ impl Stage<'_> {
             let client = self.node.client();
             let request = |path: &str| client.raw(reqwest::Method::GET, path);
             client.get("/douyin/feed/", &[]).await;
-            // The viewer watches the first video meanwhile.
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            tokio::time::sleep(WATCH_TIME).await;
             let mut times = Vec::new();
             for (path, _) in &videos[1..30] {
                 let begun = Instant::now();

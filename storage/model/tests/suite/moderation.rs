@@ -51,7 +51,7 @@ pub(crate) fn records(out: &mut String) {
         world.memory.list::<K>((), None).next().unwrap().unwrap().1
     }
     let mut world = World::at(1000);
-    world.run("", model::level::raise(model::level::COMMUNITY));
+    world.run("", level::raise(level::COMMUNITY));
     let [alice, _] = ["alice", "bob"].map(|name| world.register(name));
     let video = world.publish("alice", "t");
     populate(&mut world, alice, video);

@@ -27,15 +27,15 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
-use crate::delivery::slice::SLICE_BYTES;
-
+/// The maximum size of a mapped file.
+pub(crate) const MAPPED_BYTES_MAX: usize = 512 << 10;
 /// How long pages that were in memory are assumed to stay there.
 const RESIDENT_FOR: Duration = Duration::from_secs(1);
-const PAGES_MAX: usize = SLICE_BYTES / 4_096;
+const PAGES_MAX: usize = MAPPED_BYTES_MAX / 4_096;
 
 /// An open slice, and the addresses that stand for it.
 #[derive(Debug)]
-pub(super) struct MappedSlice {
+pub(crate) struct MappedSlice {
     file: File,
     map: Mmap,
     opened: Instant,
@@ -43,18 +43,22 @@ pub(super) struct MappedSlice {
 
 impl MappedSlice {
     /// Maps the first `bytes` of `file`, at most a slice. Does not access the disk.
-    pub(super) fn new(file: File, bytes: usize) -> io::Result<Self> {
+    pub(crate) fn new(file: File, bytes: usize) -> io::Result<Self> {
         if file.metadata()?.len() < bytes as u64 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         // SAFETY: cache files are written once, before they are opened here, and the mapping is never read.
-        let map = unsafe { MmapOptions::new().len(bytes.min(SLICE_BYTES)).map(&file) }?;
+        let map = unsafe {
+            MmapOptions::new()
+                .len(bytes.min(MAPPED_BYTES_MAX))
+                .map(&file)
+        }?;
         let opened = Instant::now();
         Ok(Self { file, map, opened })
     }
 
     /// Returns whether all pages are in the page cache, so that `sendfile` will not wait for the disk.
-    pub(super) fn is_resident(&self) -> bool {
+    pub(crate) fn is_resident(&self) -> bool {
         let mut pages = [1_u8; PAGES_MAX];
         let start = self.map.as_ptr().cast_mut().cast();
         // SAFETY: the range is mapped. The kernel writes one byte per page, and no page is smaller than 4 KiB.
@@ -63,7 +67,7 @@ impl MappedSlice {
     }
 
     /// Reads the file into the page cache. Blocks.
-    pub(super) fn load(&self) -> io::Result<()> {
+    pub(crate) fn load(&self) -> io::Result<()> {
         self.file.read_exact_at(&mut vec![0; self.map.len()], 0)
     }
 
@@ -87,12 +91,12 @@ impl AsRef<[u8]> for Frame {
 pub(crate) struct FileSlot(Arc<Mutex<Weak<MappedSlice>>>);
 
 impl FileSlot {
-    pub(super) fn is_free(&self) -> bool {
+    pub(crate) fn is_free(&self) -> bool {
         self.0.lock().strong_count() == 0
     }
 
     /// Returns a frame that the connection sends from the file. It occupies the slot until it is dropped.
-    pub(super) fn frame(&self, slice: MappedSlice, range: Range<usize>) -> Bytes {
+    pub(crate) fn frame(&self, slice: MappedSlice, range: Range<usize>) -> Bytes {
         let slice = Arc::new(slice);
         *self.0.lock() = Arc::downgrade(&slice);
         Bytes::from_owner(Frame(slice)).slice(range)
@@ -210,7 +214,7 @@ mod tests {
 
     fn file_of(byte: u8) -> File {
         let file = tempfile::tempfile().unwrap();
-        file.write_all_at(&vec![byte; SLICE_BYTES], 0).unwrap();
+        file.write_all_at(&vec![byte; MAPPED_BYTES_MAX], 0).unwrap();
         file
     }
 
@@ -221,12 +225,12 @@ mod tests {
             let Some(slot) = &connection.file_slot else {
                 return Bytes::from("no slot");
             };
-            let mut slice = MappedSlice::new(file_of(1), SLICE_BYTES).unwrap();
+            let mut slice = MappedSlice::new(file_of(1), MAPPED_BYTES_MAX).unwrap();
             // As after a long pause, the pages are gone. Reading the mapping would now raise SIGBUS.
             slice.opened -= 2 * RESIDENT_FOR;
             slice.file.set_len(0).unwrap();
             slice.file = file_of(2);
-            slot.frame(slice, 7..SLICE_BYTES)
+            slot.frame(slice, 7..MAPPED_BYTES_MAX)
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -241,7 +245,7 @@ mod tests {
         };
         let client = reqwest::Client::new();
         for _ in 0..3 {
-            assert!(get(&client).await == vec![2; SLICE_BYTES - 7]);
+            assert!(get(&client).await == vec![2; MAPPED_BYTES_MAX - 7]);
         }
         let http2 = reqwest::Client::builder().http2_prior_knowledge();
         assert_eq!(get(&http2.build().unwrap()).await, "no slot");
@@ -249,11 +253,11 @@ mod tests {
 
     #[test]
     fn missing_pages_are_detected_without_reading_them() {
-        let slice = MappedSlice::new(file_of(1), SLICE_BYTES).unwrap();
+        let slice = MappedSlice::new(file_of(1), MAPPED_BYTES_MAX).unwrap();
         assert!(slice.is_resident());
         slice.file.set_len(0).unwrap();
         assert!(!slice.is_resident());
         assert!(slice.load().is_err());
-        assert!(MappedSlice::new(slice.file, SLICE_BYTES).is_err());
+        assert!(MappedSlice::new(slice.file, MAPPED_BYTES_MAX).is_err());
     }
 }
