@@ -21,7 +21,8 @@ const READ_WITHIN: Duration = Duration::from_secs(1);
 /// When this node cannot read its state.
 pub(crate) async fn warnings(replica: &Replica, settings: &ClusterSettings) -> Result<Vec<String>> {
     let view = replica.read(Consistency::Local, READ_WITHIN).await?.view;
-    let location = settings.used().backup.location()?;
+    let location = settings.used().backup.location();
+    let location = location.map_err(anyhow::Error::msg)?;
     let obstacles = obstacles(&view, location.map(|it| it.to_string()).as_deref())?;
     let warning = |why| format!("deleted data may outlast erasure.deadline_s, because {why}");
     Ok(obstacles.into_iter().map(warning).collect())
