@@ -265,8 +265,14 @@ impl Shared {
     fn load_from_disk(&self, key: SliceKey, file: SliceFile, plan: &Plan) -> io::Result<Loaded> {
         let loaded = file.load_from_disk(&self.path(key, file), plan);
         let mut state = self.state.lock();
-        if loaded.is_err() {
-            state.discard_file(key, file);
+        if let Err(error) = &loaded {
+            // These errors say nothing about the file.
+            if !matches!(
+                error.raw_os_error(),
+                Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM)
+            ) {
+                state.discard_file(key, file);
+            }
         } else if let Some(same) = state.slices.get(&key).filter(|it| it.serial == file.serial) {
             same.is_verified = true;
         }

@@ -36,6 +36,7 @@ pub(super) const PAUSE: Duration = Duration::from_secs(3);
 const WARM_BURST: Duration = Duration::from_secs(4);
 /// At most this many slices of an upload are kept: 64 MiB.
 const UPLOAD_SLICES_MAX: u64 = 128;
+const KEEP_UPLOAD_WITHIN: Duration = Duration::from_secs(5);
 
 /// The source of all files that a node sends. Clones share it.
 #[derive(Clone)]
@@ -205,7 +206,10 @@ impl Fetcher {
             .await?;
             keep(cache, &cover, &stored.cover_bytes[..]).await
         };
-        kept.await.unwrap_or_else(|error| report(&error));
+        // The uploader is waiting for the response. What is not cached by then is fetched when it is played.
+        if let Ok(Err(error)) = tokio::time::timeout(KEEP_UPLOAD_WITHIN, kept).await {
+            report(&error);
+        }
     }
 }
 

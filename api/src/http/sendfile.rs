@@ -25,12 +25,14 @@ use parking_lot::Mutex;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 /// The maximum size of a mapped file.
 pub(crate) const MAPPED_BYTES_MAX: usize = 512 << 10;
 /// How long pages that were in memory are assumed to stay there.
 const RESIDENT_FOR: Duration = Duration::from_secs(1);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
 const PAGES_MAX: usize = MAPPED_BYTES_MAX / 4_096;
 
 /// An open slice, and the addresses that stand for it.
@@ -127,7 +129,7 @@ impl PlainSocket {
     ) -> Poll<io::Result<()>> {
         if self.loading.is_none() && slice.opened.elapsed() > RESIDENT_FOR && !slice.is_resident() {
             let slice = Arc::clone(slice);
-            self.loading = Some(tokio::task::spawn_blocking(move || slice.load()));
+            self.loading = Some(tokio::spawn(reload(slice)));
         }
         let Some(loading) = &mut self.loading else {
             return Poll::Ready(Ok(()));
@@ -136,6 +138,20 @@ impl PlainSocket {
         self.loading = None;
         Poll::Ready(loaded?)
     }
+}
+
+/// Reads `slice` into the page cache. A disk that hangs must not occupy the blocking threads, which Raft needs too.
+async fn reload(slice: Arc<MappedSlice>) -> io::Result<()> {
+    static THREADS: Semaphore = Semaphore::const_new(16);
+    let loaded = async {
+        let thread = THREADS.acquire().await;
+        let load = move || {
+            let _thread = thread;
+            slice.load()
+        };
+        tokio::task::spawn_blocking(load).await?
+    };
+    tokio::time::timeout(RELOAD_TIMEOUT, loaded).await?
 }
 
 impl AsyncWrite for PlainSocket {

@@ -10,10 +10,28 @@ use raft::replica::Replica;
 
 use crate::config::settings::StorageConfig;
 
+const DIRECTORY: &str = "cache";
+
+/// Deletes the cache, which must not be open, to free disk space. Returns whether there was one.
+pub(crate) fn delete(data: &Path) -> bool {
+    match std::fs::remove_dir_all(data.join(DIRECTORY)) {
+        Ok(()) => {
+            tracing::warn!("the disk is full, so the media cache was deleted");
+            true
+        }
+        Err(error) => {
+            if error.kind() != std::io::ErrorKind::NotFound {
+                tracing::debug!(%error, "cannot delete the media cache");
+            }
+            false
+        }
+    }
+}
+
 /// Opens the cache in the data directory. If that fails, the node runs without one.
 pub(crate) async fn open(data: &Path, storage: &StorageConfig) -> Option<MediaCache> {
     let options = CacheOptions {
-        directory: data.join("cache"),
+        directory: data.join(DIRECTORY),
         bytes_max: storage.media_cache_bytes,
         reserve_bytes: storage.disk_reserve_bytes.max(storage.spool_reserve_bytes),
         warm_bytes_per_second: storage.media_warm_bytes_per_second,

@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::data::directory::StoredIdentity;
+use crate::serve::media_cache;
 use crate::serve::signals::notify;
 
 /// A node does not start with less free disk space than this, because it could not open its stores.
@@ -91,7 +92,7 @@ impl Startup {
         }
     }
 
-    /// Runs `work` as soon as the disk of `data` has enough free space.
+    /// Runs `work` as soon as the disk of `data` has enough free space. Deletes the media cache if it has not.
     ///
     /// # Errors
     /// The errors of `work`, except that of a full disk.
@@ -101,7 +102,7 @@ impl Startup {
         mut work: impl FnMut() -> Result<T>,
     ) -> Result<T> {
         let mut done = None;
-        self.wait_while(|| {
+        let mut attempt = || {
             if let Some(obstacle) = lack_of_space(data) {
                 return Some(obstacle);
             }
@@ -111,6 +112,14 @@ impl Startup {
                     done = Some(result);
                     None
                 }
+            }
+        };
+        self.wait_while(|| {
+            let obstacle = attempt()?;
+            if media_cache::delete(data) {
+                attempt()
+            } else {
+                Some(obstacle)
             }
         })
         .await;

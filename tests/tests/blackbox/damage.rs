@@ -337,6 +337,12 @@ async fn a_full_disk_at_the_start_is_waited_for() {
     assert_eq!(answer.expect("it answers").status(), 503);
     std::fs::remove_file(&ballast).expect("room again");
     node.ready().await;
+
+    // A node with a media cache deletes that instead of waiting.
+    cluster.stop(0).await;
+    fill(&mount.at.join("yin/cache/ballast"), &mount.at);
+    cluster.run(0);
+    cluster.nodes[0].ready().await;
     cluster.verify().await;
     drop(cluster);
 }

@@ -121,7 +121,8 @@ async fn a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored(
     // Before the deadline, the search finds everything.
     let texts = BTreeSet::from([NAME, TITLE, COMMENT, MESSAGE, KEPT]);
     for node in &cluster.nodes {
-        assert_eq!(markers_in(&node.data), texts);
+        let is_uncached = || async { (markers_in(&node.data) == texts).then_some(()) };
+        wait::until("the video to leave the media cache", PATIENCE, is_uncached).await;
     }
     assert_eq!(markers_in(&place), &texts | &[IN_VIDEO].into());
     assert_eq!(markers_in(&bucket), [IN_VIDEO].into());
