@@ -207,7 +207,7 @@ impl Fetcher {
             keep(cache, &cover, &stored.cover_bytes[..]).await
         };
         // The uploader is waiting for the response. What is not cached by then is fetched when it is played.
-        if let Ok(Err(error)) = tokio::time::timeout(KEEP_UPLOAD_WITHIN, kept).await {
+        if let Ok(Err(error)) = time::timeout(KEEP_UPLOAD_WITHIN, kept).await {
             report(&error);
         }
     }
