@@ -1,4 +1,4 @@
-//! The leader's jobs that deliver the [outbox](model::outbox) as Standard Webhooks: in order, and at least once.
+//! The leader's jobs that deliver the [outbox] as Standard Webhooks: in order, and at least once.
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
