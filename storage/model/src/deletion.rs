@@ -1,7 +1,7 @@
 //! Deleting videos and accounts.
 //!
 //! A deletion takes effect in one log entry of bounded size: it changes the object's state, which hides it
-//! from everybody, and queues a [purge](crate::purge) of its data. The record then stays as a *stub*, with
+//! from everybody, and queues a [purge] of its data. The record then stays as a *stub*, with
 //! ids and times only, so that no reference to it becomes invalid.
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
