@@ -149,7 +149,8 @@ fn videos(dir: &Path) -> Vec<PathBuf> {
 
 #[tokio::test]
 async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported() {
-    let mut cluster = Cluster::start(1).await;
+    // Every play must reach the bucket.
+    let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     cluster.kill(0);
     // As `rclone serve s3` does.
     let store = odd_store(
