@@ -189,7 +189,7 @@ async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported()
 /// versitygw answers an unknown access key with 404.
 #[tokio::test]
 async fn an_unknown_key_is_no_missing_video_and_fills_no_log() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     let url = publish(&cluster.nodes[0].client(), "anna").await;
     cluster.kill(0);
     let store = refusing_store(404, "<Code>XAdminUserNotFound</Code>").await;
