@@ -132,7 +132,8 @@ try() {
     export YIN_S3_ACCESS_KEY=$access_key YIN_S3_SECRET_KEY=$secret_key
     url=http://127.0.0.1:$("$YIN_ROOT/tests/scripts/free-port.py")
     export YIN_DATA=$run/node YIN_HTTP_LISTEN=${url#http://} YIN_CLUSTER_LISTEN=127.0.0.1:0
-    printf '[api.upload]\norphan_age_s = 1\nbucket_wait_ms = 40_000\n' >"$run/yin.toml"
+    # Without the media cache, every play reaches the server.
+    printf '[storage]\nmedia_cache_bytes = 0\n[api.upload]\norphan_age_s = 1\nbucket_wait_ms = 40_000\n' >"$run/yin.toml"
     start_server
     s3 PUT /yin --output "$run/answer"
     "$yin" init >"$run/token" 2>"$run/init.log"
