@@ -163,6 +163,14 @@ commands! {
     quota::CountVideos since COMMUNITY,
     outbox::SetWebhook since COMMUNITY,
     outbox::AckEvents since COMMUNITY,
+
+    // Views and feeds.
+
+    // Notifications.
+
+    // Web Push.
+
+    // Resumable uploads.
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

@@ -125,6 +125,13 @@ pub enum Rejection {
         hours_and_minutes(*.retry_ms)
     )]
     RepeatedComment { limit: u64, retry_ms: u64 },
+    // Views and feeds.
+
+    // Notifications.
+
+    // Web Push.
+
+    // Resumable uploads.
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -82,10 +82,6 @@ pub enum Event {
         follower: UserId,
         followee: UserId,
     },
-    // Deletion.
-
-    // Erasure.
-
     // Moderation.
     ReportFiled {
         report: u64,
@@ -104,5 +100,11 @@ pub enum Event {
     LegalHoldChanged {
         user: UserId,
     },
-    // Registration, quotas and webhooks.
+    // Views and feeds.
+
+    // Notifications.
+
+    // Web Push.
+
+    // Resumable uploads.
 }

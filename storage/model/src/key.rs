@@ -400,4 +400,12 @@ keys! {
     0x97 WebhookOf { hook: u64 } => Webhook;
     /// An undelivered event of a webhook, oldest first.
     0x98 Outbox { hook: u64, number: u64 } => QueuedEvent;
+
+    // Views and feeds.
+
+    // Notifications.
+
+    // Web Push.
+
+    // Resumable uploads.
 }

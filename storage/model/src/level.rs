@@ -27,7 +27,7 @@ use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The highest level that this build knows.
-pub const LATEST: u32 = COMMUNITY;
+pub const LATEST: u32 = VIEWS;
 
 /// The level of a new cluster, and of the commands that every build knows.
 pub const INITIAL: u32 = 0;
@@ -89,6 +89,13 @@ pub const RENDITIONS: u32 = 8;
 
 /// From this level on, users can restrict, block and delete, and the site can be moderated.
 pub const COMMUNITY: u32 = 9;
+
+/// From this level on, views are recorded, and users can tune their feed.
+pub const VIEWS: u32 = 10;
+/// From this level on, users get notifications and push messages, and can share videos in messages.
+pub const NOTIFICATIONS: u32 = 10;
+/// From this level on, an upload can be sent in several requests, to any nodes.
+pub const RESUMABLE_UPLOADS: u32 = 10;
 
 /// The cluster setting that limits the duration of uploads from [`RENDITIONS`] on.
 const DURATION_LIMIT: &str = "api.upload.duration_s_max";

@@ -2,15 +2,20 @@
 //! the root.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
-pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
+pub(crate) const ARROWS: [(&str, &str, &[&str]); 23] = [
     ("model", "storage/model", &[]),
     ("media", "api/media", &[]),
     ("dev-s3", "node/dev-s3", &[]),
     ("transport", "raft/transport", &[]),
     ("storage", "storage", &["model"]),
+    ("index", "storage/index", &["model"]),
     ("gossip", "gossip", &["transport"]),
     ("raft", "raft", &["model", "storage", "transport"]),
-    ("api", "api", &["media", "model", "raft", "storage"]),
+    (
+        "api",
+        "api",
+        &["index", "media", "model", "raft", "storage"],
+    ),
     ("jobs", "node/jobs", &["api", "model", "raft", "storage"]),
     (
         "node",
@@ -70,7 +75,7 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 22] = [
     (
         "micro",
         "tests/bench/micro",
-        &["harness", "model", "storage"],
+        &["harness", "index", "model", "storage"],
     ),
     // These use only the built binary: its HTTP API and its command line.
     ("demo", "deploy/demo", &["harness"]),

@@ -1,0 +1,22 @@
+//! Indexes that each node derives from the replicated state and keeps in memory: search and recommendations.
+//!
+//! They are not replicated, so their rules can change without a feature level. They only propose candidates: the
+//! caller applies the visibility rule to each.
+use model::error::Fault;
+use model::event::Event;
+use model::view::View;
+
+/// Data that is built from a view of the state, and then follows its events.
+pub trait Index: Sized + Send + Sync + 'static {
+    /// Builds the index. May block for many seconds.
+    ///
+    /// # Errors
+    /// [`Fault`] when the state cannot be read.
+    fn build(view: &impl View) -> Result<Self, Fault>;
+
+    /// Applies the events that followed the previous call. `view` includes their changes, and possibly later ones.
+    ///
+    /// # Errors
+    /// [`Fault`] when the state cannot be read. The index must then be rebuilt.
+    fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault>;
+}
