@@ -1,7 +1,7 @@
 //! Blocks and mutes.
 //!
 //! A block hides two users from each other, and ends their follows and follow requests. Their earlier likes,
-//! comments and messages stay. A mute only removes a user's videos from the viewer's feeds.
+//! comments and messages stay. A mute only removes a user from the viewer's feeds and notifications.
 //!
 //! Both are stored under both users, so a page needs one packed list ([`crate::adjacency`]) of its viewer.
 use serde::{Deserialize, Serialize};

@@ -167,6 +167,9 @@ commands! {
     // Views and feeds.
 
     // Notifications.
+    notification::ReadNotifications since NOTIFICATIONS,
+    notification::SetNotifications since NOTIFICATIONS,
+    message::SendVideo since NOTIFICATIONS,
 
     // Web Push.
 

@@ -12,6 +12,7 @@ use crate::event::Event;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::level;
+use crate::notification;
 use crate::page::Page;
 use crate::quota;
 use crate::read::Read;
@@ -68,6 +69,19 @@ pub struct CommentItem {
     /// The top-level comment, if this is a reply.
     pub reply_to: Option<CommentId>,
     pub reply_count: u64,
+}
+
+impl CommentItem {
+    pub(crate) fn new(id: CommentId, author: Profile, comment: record::Comment) -> Self {
+        Self {
+            id,
+            author,
+            text: comment.text,
+            created: comment.created,
+            reply_to: comment.reply_to,
+            reply_count: comment.reply_count,
+        }
+    }
 }
 
 /// Returns the comments under a video that `viewer` may see, newest first; `None` if the video is missing or
@@ -193,14 +207,8 @@ fn items(
     let profiles: BTreeMap<_, _> = profiles.into_iter().map(|it| (it.id, it)).collect();
     let mut items = Vec::with_capacity(listed.len());
     items.extend(listed.into_iter().filter_map(|(id, comment)| {
-        Some(CommentItem {
-            id,
-            author: profiles.get(&comment.author)?.clone(),
-            text: comment.text,
-            created: comment.created,
-            reply_to: comment.reply_to,
-            reply_count: comment.reply_count,
-        })
+        let author = profiles.get(&comment.author)?.clone();
+        Some(CommentItem::new(id, author, comment))
     }));
     Ok(items)
 }
@@ -219,7 +227,7 @@ fn reply_key(video: VideoId, parent: CommentId, reply: CommentId) -> key::ReplyT
 }
 
 /// Returns a comment that a thread refers to.
-fn referenced(view: &impl View, video: VideoId, id: CommentId) -> Result<record::Comment, Fault> {
+pub(crate) fn referenced(view: &impl View, video: VideoId, id: CommentId) -> Result<record::Comment, Fault> {
     view.read(&comment_key(video, id))?
         .ok_or_else(|| Fault(format!("comment {id} is referenced but not stored")))
 }
@@ -240,6 +248,7 @@ fn post(
     author: UserId,
     text: String,
     reply_to: Option<CommentId>,
+    answered: &[UserId],
 ) -> Result<PostedComment, Error> {
     quota::spend_comment(at, author, &text)?;
     let id = CommentId(at.next_id(|totals| &mut totals.comments, slot::of_id(video.0))?);
@@ -257,6 +266,7 @@ fn post(
     }
     at.emit(Event::CommentAdded { video, comment: id });
     at.count_video(video, |counts| up(&mut counts.comment_count))?;
+    notification::commented(at, (video, id), &record, answered)?;
     Ok(PostedComment {
         id,
         video,
@@ -336,7 +346,7 @@ fn remove(
 impl AddComment {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let author = commenter(at, self.video)?;
-        let comment = post(at, self.video, author, self.text, None)?;
+        let comment = post(at, self.video, author, self.text, None, &[])?;
         Ok(Reply::Commented { comment })
     }
 }
@@ -350,6 +360,7 @@ impl AddReply {
             found.ok_or(Error::Rejected(Rejection::CommentNotFound))
         };
         let target = find(self.reply_to)?;
+        let answered = target.author;
         let (reply_to, mut parent) = match target.reply_to {
             Some(parent) => (parent, find(parent)?),
             None => (self.reply_to, target),
@@ -358,7 +369,8 @@ impl AddReply {
             return Err(Rejection::ThreadFull.into());
         }
 
-        let comment = post(at, video, author, self.text, Some(reply_to))?;
+        let answered = [answered, parent.author];
+        let comment = post(at, video, author, self.text, Some(reply_to), &answered)?;
         up(&mut parent.reply_count)?;
         at.db.put(&comment_key(video, reply_to), &parent);
         at.db.put(&reply_key(video, reply_to, comment.id), &());

@@ -6,19 +6,22 @@ use serde::{Deserialize, Serialize};
 use crate::command::Reply;
 use crate::error::{Fault, Rejection};
 use crate::event::Event;
-use crate::id::{MessageId, UserId};
+use crate::id::{MessageId, SLOT_BITS, UserId};
 use crate::key::{self, Newest};
 use crate::level;
-use crate::message::{self, ChatMessage, UserPair};
+use crate::message::{self, ChatMessage, Part, UserPair};
 use crate::page::Page;
 use crate::read::Read;
 use crate::record::Unread;
 use crate::transaction::{RuleResult, Transaction};
 use crate::user::{self, Profile};
 use crate::view::View;
+use crate::visibility::{self, Viewpoint};
 
 /// Maximum number of messages that one [`MarkRead`] reads.
 pub const MARK_SCAN_MAX: u64 = 1_000;
+/// Maximum number of conversations that [`unread_total`] and [`messages_since`] read.
+pub const CONVERSATIONS_MAX: usize = 200;
 
 /// The actor marks the messages from `peer` as read. The mark never moves backwards.
 ///
@@ -57,6 +60,86 @@ pub fn of_user(
     let listed = view.list(user, after.as_ref());
     let peers = listed.map(|entry| entry.map(|(key, peer)| (key.last.0.0, peer)));
     Page::collect(peers, limit, |peers| with_peers(view, user, &peers))
+}
+
+/// Returns the number of unread messages in the conversations that [`of_user`] lists. It counts at most
+/// [`CONVERSATIONS_MAX`] of them.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
+    let listed = view.list::<key::UnreadFrom>(user, None);
+    let entries = listed.map(|entry| entry.map(|(key, it)| (0, (key.peer, it.count))));
+    let counts = Page::collect(entries, CONVERSATIONS_MAX, |batch| {
+        let counts = batch.into_iter().filter_map(|(peer, count)| {
+            let count = is_listed(view, user, peer).map(|it| it.then_some(count));
+            count.transpose()
+        });
+        counts.collect()
+    })?;
+    Ok(counts.iter().sum())
+}
+
+/// Returns the id up to which `peer` has read the conversation with `user`. `None` if `peer` has read nothing, or
+/// is hidden.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<MessageId>, Fault> {
+    let pair = UserPair::of(user, peer);
+    let Some(head) = view.read(&pair.head())? else {
+        return Ok(None);
+    };
+    if !Viewpoint::read(view, Some(user), peer)?.lists_user(&visibility::standing(view, peer)?) {
+        return Ok(None);
+    }
+    let (user, peer) = (peer, user);
+    Ok(match view.read(&key::UnreadFrom { user, peer })? {
+        Some(unread) => view.read(&pair.message(unread.first - 1))?.map(|it| it.id),
+        None => Some(head.last),
+    })
+}
+
+/// Returns an id that no stored message exceeds, and every later one does.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn head(view: &impl View) -> Result<MessageId, Fault> {
+    let count = view.read(&key::Watermarks {})?.unwrap_or_default().messages;
+    Ok(MessageId(((count + 1) << SLOT_BITS) - 1))
+}
+
+/// Returns the first `limit` messages from and to `user` with ids above `after`, in the order in which they were
+/// sent. `None` if more than [`CONVERSATIONS_MAX`] conversations have such messages.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn messages_since(
+    view: &impl View,
+    user: UserId,
+    after: MessageId,
+    limit: usize,
+) -> Result<Option<Vec<ChatMessage>>, Fault> {
+    let mut messages = Vec::new();
+    for (index, entry) in view.list::<key::Inbox>(user, None).enumerate() {
+        let (key, peer) = entry?;
+        if key.last.0 <= after {
+            break;
+        } else if index == CONVERSATIONS_MAX {
+            return Ok(None);
+        } else if is_listed(view, user, peer)? {
+            let part = Part::Since(after);
+            messages.extend(message::between(view, user, peer, part, limit)?.unwrap_or_default());
+            messages.sort_by_key(|it: &ChatMessage| it.id);
+            messages.truncate(limit);
+        }
+    }
+    Ok(Some(messages))
+}
+
+fn is_listed(view: &impl View, user: UserId, peer: UserId) -> Result<bool, Fault> {
+    let from = Viewpoint::read(view, Some(user), peer)?.as_recipient();
+    Ok(from.lists_user(&visibility::standing(view, peer)?))
 }
 
 fn with_peers(

@@ -103,6 +103,16 @@ pub enum Event {
     // Views and feeds.
 
     // Notifications.
+    /// The notification `id` was created, or its unread group has a further actor.
+    Notified {
+        user: UserId,
+        id: u64,
+        is_new: bool,
+    },
+    /// The user has read notifications, or changed their settings.
+    NotificationsChanged {
+        user: UserId,
+    },
 
     // Web Push.
 

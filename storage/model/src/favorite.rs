@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::level;
+use crate::notification;
 use crate::page::Page;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction, down, up};
@@ -91,6 +92,7 @@ impl Like {
         );
         count(at, video, user, author, up)?;
         at.emit(Event::Liked { user, video });
+        notification::liked(at, user, video, author)?;
         Ok(Reply::Done)
     }
 }

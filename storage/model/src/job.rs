@@ -14,6 +14,7 @@ use crate::event::Event;
 use crate::id::{NodeId, UserId, VideoId};
 use crate::key::{self, Key as _};
 use crate::media::{self, Rendition, Status};
+use crate::notification::{self, Kind};
 use crate::read::Read;
 use crate::time::{self, Timestamp};
 use crate::transaction::{RuleResult, Transaction};
@@ -279,6 +280,10 @@ fn finish(at: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
     }
     at.db.put(&key, &record);
     at.emit(Event::VideoEdited { video });
+    if id.task == Task::Transcode {
+        notification::add(at, record.author, Kind::Upload.about(Some(video), 0), None)?;
+        notification::shown(at, video, &record)?;
+    }
     Ok(())
 }
 

@@ -26,6 +26,7 @@ use crate::journal::JournalEntry;
 use crate::moderation::action::{Action, Appeal};
 use crate::moderation::report::{Case, Report};
 use crate::moderation::{FileHash, Progress};
+use crate::notification::{Notification, Summary};
 use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
 use crate::purge::{Part, Pending};
@@ -404,6 +405,12 @@ keys! {
     // Views and feeds.
 
     // Notifications.
+    /// The number of a user's notifications, and the kinds that are turned off; absent: none.
+    0xb0 NotificationSummary { user: UserId } => Summary;
+    /// An unread notification, by its topic.
+    0xb1 UnreadNotification { user: UserId, kind: u64, video: VideoId, detail: u64 } => Notification;
+    /// A notification that was marked as read, latest first.
+    0xb2 ReadNotification { user: UserId, id: Newest<u64> } => Notification;
 
     // Web Push.
 

@@ -34,6 +34,7 @@ pub mod media;
 pub mod memory;
 pub mod message;
 pub mod moderation;
+pub mod notification;
 pub mod outbox;
 pub mod overlay;
 pub mod page;

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use crate::cluster;
 use crate::command::Reply;
 use crate::conversation;
-use crate::error::{Fault, Rejection};
+use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
-use crate::id::{MessageId, UserId};
+use crate::id::{MessageId, UserId, VideoId};
 use crate::key::{self, Key, Newest};
 use crate::quota::{self, Daily};
 use crate::read::Read;
@@ -16,13 +16,21 @@ use crate::slot;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
-use crate::visibility::{self, MessagesFrom, Viewpoint};
+use crate::visibility::{self, Context, MessagesFrom, VideoRef, Viewpoint};
 
 /// The actor sends a message. The text is already checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SendMessage {
     pub to: UserId,
     pub text: String,
+}
+
+/// The actor sends a video that the actor may see. The text may be empty. The recipient sees the video only if the
+/// visibility rule allows it; the message contains the link of an unlisted video.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SendVideo {
+    pub message: SendMessage,
+    pub video: VideoId,
 }
 
 /// One message of a conversation.
@@ -33,6 +41,7 @@ pub struct ChatMessage {
     pub to: UserId,
     pub text: String,
     pub created: Timestamp,
+    pub video: Option<VideoRef>,
 }
 
 /// Which part of a conversation is wanted.
@@ -194,6 +203,7 @@ impl UserPair {
             from,
             text,
             created,
+            video,
         } = message;
         let to = if from == self.low {
             self.high
@@ -206,6 +216,7 @@ impl UserPair {
             to,
             text,
             created,
+            video,
         }
     }
 }
@@ -251,10 +262,23 @@ pub(crate) fn first_with(
     Ok(after)
 }
 
+impl SendVideo {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let id = self.video;
+        let record = at.visible_video(at.active_actor()?, id, Context::Interaction)?;
+        let link = Some(record.access.link).filter(|link| *link != 0);
+        self.message.send(at, Some(VideoRef { id, link }))
+    }
+}
+
 impl SendMessage {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Self { to, text } = self;
-        let from = at.active_actor()?;
+        self.send(at, None)
+    }
+
+    /// Returns the sender, if the recipient accepts this message.
+    fn sender(&self, at: &Transaction<'_, impl View>) -> Result<UserId, Error> {
+        let (from, to) = (at.active_actor()?, self.to);
         if from == to {
             return Err(Rejection::CannotMessageSelf.into());
         }
@@ -270,6 +294,12 @@ impl SendMessage {
         if cluster::chat_friends_only(&at.db)? && !relation::are_friends(&at.db, from, to)? {
             return Err(Rejection::FriendsOnly.into());
         }
+        Ok(from)
+    }
+
+    fn send(self, at: &mut Transaction<'_, impl View>, video: Option<VideoRef>) -> RuleResult {
+        let from = self.sender(at)?;
+        let Self { to, text } = self;
         let pair = UserPair::of(from, to);
         let head = at.db.read(&pair.head())?;
         if head.is_none() {
@@ -303,6 +333,7 @@ impl SendMessage {
                 from,
                 text,
                 created,
+                video,
             },
         );
         let head = record::Conversation {

@@ -32,7 +32,7 @@ use crate::time::Timestamp;
 use crate::timeline::Timeline;
 use crate::traffic::Traffic;
 use crate::video::BlobRef;
-use crate::visibility::{Access, Standing};
+use crate::visibility::{Access, Standing, VideoRef};
 
 /// A value as it is stored.
 pub trait Record: Serialize + DeserializeOwned {
@@ -100,13 +100,16 @@ macro_rules! records {
 
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
-    Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
+    Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Renewal, Setting,
     BackupStatus, Timeline, Token, Traffic, UserCounts, VideoCounts,
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
     Barrier,
 
     // Deletion.
     crate::purge::Pending,
+
+    // Notifications.
+    crate::notification::Notification, crate::notification::Summary,
 
     // Erasure.
     ErasureProgress, JournalEntry,
@@ -153,6 +156,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+extended_record!(Message: video);
 extended_record!(Comment: reply_to, reply_count);
 extended_record!(SettingChange: author, reason);
 
@@ -168,7 +172,7 @@ pub struct Totals {
     pub comments: u64,
     pub messages: u64,
     pub nodes: u64,
-    /// Counts follows and likes, and so orders them in all lists.
+    /// Counts follows, likes and notifications, and so orders them in all lists.
     pub sequence: u64,
     /// Counts changes of settings.
     pub revision: u64,
@@ -409,6 +413,8 @@ pub struct Message {
     pub from: UserId,
     pub text: String,
     pub created: Timestamp,
+    /// A shared video. This field came with version 2.
+    pub video: Option<VideoRef>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

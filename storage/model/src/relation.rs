@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::id::UserId;
 use crate::key::{self, Newest};
 use crate::level;
+use crate::notification::{self, Kind};
 use crate::page::Page;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction, down, up};
@@ -136,11 +137,13 @@ impl Follow {
 
         if !standing.privacy.is_private {
             add_follow(at, follower, followee)?;
+            notification::followed(at, Kind::Follow, follower, followee)?;
         } else if !at.db.has(&key::Requested { follower, followee })? {
             let now = at.now;
             at.db.put(&key::Requested { follower, followee }, &now);
             at.db.put(&key::FollowRequest { followee, follower }, &now);
             at.emit(Event::FollowRequested { follower, followee });
+            notification::followed(at, Kind::FollowRequest, follower, followee)?;
         }
         Ok(Reply::Done)
     }

@@ -10,6 +10,7 @@ mod deletion;
 mod imports;
 mod media;
 mod moderation;
+mod notifications;
 mod privacy;
 mod sessions;
 mod site;
@@ -81,6 +82,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     media::recount(&mut audit)?;
     privacy::recount(&mut audit)?;
     moderation::recount(&mut audit)?;
+    notifications::recount(&mut audit)?;
     deletion::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     totals::recount(&mut audit)?;

@@ -12,6 +12,7 @@ use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::media::{self, Media, Status};
 use crate::moderation;
+use crate::notification;
 use crate::page::Page;
 use crate::privacy::Sharing;
 use crate::quota;
@@ -256,6 +257,9 @@ pub(crate) fn set_access(
     at.db.put(&key::VideoById { video }, record);
     moderation::track(at, video, record)?;
     at.emit(Event::VideoAccessChanged { video, old, new });
+    if old.state == VideoState::Held || old.audience != new.audience {
+        notification::shown(at, video, record)?;
+    }
     Ok(())
 }
 
@@ -336,6 +340,7 @@ impl Publish {
         } else {
             moderation::track(at, video, &record)?;
         }
+        notification::shown(at, video, &record)?;
         Ok((video, published))
     }
 }

@@ -134,7 +134,7 @@ pub struct Viewpoint {
 }
 
 /// A video's id, with the secret of the link by which the viewer came, if any.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VideoRef {
     pub id: VideoId,
     pub link: Option<u64>,

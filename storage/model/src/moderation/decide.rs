@@ -10,6 +10,7 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
+use crate::notification::{self, Kind};
 use crate::read::Read;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
@@ -320,6 +321,7 @@ fn record(at: &mut Transaction<'_, impl View>, entry: &Action) -> Result<u64, Fa
     at.db.put(&key::ActionOn { user, action }, &());
     if entry.has_notice() && visibility::standing(&at.db, user)?.state != UserState::Deleted {
         at.db.put(&key::Notice { user, action }, &());
+        notification::add(at, user, Kind::Moderation.about(None, id), None)?;
     }
     if let Some(key) = entry.in_force() {
         at.db.put(&key, &id);

@@ -5,6 +5,7 @@ use crate::error::Fault;
 use crate::id::{CommentId, SLOT_BITS, UserId, VideoId};
 use crate::key::{self, Key, KeyPart};
 use crate::message::UserPair;
+use crate::notification::{self, Notification};
 use crate::read::Read;
 use crate::record::{self, UserCounts};
 use crate::transaction::Transaction;
@@ -92,6 +93,12 @@ impl<V: View> Step<'_, '_, V> {
             }
             (Part::References, 0) => self.delete_shared(|key: &key::FavoriteEnded| key.user),
             (Part::References, 1) => self.delete_shared(|key: &key::FollowEnded| key.followee),
+            (Part::References, 2..) if self.at.totals.level < crate::level::NOTIFICATIONS => {
+                return Ok(None);
+            }
+            // In this order, because reading a notification moves it from the first kind to the second.
+            (Part::References, 2) => self.remove_actors::<key::UnreadNotification>(),
+            (Part::References, 3) => self.remove_actors::<key::ReadNotification>(),
             (Part::CommentIndex, 0) => self.each((), |step, key: key::CommentOn, record| {
                 let (author, comment) = (record.author, key.comment.0);
                 let index = key::CommentBy { author, comment };
@@ -199,6 +206,19 @@ impl<V: View> Step<'_, '_, V> {
         })
     }
 
+    /// Scans all notifications of a kind, and removes the actors that share this step.
+    fn remove_actors<K: Key<Value = Notification>>(&mut self) -> Ended {
+        self.each((), |step, key: K, mut group| {
+            let before = group.actors.len();
+            let is_purged = |user| step.shared.iter().any(|(id, _)| id.owner == user);
+            group.actors.retain(|it| !is_purged(it.user));
+            if group.actors.len() < before {
+                step.at.db.put(&key, &group);
+            }
+            Ok(())
+        })
+    }
+
     fn referenced<K: Key>(&self, key: &K) -> Result<K::Value, Fault> {
         let name = || key::describe(&key.encode());
         let missing = || Fault(format!("{} is referenced but not stored", name()));
@@ -220,6 +240,7 @@ impl<V: View> Step<'_, '_, V> {
         let record = self.referenced(&key::UserById { user })?;
         self.at.db.put(&key::UserById { user }, &record.stub());
         self.at.db.delete(&key::RecoveryOf { user });
+        notification::forget_user(self.at, user)?;
         crate::quota::forget_user(self.at, user)?;
         Ok(true)
     }
@@ -257,7 +278,7 @@ impl<V: View> Step<'_, '_, V> {
             for number in (messages + 1..=total).take(self.budget) {
                 let mut message = self.referenced(&pair.message(number))?;
                 if message.from == user {
-                    message.text.clear();
+                    (message.text, message.video) = Default::default();
                     self.at.db.put(&pair.message(number), &message);
                 }
                 self.budget -= 1;

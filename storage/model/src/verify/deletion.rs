@@ -84,6 +84,7 @@ pub(super) fn user<V: View>(
     none::<key::Requested, V>(audit, user)?;
     none::<key::FollowRequest, V>(audit, user)?;
     none::<key::BarrierOf, V>(audit, user)?;
+    none::<key::NotificationSummary, V>(audit, user)?;
     none::<key::UnreadFrom, V>(audit, user)
 }
 

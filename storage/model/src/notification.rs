@@ -1,0 +1,379 @@
+//! Notifications: what a user is told about the actions of others.
+//!
+//! Actions of one kind on one subject form a *group* while it is unread. Reading it closes it, and the next action
+//! begins a new one. A record contains only ids. The [queries](list) hide what has been deleted, undone, blocked or
+//! muted since, so those commands need not find it.
+//!
+//! The rules of other entities call the functions in this file, which do nothing before
+//! [`level::NOTIFICATIONS`] and during an import.
+mod query;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::query::{NotificationItem, changed_since, get, head, list, settings, unread_count};
+use crate::command::Reply;
+use crate::error::Fault;
+use crate::event::Event;
+use crate::id::{CommentId, UserId, VideoId};
+use crate::key::{self, Newest};
+use crate::media::Status;
+use crate::read::Read;
+use crate::time::Timestamp;
+use crate::transaction::{RuleResult, Transaction, up};
+use crate::view::View;
+use crate::visibility::{self, Context, UserState};
+use crate::{block, level, record, text, user};
+
+/// Maximum number of notifications of one user. One more removes the oldest, down to [`KEPT`].
+pub const STORED_MAX: u64 = 128;
+/// The difference to [`STORED_MAX`] spreads the cost of finding the oldest over many notifications.
+pub const KEPT: usize = 100;
+/// A group names its latest actors, and only counts earlier ones.
+pub const ACTORS_MAX: usize = 8;
+/// A group of likes names its first actors. Further likes write nothing: the video's counter has their number.
+pub const LIKERS_MAX: usize = 3;
+
+/// The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Kind {
+    Like,
+    Comment,
+    Reply,
+    Mention,
+    Follow,
+    FollowRequest,
+    /// The processing of the user's video has ended.
+    Upload,
+    Moderation,
+}
+
+/// What a notification is about. The actions of a group have the same topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topic {
+    pub kind: Kind,
+    pub video: Option<VideoId>,
+    /// The thread of a reply, the comment of a mention, or a moderator's action; otherwise zero.
+    pub detail: u64,
+}
+
+/// One user's part in a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Actor {
+    pub user: UserId,
+    /// The user's latest comment in the group.
+    pub comment: Option<CommentId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notification {
+    /// The [`record::Totals::sequence`] of its first action.
+    pub id: u64,
+    /// That of its latest stored action.
+    pub sequence: u64,
+    pub created: Timestamp,
+    pub topic: Topic,
+    /// Distinct users, latest first.
+    pub actors: Vec<Actor>,
+    /// The number of further actors.
+    pub others: u64,
+    /// In an unread group of [`LIKERS_MAX`] likes: the video's number of likes after the last of them.
+    pub counted_likes: Option<u64>,
+}
+
+/// What is stored once for each user.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The number of stored notifications.
+    pub count: u64,
+    /// The highest [`Notification::sequence`] that was removed to make room.
+    pub trimmed: u64,
+    /// One bit for each [`Kind`] that the user has turned off.
+    pub disabled: u64,
+}
+
+/// The actor marks notifications as read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadNotifications {
+    /// The highest id to mark. `None`: all.
+    pub up_to: Option<u64>,
+}
+
+/// The actor turns kinds of notifications on or off. [`Kind::Moderation`] stays on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetNotifications {
+    pub kinds: Vec<(Kind, bool)>,
+}
+
+impl Kind {
+    /// Returns the name in the API.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Like => "like",
+            Self::Comment => "comment",
+            Self::Reply => "reply",
+            Self::Mention => "mention",
+            Self::Follow => "follow",
+            Self::FollowRequest => "follow_request",
+            Self::Upload => "upload",
+            Self::Moderation => "moderation",
+        }
+    }
+
+    pub(crate) fn about(self, video: Option<VideoId>, detail: u64) -> Topic {
+        Topic {
+            kind: self,
+            video,
+            detail,
+        }
+    }
+}
+
+impl Topic {
+    pub(crate) fn key(self, user: UserId) -> key::UnreadNotification {
+        key::UnreadNotification {
+            user,
+            kind: self.kind as u64,
+            video: self.video.unwrap_or(VideoId(0)),
+            detail: self.detail,
+        }
+    }
+}
+
+impl Summary {
+    #[must_use]
+    pub fn wants(self, kind: Kind) -> bool {
+        self.disabled & 1 << kind as u64 == 0
+    }
+}
+
+/// `user` has just liked a video of `author`. Only the first like of a user counts.
+pub(crate) fn liked(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    video: VideoId,
+    author: UserId,
+) -> Result<(), Fault> {
+    if !is_enabled(at) {
+        return Ok(());
+    }
+    let topic = Kind::Like.about(Some(video), 0);
+    let group = at.db.read(&topic.key(author))?;
+    if group.is_some_and(|it| it.counted_likes.is_some())
+        || at.db.has(&key::FavoriteEnded { video, user })?
+    {
+        return Ok(());
+    }
+    add(at, author, topic, Some((user, None)))
+}
+
+/// `follower` has just followed `followee`, or requested it. Repeating that does not notify again.
+pub(crate) fn followed(
+    at: &mut Transaction<'_, impl View>,
+    kind: Kind,
+    follower: UserId,
+    followee: UserId,
+) -> Result<(), Fault> {
+    let topic = kind.about(None, 0);
+    if !is_enabled(at)
+        || match kind {
+            Kind::Follow => at.db.has(&key::FollowEnded { follower, followee })?,
+            _ => knows(&at.db, followee, topic, follower)?,
+        }
+    {
+        return Ok(());
+    }
+    add(at, followee, topic, Some((follower, None)))
+}
+
+/// A comment was just stored. `answered` are the authors of its thread and of the comment that it replies to.
+/// Each user gets one notification at most: as one of those, as mentioned, or as the video's author.
+pub(crate) fn commented(
+    at: &mut Transaction<'_, impl View>,
+    (video, id): (VideoId, CommentId),
+    comment: &record::Comment,
+    answered: &[UserId],
+) -> Result<(), Fault> {
+    if !is_enabled(at) {
+        return Ok(());
+    }
+    let thread = comment.reply_to.map_or(0, |it| it.0);
+    let about = |kind: Kind, detail| kind.about(Some(video), detail);
+    let mut all = Vec::from_iter(answered.iter().map(|&it| (it, about(Kind::Reply, thread))));
+    let named = mentioned(&at.db, video, &comment.text)?;
+    all.extend(named.into_iter().map(|it| (it, about(Kind::Mention, id.0))));
+    let record = crate::video::record(&at.db, video)?;
+    all.extend(record.map(|it| (it.author, about(Kind::Comment, 0))));
+    let mut told = Vec::new();
+    for (user, topic) in all {
+        if !told.contains(&user) && settings(&at.db, user)?.wants(topic.kind) {
+            told.push(user);
+            add(at, user, topic, Some((comment.author, Some(id))))?;
+        }
+    }
+    Ok(())
+}
+
+/// A stored video may have become visible to more users. Notifies those whom its title mentions, once.
+pub(crate) fn shown(
+    at: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &record::Video,
+) -> Result<(), Fault> {
+    let status = record.media.as_ref().map(|it| &it.status);
+    if !is_enabled(at) || status.is_some_and(|it| *it != Status::Ready) {
+        return Ok(());
+    }
+    let topic = Kind::Mention.about(Some(video), 0);
+    for user in mentioned(&at.db, video, &record.title)? {
+        if !knows(&at.db, user, topic, record.author)? {
+            add(at, user, topic, Some((record.author, None)))?;
+        }
+    }
+    Ok(())
+}
+
+/// Records an action for `user`. `actor` is a user and that user's comment.
+pub(crate) fn add(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    topic: Topic,
+    actor: Option<(UserId, Option<CommentId>)>,
+) -> Result<(), Fault> {
+    if !is_enabled(at) {
+        return Ok(());
+    }
+    let mut summary = settings(&at.db, user)?;
+    let is_unwanted = match actor {
+        Some((actor, _)) => {
+            let barrier = block::between(&at.db, actor, user)?;
+            actor == user || barrier.separates() || barrier.is_muted || !summary.wants(topic.kind)
+        }
+        // An upload is stored even if it is turned off, because event streams report it.
+        None => false,
+    };
+    if is_unwanted || visibility::standing(&at.db, user)?.state == UserState::Deleted {
+        return Ok(());
+    }
+
+    let (key, sequence) = (topic.key(user), at.next_sequence());
+    let mut group = at.db.read(&key)?.unwrap_or(Notification {
+        id: sequence,
+        sequence,
+        created: at.stamp,
+        topic,
+        actors: Vec::new(),
+        others: 0,
+        counted_likes: None,
+    });
+    group.sequence = sequence;
+    if let Some((user, comment)) = actor {
+        group.actors.retain(|it| it.user != user);
+        group.actors.insert(0, Actor { user, comment });
+        group.others += u64::from(group.actors.len() > ACTORS_MAX);
+        group.actors.truncate(ACTORS_MAX);
+    }
+    if topic.kind == Kind::Like && group.actors.len() >= LIKERS_MAX {
+        group.counted_likes = Some(query::like_count(&at.db, topic)?);
+    }
+    at.db.put(&key, &group);
+    let (id, is_new) = (group.id, group.id == sequence);
+    if is_new {
+        up(&mut summary.count)?;
+        if summary.count > STORED_MAX {
+            trim(at, user, &mut summary, KEPT)?;
+        }
+        at.db.put(&key::NotificationSummary { user }, &summary);
+    }
+    at.emit(Event::Notified { user, id, is_new });
+    Ok(())
+}
+
+/// Removes the notifications and the settings of a deleted user.
+pub(crate) fn forget_user(at: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    let key = key::NotificationSummary { user };
+    if let Some(mut summary) = at.db.read(&key)? {
+        trim(at, user, &mut summary, 0)?;
+        at.db.delete(&key);
+    }
+    Ok(())
+}
+
+fn is_enabled(at: &Transaction<'_, impl View>) -> bool {
+    at.totals.level >= level::NOTIFICATIONS && !at.is_import()
+}
+
+/// Returns whether a stored notification of `user` names `actor` for `topic`.
+fn knows(view: &impl View, user: UserId, topic: Topic, actor: UserId) -> Result<bool, Fault> {
+    let stored = query::stored(view, user)?;
+    let groups = stored.iter().filter(|(it, _)| it.topic == topic);
+    let mut actors = groups.flat_map(|(it, _)| &it.actors);
+    Ok(actors.any(|it| it.user == actor))
+}
+
+/// Returns the users whom `text` mentions and who may see `video`.
+fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>, Fault> {
+    let mut users = Vec::new();
+    for name in text::mentions(text) {
+        if let Some(user) = user::named(view, name)?
+            && visibility::video(view, Some(user), video, Context::List)?.is_some()
+        {
+            users.push(user);
+        }
+    }
+    Ok(users)
+}
+
+/// Removes all but the latest `kept` notifications.
+fn trim(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    summary: &mut Summary,
+    kept: usize,
+) -> Result<(), Fault> {
+    for (old, is_read) in query::stored(&at.db, user)?.into_iter().skip(kept) {
+        if is_read {
+            let id = Newest(old.id);
+            at.db.delete(&key::ReadNotification { user, id });
+        } else {
+            at.db.delete(&old.topic.key(user));
+        }
+        summary.trimmed = summary.trimmed.max(old.sequence);
+    }
+    summary.count = kept as u64;
+    Ok(())
+}
+
+impl ReadNotifications {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = at.actor()?;
+        let mut groups = query::unread(&at.db, user)?;
+        groups.retain(|it| self.up_to.is_none_or(|last| it.id <= last));
+
+        if !groups.is_empty() {
+            at.emit(Event::NotificationsChanged { user });
+        }
+        for mut group in groups {
+            (group.others, group.counted_likes) = (query::others(&at.db, &group)?, None);
+            at.db.delete(&group.topic.key(user));
+            let id = Newest(group.id);
+            at.db.put(&key::ReadNotification { user, id }, &group);
+        }
+        Ok(Reply::Done)
+    }
+}
+
+impl SetNotifications {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = at.actor()?;
+        let mut summary = settings(&at.db, user)?;
+
+        for (kind, is_on) in self.kinds {
+            summary.disabled &= !(1 << kind as u64);
+            summary.disabled |= u64::from(!is_on && kind != Kind::Moderation) << kind as u64;
+        }
+        at.db.put(&key::NotificationSummary { user }, &summary);
+        at.emit(Event::NotificationsChanged { user });
+        Ok(Reply::Done)
+    }
+}
