@@ -14,4 +14,5 @@ pub(crate) mod serve;
 pub(crate) mod share;
 pub(crate) mod starting;
 pub(crate) mod streamed;
+pub(crate) mod tls_socket;
 pub(crate) mod tuner;

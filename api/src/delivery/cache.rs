@@ -2,7 +2,7 @@
 //!
 //! Any disk error or timeout is a cache miss. The threads that serve requests only make calls that fail rather
 //! than wait for the disk; all others run on a bounded number of blocking threads.
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -23,7 +23,7 @@ use crate::delivery::hot::{BLOCK_BYTES, HotBlocks};
 use crate::delivery::slice::{COPY_BYTES, MediaFile, SliceKey, first};
 use crate::delivery::slice_file::{Loaded, Plan, SliceFile, read_at};
 use crate::http::log_throttle::is_new_cause;
-use crate::http::sendfile::FileSlot;
+use crate::http::sendfile::{FileSlot, MappedSlice};
 
 /// The concurrency limit for disk operations, and so for the threads that a hanging disk can block.
 const DISK_THREADS: usize = 16;
@@ -43,6 +43,8 @@ pub struct CacheOptions {
     pub reserve_bytes: u64,
     /// The bandwidth for fetching the beginnings of videos in feed responses; 0 disables that.
     pub warm_bytes_per_second: u64,
+    /// File descriptors beyond those of client connections: half for popular slices, half for fetching ahead.
+    pub open_files_max: usize,
 }
 
 /// The size of a cache, and its effect since the node started.
@@ -74,6 +76,8 @@ struct Shared {
 struct State {
     slices: Index<SliceKey, SliceFile>,
     hot: HotBlocks,
+    /// Slices that stay open for `sendfile` until the next [`MediaCache::trim`], by serial number.
+    open: HashMap<u64, Arc<MappedSlice>>,
     /// Files that have left the index and must be deleted.
     discarded: Vec<(SliceKey, SliceFile)>,
     /// Videos whose slices must be compared with the replicated state.
@@ -90,6 +94,7 @@ impl MediaCache {
         let mut state = State {
             slices: Index::new(),
             hot: HotBlocks::default(),
+            open: HashMap::new(),
             discarded: Vec::new(),
             unchecked: BTreeSet::new(),
         };
@@ -164,7 +169,10 @@ impl MediaCache {
         let (file, plan) = {
             let mut state = self.0.state.lock();
             let file = *state.slices.get(&key).filter(|it| it.bytes >= wanted.end)?;
-            if slot.is_some() {
+            if let Some(slot) = slot {
+                if let Some(slice) = state.open.get(&file.serial) {
+                    return Some(slot.frame(Arc::clone(slice), wanted));
+                }
                 (file, Plan::Sendfile)
             } else if let Some(bytes) = state.hot.get((file.serial, block)) {
                 return Some(part(bytes, block));
@@ -175,7 +183,14 @@ impl MediaCache {
             }
         };
         let (bytes, start) = match self.load(key, file, plan).await? {
-            Loaded::Mapped(slice) => return Some(slot?.frame(slice, wanted)),
+            Loaded::Mapped(slice) => {
+                let slice = Arc::new(slice);
+                let open = &mut self.0.state.lock().open;
+                if open.len() < self.0.options.open_files_max / 2 {
+                    open.insert(file.serial, Arc::clone(&slice));
+                }
+                return Some(slot?.frame(slice, wanted));
+            }
             Loaded::Read(bytes, start) => (bytes, start),
         };
         if start != block || bytes.len() < BLOCK_BYTES.min(file.bytes - block) {
@@ -203,9 +218,11 @@ impl MediaCache {
         stored.await.inspect_err(report).unwrap_or(false)
     }
 
-    /// Shrinks the cache to its current limit, and deletes the files that have left the index.
+    /// Shrinks the cache to its current limit, closes its files, and deletes those that have left the index.
     pub(super) async fn trim(&self) -> io::Result<()> {
         self.on_disk(|shared| {
+            let open = std::mem::take(&mut shared.state.lock().open);
+            drop(open);
             // An operator may have deleted it.
             create_directory(&shared.options.directory)?;
             let limit = shared.update_limit()?;

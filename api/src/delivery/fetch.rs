@@ -117,14 +117,18 @@ impl Fetcher {
         self.start(file, index, share)
     }
 
-    /// Joins or starts the fetch of a slice that is not needed yet, unless it is cached or memory is short.
+    /// Joins or starts the fetch of a slice that is not needed yet, unless it is cached, or memory or file
+    /// descriptors are short.
     pub(super) fn prefetch(
         &self,
         client: Option<IpAddr>,
         file: &MediaFile,
         index: u64,
     ) -> Option<Fetch> {
-        if self.is_cached(file, index) || !self.0.buffers.has_plenty() {
+        let fetches = self.0.fetches.lock().len();
+        let is_full = |cache: &MediaCache| fetches >= cache.options().open_files_max / 2;
+        let is_full = self.0.cache.as_ref().is_some_and(is_full);
+        if is_full || self.is_cached(file, index) || !self.0.buffers.has_plenty() {
             return None;
         }
         self.start(file, index, self.0.buffers.slot(client)?).ok()

@@ -95,6 +95,7 @@ impl Node {
             bytes_max,
             reserve_bytes,
             warm_bytes_per_second: SLICE / 2,
+            open_files_max: 1_024,
         };
         let cache = MediaCache::open(options).unwrap();
         self.cache = Some(cache.clone());

@@ -15,7 +15,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::pin::Pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -80,7 +80,7 @@ impl MappedSlice {
     }
 }
 
-struct Frame(Arc<MappedSlice>);
+struct Frame(Arc<MappedSlice>, FileSlot);
 
 impl AsRef<[u8]> for Frame {
     fn as_ref(&self) -> &[u8] {
@@ -88,20 +88,25 @@ impl AsRef<[u8]> for Frame {
     }
 }
 
+impl Drop for Frame {
+    fn drop(&mut self) {
+        *self.1.0.lock() = None;
+    }
+}
+
 /// The slice that a connection is sending. There is at most one, which bounds the open files.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FileSlot(Arc<Mutex<Weak<MappedSlice>>>);
+pub(crate) struct FileSlot(Arc<Mutex<Option<Arc<MappedSlice>>>>);
 
 impl FileSlot {
     pub(crate) fn is_free(&self) -> bool {
-        self.0.lock().strong_count() == 0
+        self.0.lock().is_none()
     }
 
     /// Returns a frame that the connection sends from the file. It occupies the slot until it is dropped.
-    pub(crate) fn frame(&self, slice: MappedSlice, range: Range<usize>) -> Bytes {
-        let slice = Arc::new(slice);
-        *self.0.lock() = Arc::downgrade(&slice);
-        Bytes::from_owner(Frame(slice)).slice(range)
+    pub(crate) fn frame(&self, slice: Arc<MappedSlice>, range: Range<usize>) -> Bytes {
+        *self.0.lock() = Some(Arc::clone(&slice));
+        Bytes::from_owner(Frame(slice, self.clone())).slice(range)
     }
 }
 
@@ -160,7 +165,7 @@ impl AsyncWrite for PlainSocket {
         context: &mut Context<'_>,
         buffers: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let slice = self.slot.0.lock().upgrade();
+        let slice = self.slot.0.lock().clone();
         let found = slice.and_then(|slice| {
             let mut buffers = buffers.iter().enumerate();
             let found = buffers.find_map(|(at, buffer)| Some((at, slice.offset_of(buffer)?)));
@@ -246,7 +251,7 @@ mod tests {
             slice.opened -= 2 * RESIDENT_FOR;
             slice.file.set_len(0).unwrap();
             slice.file = file_of(2);
-            slot.frame(slice, 7..MAPPED_BYTES_MAX)
+            slot.frame(slice.into(), 7..MAPPED_BYTES_MAX)
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());

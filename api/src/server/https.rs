@@ -14,18 +14,15 @@ use rustls::ServerConfig;
 use rustls::crypto::ring;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 
 use crate::http::address::{ConnectionInfo, Networks, Origin};
 use crate::http::base_url::BaseUrl;
 use crate::http::body::Drain;
 use crate::server::certificate::{HttpsFiles, UnusableCertificate, UsedCertificate};
+use crate::server::tls_socket::TlsSocket;
 
 /// The first byte of each connection with TLS. No request of HTTP begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// The most that one system call sends: three TLS records. A connection buffers as much when its client does not
-/// read. With one record, every HTTP/2 frame would need two calls.
-const BUFFER_BYTES: usize = 48 << 10;
 /// What balancers and supervisors ask without a certificate.
 const CHECKS: [&str; 2] = ["/healthz", "/readyz"];
 
@@ -39,7 +36,7 @@ pub struct Https {
 /// A new connection, after the handshake if it has one.
 pub(crate) enum Opened {
     Plain(TcpStream),
-    Secure(Box<TlsStream<TcpStream>>),
+    Secure(Box<TlsSocket>),
 }
 
 /// What [`send_on`] needs.
@@ -91,11 +88,8 @@ impl Https {
         if first != [TLS_HANDSHAKE] {
             return Ok(Opened::Plain(stream));
         }
-        let limit = Some(BUFFER_BYTES);
-        let handshake = self
-            .acceptor
-            .accept_with(stream, |connection| connection.set_buffer_limit(limit));
-        Ok(Opened::Secure(Box::new(handshake.await?)))
+        let stream = self.acceptor.accept(stream).await?;
+        Ok(Opened::Secure(Box::new(TlsSocket::new(stream))))
     }
 }
 

@@ -53,6 +53,9 @@ pub(crate) struct Options {
     pub(crate) has_clocks: bool,
 }
 
+/// The settings of the first node. It has no media cache, which would hide the loss of a video from the bucket.
+const UNCACHED: &str = "uncached.toml";
+
 /// What must exist before any thread runs.
 pub(crate) struct Ground {
     pub(crate) abilities: Abilities,
@@ -102,6 +105,10 @@ impl World {
         logs::make_folder(&options.out.join("logs")).context("creating the log folder")?;
         let config = scratch.plain.join("yin.toml");
         std::fs::write(&config, &options.config).context("writing the configuration")?;
+        let uncached = options
+            .config
+            .replace("[storage]\n", "[storage]\nmedia_cache_bytes = 0\n");
+        std::fs::write(config.with_file_name(UNCACHED), uncached)?;
         let clock_library = if options.has_clocks && ground.abilities.clocks.is_ok() {
             Some(clock::build(&scratch.plain)?)
         } else {
@@ -189,7 +196,11 @@ impl World {
 
     /// Returns the flags that depend on the rest of the cluster.
     fn serve_flags(&self, node: &Node, token: Option<&str>) -> Vec<String> {
-        let mut flags = vec!["--config".to_owned(), text(&self.config).to_owned()];
+        let config = match node.member {
+            Member::Node(0) => self.config.with_file_name(UNCACHED),
+            _ => self.config.clone(),
+        };
+        let mut flags = vec!["--config".to_owned(), text(&config).to_owned()];
         if let Member::Node(n) = node.member
             && let Some(zone) = self.options.zones.get(n)
         {

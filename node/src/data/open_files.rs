@@ -13,6 +13,8 @@ const OPERATORS: u64 = operators::CONNECTIONS_MAX as u64;
 /// A request may need one more file than its connection: a connection to the bucket, or an upload's spool
 /// file.
 const FILES_PER_CONNECTION: u64 = 2;
+/// The most that the media cache gets.
+const MEDIA_MAX: u64 = 1_024;
 /// Maximum number of client connections, even if more files are available.
 const CONNECTIONS_MAX: u64 = 10_000;
 /// With fewer connections than this, the log warns the operator.
@@ -27,6 +29,8 @@ pub(crate) struct OpenFiles {
     pub(crate) limit: u64,
     /// Tables that the state keeps open.
     pub(crate) state: u32,
+    /// Slices that the media cache keeps open, and its connections for fetching ahead.
+    pub(crate) media: usize,
     /// Client connections at the same time.
     pub(crate) connections: usize,
 }
@@ -39,6 +43,7 @@ impl OpenFiles {
             limit,
             state,
             connections,
+            ..
         } = files;
         if files.connections < CONNECTIONS_FEW {
             tracing::warn!(
@@ -59,10 +64,13 @@ impl OpenFiles {
         let operators = operator_ports * OPERATORS;
         let most = u64::from(storage::state::options::Options::default().open_files_max);
         let state = most.min(limit / 4);
-        let left = limit.saturating_sub(state + RESERVE + operators) / FILES_PER_CONNECTION;
+        let left = limit.saturating_sub(state + RESERVE + operators);
+        let media = MEDIA_MAX.min(left / 16);
+        let left = (left - media) / FILES_PER_CONNECTION;
         Self {
             limit,
             state: u32::try_from(state).unwrap_or(u32::MAX),
+            media: usize::try_from(media).unwrap_or(usize::MAX),
             connections: usize::try_from(left.clamp(CONNECTIONS_MIN, CONNECTIONS_MAX))
                 .unwrap_or(usize::MAX),
         }
@@ -72,7 +80,7 @@ impl OpenFiles {
 /// Returns a limit that is enough for all connections.
 fn enough() -> u64 {
     let state = u64::from(storage::state::options::Options::default().open_files_max);
-    (state + RESERVE + FILES_PER_CONNECTION * CONNECTIONS_MAX).next_power_of_two()
+    (state + RESERVE + MEDIA_MAX + FILES_PER_CONNECTION * CONNECTIONS_MAX).next_power_of_two()
 }
 
 /// Raises the limit and returns the new one.
@@ -105,6 +113,7 @@ mod tests {
         for limit in [160, 200, 256, 1_024, 4_096, 65_536, LIMIT_MAX] {
             let files = OpenFiles::share(limit, u64::from(limit >= 200));
             let taken = files.connections as u64 * FILES_PER_CONNECTION + u64::from(files.state);
+            let taken = taken + files.media as u64;
             assert!(taken + RESERVE <= limit, "{files:?}");
             assert!(limit < 200 || taken + RESERVE + OPERATORS <= limit);
         }

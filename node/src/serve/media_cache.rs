@@ -29,12 +29,17 @@ pub(crate) fn delete(data: &Path) -> bool {
 }
 
 /// Opens the cache in the data directory. If that fails, the node runs without one.
-pub(crate) async fn open(data: &Path, storage: &StorageConfig) -> Option<MediaCache> {
+pub(crate) async fn open(
+    data: &Path,
+    storage: &StorageConfig,
+    open_files_max: usize,
+) -> Option<MediaCache> {
     let options = CacheOptions {
         directory: data.join(DIRECTORY),
         bytes_max: storage.media_cache_bytes,
         reserve_bytes: storage.disk_reserve_bytes.max(storage.spool_reserve_bytes),
         warm_bytes_per_second: storage.media_warm_bytes_per_second,
+        open_files_max,
     };
     let opened = async { tokio::task::spawn_blocking(|| MediaCache::open(options)).await? };
     let report = |error: &std::io::Error| {

@@ -99,7 +99,8 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
     startup.report("starting replication");
     let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());
     let running = async {
-        let node = RunningNode::start(&config, directory, bucket, identity, stores, tasks).await?;
+        let node =
+            RunningNode::start(&config, directory, bucket, identity, stores, tasks, files).await?;
         admin_state.set_running(node.admin_context(&config, https.clone()));
         let http = HttpServer {
             listener: startup.end().await,
@@ -189,6 +190,7 @@ impl RunningNode {
         identity: StoredIdentity,
         stores: LogAndState,
         tasks: NodeTasks,
+        files: OpenFiles,
     ) -> Result<Self> {
         let cover_worker = http_api::cover_worker(config).await?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
@@ -232,7 +234,7 @@ impl RunningNode {
         endpoint.set_admission(Arc::new(services.admission.clone()));
         recover::retire_former(&directory, &replica, NodeId(identity.node)).await?;
         Ok(Self {
-            cache: super::media_cache::open(directory.path(), &config.storage).await,
+            cache: super::media_cache::open(directory.path(), &config.storage, files.media).await,
             identity,
             directory,
             bucket,

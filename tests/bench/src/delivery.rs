@@ -14,14 +14,17 @@ use harness::cluster::{KEYS, Node, command};
 use harness::ports::free_address;
 use harness::process::{Process, run};
 use harness::rng::Rng;
+use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::task::JoinSet;
 
+use crate::meter::resident_bytes;
 use crate::process::{await_port, start, stop};
 
 /// Part of the workload: how long a viewer watches the first video of a feed before swiping on.
 const WATCH_TIME: Duration = Duration::from_secs(2);
 const VIDEOS: usize = 200;
 const CLIENTS: u64 = 32;
+const PAUSED_PLAYERS: u64 = 5_000;
 const RANGE_BYTES: u64 = 256 << 10;
 const BUCKET_LATENCY: Duration = Duration::from_millis(100);
 /// Name, URL scheme, whether it is HTTP/2, and the goal for yin's CPU time ÷ nginx's.
@@ -106,9 +109,11 @@ impl Delivery {
         let videos = stage.publish().await?;
         let warm = stage.warm(&videos).await?;
         println!("{warm}");
+        let paused = stage.paused(&videos).await?;
+        println!("{paused}");
         let cold = stage.cold(&videos).await?;
         println!("{cold}");
-        Ok(format!("{warm}\n{cold}"))
+        Ok(format!("{warm}\n{paused}\n{cold}"))
     }
 }
 
@@ -215,6 +220,32 @@ impl Stage<'_> {
         Ok(report)
     }
 
+    /// Measures the node's memory for players that stop reading, once the blocks that they share are loaded.
+    async fn paused(&mut self, videos: &Catalogue) -> Result<String> {
+        let mut report = format!("Memory for each of {PAUSED_PLAYERS} paused players:\n\n");
+        let mut limit = getrlimit(Resource::Nofile);
+        limit.current = limit.maximum;
+        setrlimit(Resource::Nofile, limit)?;
+        for (name, scheme, is_http2, _) in PROTOCOLS {
+            self.restart("").await?;
+            let base = format!("{scheme}://{}", self.node.http);
+            for (path, _) in videos.iter().chain(videos) {
+                get(player(is_http2).build()?.get(format!("{base}{path}"))).await?;
+            }
+            let yin = self.node.process.as_ref().context("the node runs")?.pid();
+            let resident = || resident_bytes(yin).context("the node has ended");
+            let (before, mut players) = (resident()?, Vec::new());
+            for (_, (path, _)) in (0..PAUSED_PLAYERS).zip(videos.iter().cycle()) {
+                let client = player(is_http2).http2_initial_stream_window_size(128 << 10);
+                let response = client.build()?.get(format!("{base}{path}")).send().await?;
+                players.push(response.error_for_status()?);
+            }
+            let each = resident()?.saturating_sub(before) / PAUSED_PLAYERS / 1_000;
+            writeln!(report, "- {name}: {each} kB (goal: 120).")?;
+        }
+        Ok(report)
+    }
+
     /// Measures with a distant bucket, without and with the cache.
     async fn cold(&mut self, videos: &Catalogue) -> Result<String> {
         let mut report = format!("With the bucket {BUCKET_LATENCY:?} away:\n\n");
@@ -274,6 +305,15 @@ async fn get(request: reqwest::RequestBuilder) -> Result<u64> {
     Ok(bytes)
 }
 
+fn player(is_http2: bool) -> reqwest::ClientBuilder {
+    let builder = reqwest::Client::builder().no_proxy();
+    let builder = builder.tls_danger_accept_invalid_certs(true);
+    match is_http2 {
+        true => builder.http2_prior_knowledge(),
+        false => builder.http1_only(),
+    }
+}
+
 /// Runs the clients, each with its own connection, and returns the bytes that they received.
 async fn play(
     base: &str,
@@ -284,12 +324,7 @@ async fn play(
 ) -> Result<u64> {
     let (until, mut clients) = (Instant::now() + duration, JoinSet::new());
     for seed in 0..CLIENTS {
-        let builder = reqwest::Client::builder().no_proxy();
-        let builder = builder.tls_danger_accept_invalid_certs(true);
-        let client = match is_http2 {
-            true => builder.http2_prior_knowledge().build()?,
-            false => builder.http1_only().build()?,
-        };
+        let client = player(is_http2).build()?;
         let (base, videos, mut rng) = (base.to_owned(), videos.clone(), Rng::new(seed));
         clients.spawn(async move {
             let mut received = 0;
