@@ -10,6 +10,7 @@ use crate::limits::refusals::{
     BODIES, CONNECTIONS, MAILS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS,
 };
 use crate::server::routes;
+use crate::service::indexes;
 use crate::v1;
 
 /// Codes from this one on do not depend on what an endpoint does, so pages and files can have them, too.
@@ -88,7 +89,26 @@ pub fn describe() {
          file is loaded within seconds"
     );
     describe_delivery();
+    describe_indexes();
     begin();
+}
+
+fn describe_indexes() {
+    describe_gauge!(
+        "yin_index_ready",
+        Unit::Count,
+        "1 if an in-memory index is ready, by index (feed or search): while it is 0, feeds fall back to the latest \
+         videos and searches return 503"
+    );
+    describe_gauge!(
+        "yin_index_build_seconds",
+        Unit::Seconds,
+        "Duration of the last build of an index, by index: it is built after a start and after a snapshot"
+    );
+    for index in indexes::NAMES {
+        gauge!("yin_index_ready", "index" => index).increment(0);
+        gauge!("yin_index_build_seconds", "index" => index).increment(0);
+    }
 }
 
 fn describe_delivery() {

@@ -13,6 +13,7 @@ pub(crate) mod feed;
 pub(crate) mod health;
 pub(crate) mod idempotency;
 pub mod import;
+pub(crate) mod indexes;
 pub(crate) mod live_options;
 pub mod logins;
 pub(crate) mod long_poll;

@@ -25,7 +25,7 @@ pub enum Update {
     /// after a snapshot is installed, and when the consumer lags by more than
     /// [`Limits::events_waiting_max`](crate::options::Limits::events_waiting_max) commits.
     Rebuild(Reading),
-    /// The events since the previous update, in log order; never empty.
+    /// The events since the previous update, in log order. Only [`Subscriber::next_commit`] returns none.
     Events(Arc<[Event]>),
 }
 
@@ -48,7 +48,7 @@ impl Subscriber {
     }
 
     /// Returns the log index up to which all updates have been returned; `None` while a rebuild is
-    /// due. Entries without events do not advance it.
+    /// due.
     #[must_use]
     pub fn index(&self) -> Option<u64> {
         self.index
@@ -60,6 +60,20 @@ impl Subscriber {
     /// [`Error::Stopped`] if the replica was dropped or its state cannot be read. The next call
     /// attempts the rebuild again.
     pub async fn next(&mut self) -> Result<Update, Error> {
+        loop {
+            match self.next_commit().await? {
+                Update::Events(events) if events.is_empty() => {}
+                update => return Ok(update),
+            }
+        }
+    }
+
+    /// Like [`Self::next`], but also returns for a commit without events. [`Self::index`] then reaches the position
+    /// of every view.
+    ///
+    /// # Errors
+    /// As [`Self::next`].
+    pub async fn next_commit(&mut self) -> Result<Update, Error> {
         while let Some(seen) = self.index {
             match self.applied.recv().await {
                 // The last view already contains this commit.
@@ -74,14 +88,27 @@ impl Subscriber {
                 Ok(_) | Err(RecvError::Lagged(_) | RecvError::Closed) => self.index = None,
             }
         }
-        let core = self.core.upgrade().ok_or_else(|| Error::Stopped {
-            why: "the replica was shut down".to_owned(),
-        })?;
         // Commits are broadcast after they become visible, so the view covers the whole backlog.
         // Without the backlog, the consumer has the full queue capacity while it rebuilds.
         self.applied = self.applied.resubscribe();
-        let reading = core.reading()?;
+        let reading = self.reading()?;
         self.index = Some(reading.position.index);
         Ok(Update::Rebuild(reading))
+    }
+
+    /// Returns a view that includes all updates so far, and possibly later ones.
+    ///
+    /// # Errors
+    /// As [`Self::next`].
+    pub fn reading(&self) -> Result<Reading, Error> {
+        let core = self.core.upgrade().ok_or_else(|| Error::Stopped {
+            why: "the replica was shut down".to_owned(),
+        })?;
+        core.reading()
+    }
+
+    /// Makes the next update a rebuild.
+    pub fn restart(&mut self) {
+        self.index = None;
     }
 }

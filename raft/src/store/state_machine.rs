@@ -108,9 +108,7 @@ impl StateMachine {
             .fetch_add(bytes, Ordering::Relaxed);
         self.applied.times.note(entries, EntryMoment::Applied);
         self.applied.progress.advance(last.index());
-        if !done.events.is_empty() {
-            self.publish(last.index(), Some(done.events.into()));
-        }
+        self.publish(last.index(), Some(done.events.into()));
         answer(round.responders, done.replies)
     }
 

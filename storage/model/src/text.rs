@@ -1,4 +1,4 @@
-//! Invisible characters.
+//! Invisible characters and mentions.
 //!
 //! Names that differ only in invisible characters are the same name, and text without a visible
 //! character counts as empty.
@@ -33,6 +33,60 @@ const BLANK: [(char, char); 4] = [
     ('\u{1d159}', '\u{1d159}'),
     ('\u{13441}', '\u{13442}'),
 ];
+
+/// Spaces, punctuation and emoji outside ASCII, which end a mention. Notifications depend on this table, so it must
+/// never change. It omits `·`, `・` and `々`, which occur in names.
+const NAME_ENDS: [(char, char); 19] = [
+    ('\u{80}', '\u{b6}'),
+    ('\u{b8}', '\u{bf}'),
+    ('\u{60c}', '\u{60c}'),
+    ('\u{61b}', '\u{61f}'),
+    ('\u{964}', '\u{965}'),
+    ('\u{1680}', '\u{1680}'),
+    ('\u{2000}', '\u{200b}'),
+    ('\u{200e}', '\u{206f}'),
+    ('\u{2190}', '\u{2bff}'),
+    ('\u{3000}', '\u{3004}'),
+    ('\u{3008}', '\u{3020}'),
+    ('\u{fe10}', '\u{fe1f}'),
+    ('\u{fe30}', '\u{fe6f}'),
+    ('\u{ff01}', '\u{ff0f}'),
+    ('\u{ff1a}', '\u{ff20}'),
+    ('\u{ff3b}', '\u{ff3e}'),
+    ('\u{ff40}', '\u{ff40}'),
+    ('\u{ff5b}', '\u{ff64}'),
+    ('\u{1f000}', '\u{1faff}'),
+];
+const MENTIONS_MAX: usize = 10;
+/// The length limit of user names.
+const MENTION_CHARACTERS_MAX: usize = 32;
+
+/// Returns the first ten distinct names that follow `@` or `＠` in `text`, as written. They need not exist.
+///
+/// A name ends at a space, an emoji or punctuation other than `_` and an inner `.` or `-`. The `@` of an email
+/// address or a URL begins none. Commands depend on this function, so its results must never change.
+#[must_use]
+pub fn mentions(text: &str) -> Vec<&str> {
+    let ends_name = |letter: char| match letter {
+        '\0'..='\x7f' => !letter.is_ascii_alphanumeric() && !matches!(letter, '_' | '.' | '-'),
+        _ => NAME_ENDS.iter().any(|it| (it.0..=it.1).contains(&letter)),
+    };
+    let (mut names, mut rest) = (Vec::new(), text);
+    while let Some((before, after)) = rest.split_once(['@', '＠']) {
+        if before.ends_with(|it: char| it.is_ascii_alphanumeric() || matches!(it, '_' | '/')) {
+            rest = after;
+            continue;
+        }
+        let name = after.split(ends_name).next().unwrap_or_default();
+        let name = name.trim_end_matches(['.', '-']);
+        rest = &after[name.len()..];
+        let is_name = (1..=MENTION_CHARACTERS_MAX).contains(&name.chars().count());
+        if is_name && names.len() < MENTIONS_MAX && !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    names
+}
 
 /// Returns whether `text` has a character that a reader can see.
 #[must_use]
@@ -85,6 +139,21 @@ mod tests {
             assert_eq!(visible_part(alike), "anna", "{alike:?}");
         }
         assert_eq!(visible_part("an na"), "an na");
+    }
+
+    #[test]
+    fn mentions_are_frozen() {
+        for (text, names) in [
+            ("@alice, and @Bob_1's. Thanks @j.r-r.", "alice Bob_1 j.r-r"),
+            ("好看@李雷，＠韩梅梅\u{2005}来@小明😀！", "李雷 韩梅梅 小明"),
+            ("@佐々木さん、@玛丽·居里(O123)", "佐々木さん 玛丽·居里"),
+            ("@a@b #tag @a#tag @José", "a b José"),
+            ("a@example.org https://example.org/@bob @ @@ @...", ""),
+            ("@0@1@2@3@4@5@6@7@8@9@10", "0 1 2 3 4 5 6 7 8 9"),
+            ("@abcdefghijklmnopqrstuvwxyz0123456", ""),
+        ] {
+            assert_eq!(mentions(text).join(" "), names, "{text}");
+        }
     }
 
     /// Stored names depend on these tables.
