@@ -7,7 +7,7 @@ use crate::http::route::{Route, RouteClass, method_label};
 use crate::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
 use crate::limits::rate_limit::LimitScope;
 use crate::limits::refusals::{
-    BODIES, CONNECTIONS, MAILS, OVERLOAD, REQUESTS_MAX, WRONG_PASSWORDS,
+    BODIES, CONNECTIONS, MAILS, OVERLOAD, REQUESTS_MAX, STREAMS, WRONG_PASSWORDS,
 };
 use crate::server::routes;
 use crate::service::indexes;
@@ -112,6 +112,12 @@ fn describe_indexes() {
 }
 
 fn describe_delivery() {
+    describe_gauge!(
+        "yin_event_streams",
+        Unit::Count,
+        "Open event streams (GET /v1/events): each uses a client connection, unless it shares one by HTTP/2"
+    );
+    gauge!("yin_event_streams").increment(0);
     describe_counter!(
         "yin_media_sent_bytes_total",
         Unit::Bytes,
@@ -170,6 +176,7 @@ fn begin() {
         MAILS,
         OVERLOAD,
         REQUESTS_MAX,
+        STREAMS,
         WRONG_PASSWORDS,
     ];
     let queues = [LISTS, PASSWORDS, UPLOADS];

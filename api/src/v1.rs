@@ -7,11 +7,13 @@ mod call;
 mod comment;
 mod conversation;
 mod docs;
+mod event;
 mod export;
 mod feed;
 mod invite;
 mod me;
 mod moderation;
+mod notification;
 mod openapi;
 mod paging;
 mod privacy;
@@ -48,6 +50,7 @@ pub(crate) struct V1State {
     first_pages: feed::FirstPages,
     /// Exports that are being sent.
     downloads: Pool<IpAddr>,
+    streams: Pool<IpAddr>,
     reporters: SlowLimit<LimitKey>,
     census: moderation::LatestCensus,
 }
@@ -124,6 +127,12 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Required, routes!(conversation::list_messages)),
     endpoint(Write,  Required, routes!(conversation::send_message)),
     endpoint(Write,  Required, routes!(conversation::mark_read)),
+    endpoint(Read,   Required, routes!(event::stream_events)).tag(Tag::Events),
+    endpoint(Read,   Required, routes!(notification::list_notifications)),
+    endpoint(Write,  Required, routes!(notification::read_notifications)),
+    endpoint(Read,   Required, routes!(notification::get_unread)),
+    endpoint(Read,   Required, routes!(notification::get_notification_preferences)),
+    endpoint(Write,  Required, routes!(notification::update_notification_preferences)),
 ]);
 
 pub(crate) fn routes() -> Vec<Row<V1>> {
@@ -140,6 +149,7 @@ pub(crate) fn state(app: App) -> V1 {
         app,
         first_pages: feed::FirstPages::default(),
         downloads: Pool::new(export::DOWNLOADS_MAX),
+        streams: Pool::new(event::STREAMS_MAX),
         reporters: SlowLimit::new(REPORTS, report::RATE),
         census: moderation::LatestCensus::default(),
     })

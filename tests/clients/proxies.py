@@ -53,8 +53,13 @@ class Proxy:
         self.output = open(self.work / "output", "w", encoding="utf-8")
         self.process = subprocess.Popen(run, stdout=self.output, stderr=self.output, cwd=self.work)
 
-    def nginx(self, addresses, work):
-        example = replaced((EXAMPLES / "nginx.conf").read_text(), addresses | {
+    def nginx_defaults(self, addresses, work):
+        """nginx with nothing but `proxy_pass` in its location."""
+        server = (EXAMPLES / "nginx.conf").read_text().split("location / {")[0]
+        return self.nginx(addresses, work, server + "location / { proxy_pass http://yin; } }")
+
+    def nginx(self, addresses, work, example=None):
+        example = replaced(example or (EXAMPLES / "nginx.conf").read_text(), addresses | {
             "listen 443 ": f"listen 127.0.0.1:{self.port} ",
             "yin.example;": "localhost;",
             "/etc/ssl/yin.example.pem": f"{work}/cert.pem",
@@ -216,6 +221,35 @@ def polls(phone, ann, bob):
     assert time.monotonic() - began < 15, "the message came late"
 
 
+def streams(phone, ann, bob):
+    """An event stream delivers each event at once, and resumes with the message that it has missed."""
+    def connect(last_id):
+        connection = phone.connect(CLIENT_PATIENCE_S)
+        headers = {"Authorization": f"Bearer {bob['token']}", "Accept-Encoding": "gzip", "Last-Event-ID": last_id}
+        connection.request("GET", "/v1/events", headers=headers)
+        return connection.getresponse()
+
+    def wait(stream, kind):
+        for _ in range(10):
+            name, data, last_id, _ = (stream.readline().decode().strip().partition(": ")[2] for _ in range(4))
+            if name == kind:
+                return json.loads(data), last_id
+        raise AssertionError(f"no {kind} event")
+
+    def send(text):
+        phone.call("POST", "/douyin/message/action/", token=ann["token"], to_user_id=bob["user_id"],
+                   action_type=1, content=text)
+
+    with connect("") as stream:
+        wait(stream, "ping")
+        send("live")
+        assert wait(stream, "message")[0]["message"]["text"] == "live"
+        _, last_id = wait(stream, "ping")
+    send("missed")
+    with connect(last_id) as stream:
+        assert wait(stream, "message")[0]["message"]["text"] == "missed"
+
+
 def survives(phone, cluster, ann, video):
     """The node that serves this phone dies. No read gets an error of the proxy, and each comment is there once."""
     _, headers, _ = phone.send("GET", "/douyin/feed/", token=ann["token"])
@@ -310,6 +344,12 @@ def check(kind, cluster, work, video):
         published = publishes(phone, ann, video)
         refuses_early(phone)
         polls(phone, ann, bob)
+        streams(phone, ann, bob)
+        if kind == "nginx":
+            with Proxy("nginx_defaults", work, [url.removeprefix("http://") for url in cluster.urls]) as plain:
+                other = Phone(plain.port, certificate)
+                until("nginx to listen", lambda: other.connect().connect() is None)
+                streams(other, ann, bob)
         dead = survives(phone, cluster, ann, published)
     cluster.start_node(dead)
     print(f"proxies: {kind}: well, {time.monotonic() - began:.0f} s", flush=True)

@@ -63,7 +63,8 @@ def schemathesis(url):
     pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6")
     seed = os.environ.get("YIN_SEED", "0")
     os.environ.update(SCHEMATHESIS_HOOKS="hooks", YIN_SEED=seed, URL=url, CLIP=str(CLIP), IMAGE=str(IMAGE))
-    run("venv/bin/schemathesis", "run", "openapi.json", "--url", url, "--checks", CHECKS, "--seed", seed,
+    run("venv/bin/schemathesis", "run", "openapi.json", "--url", url, "--exclude-path", "/v1/events",
+        "--checks", CHECKS, "--seed", seed,
         "--max-examples", "50", "--no-shrink", "--suppress-health-check", "all", "--warnings", "off")
     if unreached := pathlib.Path("unreached").read_text():
         raise SystemExit(f"v1: these operations never succeeded; extend v1/hooks.py: {unreached}")

@@ -3,7 +3,6 @@ use std::time::Duration;
 
 use model::id::{MessageId, UserId};
 use model::message::{self, ChatMessage, Part};
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::douyin::call::{DouyinCall, NoFields, respond};
@@ -15,7 +14,6 @@ use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::json;
 use crate::seam;
 use crate::service;
-use crate::service::long_poll::ChatPair;
 use crate::service::session::{Caller, Reader};
 
 /// Read on the async thread: most polls find nothing new.
@@ -28,7 +26,7 @@ pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
     if !call.params.is_first_action()? {
         return Err(ApiError::new(Code::ActionUnknown, "action_type must be 1"));
     }
-    service::message::send(&call, caller, to, call.params.input("content")?).await?;
+    service::message::send(&call, caller, to, call.params.input("content")?, None).await?;
     respond(&NoFields {})
 }
 
@@ -136,17 +134,14 @@ impl ChatQuery {
         wait: Duration,
     ) -> Result<Vec<ChatMessage>, ApiError> {
         let app = &call.app;
-        let pair = ChatPair {
-            from: self.peer,
-            to: self.user,
-        };
         let Some(_place) = app.poll_slots.slot(call.origin.client) else {
             return Ok(Vec::new());
         };
-        let mut poll = app.long_polls.wait(&app.parts.replica, pair);
+        let poll = app
+            .listeners
+            .listen(&app.parts.replica, self.user, Some(self.peer));
         let began = Instant::now();
         let end = began + wait.min(app.options().chat_wait());
-        let mut draining = app.parts.draining.clone();
         loop {
             let WholeSeconds { messages, next_in } =
                 self.find(call, call.read_again(caller).await?).await?;
@@ -155,7 +150,7 @@ impl ChatQuery {
                 || tokio::select! {
                     () = poll.woken() => false,
                     () = tokio::time::sleep_until(end) => true,
-                    () = told(&mut draining) => true,
+                    () = app.drains() => true,
                     () = tokio::time::sleep(next_in.unwrap_or_default()), if next_in.is_some() => false,
                 };
             call.trace.waited(looking.elapsed());
@@ -163,13 +158,5 @@ impl ChatQuery {
                 return Ok(messages);
             }
         }
-    }
-}
-
-/// Waits until this node drains.
-async fn told(draining: &mut watch::Receiver<bool>) {
-    if draining.wait_for(|is_draining| *is_draining).await.is_err() {
-        // The sender is gone, so nothing will come.
-        std::future::pending::<()>().await;
     }
 }

@@ -101,6 +101,7 @@ mod tests {
 
     fn whole(times: &[u64], limit: usize, now: u64) -> (Vec<u64>, Option<u64>) {
         let message = |time: &u64| ChatMessage {
+            video: None,
             id: MessageId(*time),
             from: UserId(1),
             to: UserId(2),

@@ -53,6 +53,8 @@ pub(crate) enum Tag {
     Registration,
     /// A video or a cover: may take long to send, and can be fetched from any node.
     Media,
+    /// An event stream: has no end, and can be resumed at any node.
+    Events,
     /// The web app's page, which any node can serve. Its other files must come from the same node as the page.
     Page,
 }

@@ -92,10 +92,11 @@ pub(crate) struct Usage {
     was_asked: AtomicBool,
     /// Requests whose response is incomplete.
     requests: AtomicU32,
-    /// Those of them that request a video.
+    /// Those of them that the client can resume elsewhere: videos and event streams.
     videos: AtomicU32,
     /// Bytes received and sent, plus the work noted on its behalf.
     progress: AtomicU64,
+    cut: CancellationToken,
 }
 
 /// A request in flight on a connection.
@@ -211,7 +212,7 @@ impl ConnectionSlots {
         let number = open.next;
         open.next += 1;
         let usage = Arc::new(Usage::new(self.shared.begun));
-        let cut = CancellationToken::new();
+        let cut = usage.cut.clone();
         let connection = Connection {
             client,
             usage: Arc::clone(&usage),
@@ -299,6 +300,7 @@ impl Usage {
             requests: AtomicU32::new(0),
             videos: AtomicU32::new(0),
             progress: AtomicU64::new(0),
+            cut: CancellationToken::new(),
         };
         usage.note();
         usage
@@ -347,6 +349,11 @@ impl Usage {
     pub(crate) fn can_be_cut(&self) -> bool {
         let videos = self.videos.load(Ordering::Relaxed);
         self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || !self.was_asked())
+    }
+
+    /// Closes the connection immediately.
+    pub(crate) fn close(&self) {
+        self.cut.cancel();
     }
 
     /// These bytes were received or sent.

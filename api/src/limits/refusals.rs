@@ -16,6 +16,8 @@ pub(crate) const OVERLOAD: &str = "overload";
 pub(crate) const REQUESTS_MAX: &str = "requests_max";
 /// Connections that were closed for new ones (`api.connections_max`).
 pub(crate) const CONNECTIONS: &str = "connections";
+/// Too many event streams of one user, from one address, or in total.
+pub(crate) const STREAMS: &str = "streams";
 /// Too many bytes of bodies in memory.
 pub(crate) const BODIES: &str = "bodies";
 /// Too many verification mails for one client address or one mailbox.

@@ -73,11 +73,11 @@ where
 
     fn call(&mut self, request: Request) -> Self::Future {
         let app = self.app.clone();
-        let in_flight = app.parts.load.enter();
         let info = RequestInfo::of(&app, &request);
         let peer = request.extensions().get::<ConnectionInfo>();
-        let is_media = info.route.is_some_and(|route| route.is(Tag::Media));
-        let in_use = peer.map(|peer| peer.usage.enter(is_media));
+        let is = |tag| info.route.is_some_and(|route| route.is(tag));
+        let in_flight = (!is(Tag::Events)).then(|| app.parts.load.enter());
+        let in_use = peer.map(|peer| peer.usage.enter(is(Tag::Media) || is(Tag::Events)));
         let early = cors::preflight(&info.method).or_else(|| info.redirect(&app, &request));
         // The router's services begin their work only when the future is polled.
         let handled = match early {
@@ -99,7 +99,8 @@ where
             // A body of unknown size is still being made, and can fail.
             let is_streamed =
                 response.status().is_success() && response.body().size_hint().exact().is_none();
-            let streamed = info.route.filter(|_| is_streamed);
+            // The abort of an event stream is its normal end.
+            let streamed = info.route.filter(|it| is_streamed && !it.is(Tag::Events));
             info.count_and_log(&app, &response, steps, streamed.is_some());
             if let Some(route) = streamed {
                 let request = StreamedRequest {

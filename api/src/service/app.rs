@@ -37,9 +37,9 @@ use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
 use crate::seam::{BlockingExecutor, Random};
 use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
+use crate::service::listeners::Listeners;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
 use crate::service::logins::Logins;
-use crate::service::long_poll::LongPolls;
 use crate::service::password::Hasher;
 use crate::traces::Traces;
 use crate::upload::picture::Pictures;
@@ -89,7 +89,7 @@ pub struct NodeParts {
     pub traces: Traces,
 }
 
-/// Counts the requests in flight. Clones share the counter.
+/// Counts the requests in flight, without event streams. Clones share the counter.
 #[derive(Clone, Debug, Default)]
 pub struct Load(Arc<AtomicU64>);
 
@@ -162,7 +162,7 @@ pub(crate) struct AppState {
     pub(crate) newest_videos: NewestVideos,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
-    pub(crate) long_polls: LongPolls,
+    pub(crate) listeners: Listeners,
     pub(crate) failures: LogThrottle,
     proxy_hints: ProxyHints,
 }
@@ -224,7 +224,7 @@ impl App {
             fetcher,
             meters: Meters::default(),
             health: Health::new(&options, &parts),
-            long_polls: LongPolls::default(),
+            listeners: Listeners::default(),
             failures: LogThrottle::default(),
             proxy_hints: ProxyHints::default(),
             live: ArcSwap::from_pointee(LiveOptions::new(options, cdn, routes)?),
@@ -299,6 +299,15 @@ impl App {
                 _of_kind: of_kind,
             }),
             _ => Err(ApiError::from(Code::Overloaded).by(REQUESTS_MAX)),
+        }
+    }
+
+    /// Waits until this node drains.
+    pub(crate) async fn drains(&self) {
+        let mut draining = self.parts.draining.clone();
+        if draining.wait_for(|is_draining| *is_draining).await.is_err() {
+            // The sender is gone, so nothing will come.
+            std::future::pending::<()>().await;
         }
     }
 

@@ -66,6 +66,13 @@ impl V1Call {
         })
     }
 
+    /// Returns what a long response still needs, without the request's slot and its buffers.
+    pub(super) fn into_waiting(mut self) -> Call {
+        self.shared.release_slot();
+        self.shared.user_agent = None;
+        self.shared
+    }
+
     /// Returns the path parameter `name`.
     pub(super) fn path(&self, name: &str) -> Result<&str, ApiError> {
         let mut parameters = self.path.iter().flatten();

@@ -44,7 +44,7 @@ struct NewComment {
 }
 
 impl Comment {
-    fn new(call: &Call, item: CommentItem, follows_you: Option<bool>) -> Self {
+    pub(super) fn new(call: &Call, item: CommentItem, follows_you: Option<bool>) -> Self {
         Self {
             id: Id(item.id.0),
             author: User::new(call, item.author, follows_you),

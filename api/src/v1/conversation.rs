@@ -1,19 +1,25 @@
 //! Conversations between two users, and their messages.
 use model::command::Reply;
 use model::conversation::{self, MarkRead};
-use model::id::{MessageId, UserId};
+use model::id::{MessageId, UserId, VideoId};
 use model::message::{self, ChatMessage, Part};
 use model::page::Page;
+use model::video;
+use model::visibility::VideoRef;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{Code, HandlerResult};
+use crate::delivery::url;
+use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service;
+use crate::service::call::Call;
+use crate::service::session::Reader;
 use crate::service::text::Input;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, Time, parse_id};
 use crate::v1::user::{User, follows_viewer};
+use crate::v1::video::Video;
 
 /// Set in the sort key of a cursor that moves towards newer messages. Ids are below 2^53.
 const FORWARD: u64 = 1 << 63;
@@ -26,7 +32,16 @@ pub(super) struct Message {
     id: Id,
     #[schema(value_type = String)]
     sender_id: Id,
+    /// Empty if the message only shares a video.
     text: String,
+    /// The id of a shared video.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    video_id: Option<Id>,
+    /// That video, unless it was deleted or you may not see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    video: Option<Video>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
 }
@@ -38,17 +53,41 @@ pub(super) struct Conversation {
     last_message: Message,
     /// The number of the other user's messages that you have not marked as read.
     unread_count: u64,
+    /// The other user has read the messages up to this id. Absent if none are read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    peer_read_up_to: Option<Id>,
 }
 
-page!(MessagePage of Message);
+/// One page of a conversation.
+#[derive(Serialize, ToSchema)]
+struct MessagePage {
+    items: Vec<Message>,
+    /// The `cursor` of the next page. Absent at the end of the list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    next_cursor: Option<String>,
+    /// The other user has read the messages up to this id. Absent if none are read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    peer_read_up_to: Option<Id>,
+}
+
 page!(ConversationPage of Conversation);
 
 /// A message to send.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewMessage {
-    #[schema(min_length = 1, max_length = 500)]
-    text: String,
+    /// Required without `video_id`.
+    #[schema(nullable = false, min_length = 1, max_length = 500)]
+    text: Option<String>,
+    /// A video to share. Requires the feature `notifications`.
+    #[schema(nullable = false)]
+    video_id: Option<String>,
+    /// For an unlisted video: the `key` in its `share_url`. The recipient gets it too.
+    #[schema(nullable = false)]
+    key: Option<String>,
 }
 
 /// How far you have read a conversation.
@@ -60,14 +99,20 @@ struct ReadMark {
     message_id: Option<String>,
 }
 
-impl From<ChatMessage> for Message {
-    fn from(message: ChatMessage) -> Self {
-        Self {
+impl Message {
+    pub(super) fn of(call: &Call, reader: &Reader, message: ChatMessage) -> Result<Self, ApiError> {
+        let shared = message
+            .video
+            .map(|it| video::item(&reader.view, reader.viewer(), it));
+        let shared = shared.transpose()?.flatten();
+        Ok(Self {
             id: Id(message.id.0),
             sender_id: Id(message.from.0),
             text: message.text,
+            video_id: message.video.map(|it| Id(it.id.0)),
+            video: shared.map(|it| Video::of(call, reader, it)).transpose()?,
             created_at: Time(message.created),
-        }
+        })
     }
 }
 
@@ -85,16 +130,17 @@ pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
         conversation::of_user(&reader.view, caller.user, before, paging.limit)?;
     let next_cursor = paging.cursor(&reader, next);
     let marks = follows_viewer(&reader, &items, |item| item.peer.id)?;
-    let items = items
-        .into_iter()
-        .zip(marks)
-        .map(|(item, mark)| Conversation {
+    let items = items.into_iter().zip(marks).map(|(item, mark)| {
+        let read = conversation::read_by(&reader.view, caller.user, item.peer.id)?;
+        Ok(Conversation {
             user: User::new(&call, item.peer, mark),
-            last_message: item.last.into(),
+            last_message: Message::of(&call, &reader, item.last)?,
             unread_count: item.unread_count,
-        });
+            peer_read_up_to: read.map(|it| Id(it.0)),
+        })
+    });
     Ok(ok(&ConversationPage {
-        items: items.collect(),
+        items: items.collect::<Result<_, ApiError>>()?,
         next_cursor,
     }))
 }
@@ -125,9 +171,11 @@ pub(super) async fn list_messages(call: V1Call) -> HandlerResult {
         items.reverse();
     }
     let last = paging.trim(&mut items).map(|last| last.id.0 | direction);
+    let items = items.into_iter().map(|it| Message::of(&call, &reader, it));
     Ok(ok(&MessagePage {
         next_cursor: paging.cursor(&reader, last),
-        items: items.into_iter().map(Message::from).collect(),
+        items: items.collect::<Result<_, _>>()?,
+        peer_read_up_to: conversation::read_by(&reader.view, caller.user, peer)?.map(|it| Id(it.0)),
     }))
 }
 
@@ -139,12 +187,18 @@ pub(super) async fn list_messages(call: V1Call) -> HandlerResult {
 pub(super) async fn send_message(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let peer = call.id("user_id", UserId)?;
-    let NewMessage { text } = call.json()?;
-    let text = Input {
-        field: "text",
-        value: &text,
-    };
-    let written = service::message::send(&call, caller, peer, text).await?;
+    let NewMessage {
+        text,
+        video_id,
+        key,
+    } = call.json()?;
+    let link = key.as_deref().and_then(url::link);
+    let id = video_id.map(|id| parse_id("video_id", &id).map(VideoId));
+    let video = id.transpose()?.map(|id| VideoRef { id, link });
+    let text = text.or(video.map(|_| String::new()));
+    let text = text.ok_or_else(|| ApiError::missing("text"))?;
+    let written =
+        service::message::send(&call, caller, peer, Input::new("text", &text), video).await?;
     let Reply::Sent { message: id, .. } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };
@@ -162,7 +216,7 @@ pub(super) async fn send_message(call: V1Call) -> HandlerResult {
         .flatten()
         .next()
         .ok_or(Code::UserNotFound)?;
-    Ok(created(&Message::from(message)))
+    Ok(created(&Message::of(&call, &reader, message)?))
 }
 
 /// Mark a conversation as read

@@ -15,6 +15,7 @@ use utoipa_axum::router::UtoipaMethodRouter;
 
 use crate::http::response::json;
 use crate::http::route::{Route, RouteClass, Row, Tag};
+use crate::v1::event::Event;
 use crate::v1::problem::{self, Problem};
 use crate::v1::{ENDPOINTS, V1};
 
@@ -159,6 +160,8 @@ fn document() -> OpenApi {
     let mut paths = openapi::Paths::new();
     let mut schemas = vec![(Problem::name().into_owned(), Problem::schema())];
     Problem::schemas(&mut schemas);
+    // No operation names it, because generators cannot read a stream that has a schema.
+    schemas.push((Event::name().into_owned(), Event::schema()));
     for endpoint in &*ENDPOINTS {
         let item = paths.paths.entry(endpoint.path.clone()).or_default();
         item.merge_operations(endpoint.item.clone());

@@ -130,12 +130,15 @@ impl Client {
     }
 
     pub(crate) async fn send(&self, request: RequestBuilder) -> Got {
-        let response = request.send().await.unwrap();
-        Got {
-            status: response.status(),
-            headers: response.headers().clone(),
-            text: response.text().await.unwrap(),
-        }
+        let mut response = request.send().await.unwrap();
+        let (status, headers) = (response.status(), response.headers().clone());
+        // An event stream has no end.
+        let text = if headers.get("content-type").is_some_and(|it| it == "text/event-stream") {
+            String::from_utf8_lossy(&response.chunk().await.unwrap().unwrap()).into_owned()
+        } else {
+            response.text().await.unwrap()
+        };
+        Got { status, headers, text }
     }
 
     pub(crate) async fn get(&self, path: &str) -> Got {

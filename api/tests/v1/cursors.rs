@@ -41,7 +41,8 @@ const LISTS: [(&str, Kind); 11] = [
     ("/me/sessions", Kind::Session),
 ];
 /// Lists whose items never move. `lists_with_fixed_keys_are_paged_completely` walks them.
-const FIXED: [&str; 8] = [
+const FIXED: [&str; 9] = [
+    "/notifications",
     "/me/blocks",
     "/me/mutes",
     "/me/follow-requests",

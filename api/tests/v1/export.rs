@@ -187,6 +187,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
         ("requests-received.json", "/name", json!(["shy"])),
         ("blocks.json", "/id", json!([])),
         ("mutes.json", "/name", json!(["friend"])),
+        ("notifications.json", "/actor/name", json!(["shy"])),
         (&with_friend, "/text", json!(["hi", "ho"])),
         (&with_friend, "/from/name", json!([null, "friend"])),
         (&with_pest, "/to", json!([{"id": pest.id(), "name": null}])),

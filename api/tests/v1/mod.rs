@@ -4,6 +4,7 @@ mod conventions;
 mod cursors;
 mod deletion;
 mod export;
+mod live;
 mod moderation;
 mod renditions;
 mod site;

@@ -15,8 +15,8 @@ const OPERATORS: u64 = operators::CONNECTIONS_MAX as u64;
 const FILES_PER_CONNECTION: u64 = 2;
 /// The most that the media cache gets.
 const MEDIA_MAX: u64 = 1_024;
-/// Maximum number of client connections, even if more files are available.
-const CONNECTIONS_MAX: u64 = 10_000;
+/// Maximum number of client connections, even if more files are available. Each open app holds one.
+const CONNECTIONS_MAX: u64 = 30_000;
 /// With fewer connections than this, the log warns the operator.
 const CONNECTIONS_FEW: usize = 1_000;
 /// With fewer, the node could not even answer health checks.

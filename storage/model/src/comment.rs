@@ -227,7 +227,11 @@ fn reply_key(video: VideoId, parent: CommentId, reply: CommentId) -> key::ReplyT
 }
 
 /// Returns a comment that a thread refers to.
-pub(crate) fn referenced(view: &impl View, video: VideoId, id: CommentId) -> Result<record::Comment, Fault> {
+pub(crate) fn referenced(
+    view: &impl View,
+    video: VideoId,
+    id: CommentId,
+) -> Result<record::Comment, Fault> {
     view.read(&comment_key(video, id))?
         .ok_or_else(|| Fault(format!("comment {id} is referenced but not stored")))
 }

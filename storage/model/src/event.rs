@@ -113,7 +113,6 @@ pub enum Event {
     NotificationsChanged {
         user: UserId,
     },
-
     // Web Push.
 
     // Resumable uploads.

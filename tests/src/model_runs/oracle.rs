@@ -235,6 +235,13 @@ impl Oracle {
                 actor.and_then(|me| self.unfollow(me, it.user, (me, it.user)))
             }
             Operation::SendMessage(it) => self.send(actor?, it, stamp),
+            Operation::SendVideo(it) => {
+                self.usable(actor.clone()?, it.video)?;
+                self.send(actor?, &it.message, stamp)
+            }
+            Operation::ReadNotifications(_) | Operation::SetNotifications(_) => {
+                actor.map(|_| Reply::Done)
+            }
             Operation::RetireBlob(it) => Ok(self.retire(&it.key)),
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),

@@ -24,6 +24,9 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(),
     let (Some(&me), Some(&other)) = (rng.choose(&ids), rng.choose(&ids)) else {
         return Ok(());
     };
+    if rng.in_thousand(100) && oracle.finds(Some(me), me) {
+        return super::notifications::check(rng, oracle, view, me);
+    }
     let viewer = rng.in_thousand(850).then_some(me);
     let limit = [1, 2, 3, 4, ALL][rng.index(5)];
     let query = Query {

@@ -109,6 +109,9 @@ impl Steps {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {
             self.site_operation(rng, oracle)
+        } else if is_next(rng, level::NOTIFICATIONS, 50) {
+            let (to, video) = (user(rng, oracle), video(rng, oracle));
+            super::notifications::operation(rng, to, video)
         } else if is_next(rng, level::ACCOUNTS, 350) {
             self.level_7_operation(rng, oracle, me)
         } else if is_next(rng, level::RENDITIONS, 350) {

@@ -222,6 +222,7 @@ proptest! {
         prop_assert_eq!(written(&friend), serde_json::to_vec(&shape).unwrap());
 
         let message = ChatMessage {
+            video: None,
             id: MessageId(numbers.0),
             to: UserId(numbers.1),
             from: UserId(numbers.2),

@@ -11,12 +11,13 @@ use model::quota::{self, Daily};
 use model::read::Read;
 use model::video::BlobRef;
 use model::visibility::{self, Context};
-use model::{account, record, time, token};
+use model::{account, notification, record, time, token};
 use serde_json::{Value, json};
 use storage::state::SharedView;
 
 use crate::delivery::url;
 use crate::http::response::variant_name;
+use crate::v1::notification::NotificationPreferences;
 use crate::v1::scalar::{Id, Time};
 
 /// The number of keys that one page visits.
@@ -64,6 +65,7 @@ pub(super) const LISTS: &[(&str, List)] = &[
     }),
     ("reports.json", reports),
     ("decisions.json", decisions),
+    ("notifications.json", notifications),
 ];
 
 pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault> {
@@ -90,6 +92,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
             "hide_sensitive": privacy.hidden_labels.is_sensitive,
             "hide_ai_generated": privacy.hidden_labels.is_ai_generated,
         },
+        "notifications": NotificationPreferences::from(notification::settings(view, user)?),
         "usage": {
             "stored_bytes": quota::stored_bytes(view, user)?,
             "uploads_per_day": today[Daily::Uploads as usize],
@@ -169,6 +172,7 @@ pub(super) fn messages(
                 "id": Id(message.id.0),
                 if is_sent { "to" } else { "from" }: {"id": Id(peer.0), "name": peer_name},
                 "text": message.text,
+                "video_id": message.video.map(|it| Id(it.id.0)),
                 "created_at": Time(message.created),
                 "unread": !is_sent && unread.is_some_and(|it| key.number >= it.first),
             })
@@ -247,6 +251,24 @@ fn decisions(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Valu
             "appeal": appeal,
         })))
     })
+}
+
+fn notifications(view: &SharedView, user: UserId, _: Vec<u8>) -> Result<Page<Value>, Fault> {
+    // The number of notifications per user is limited.
+    let items = notification::list(view, user, None, usize::MAX)?.into_iter();
+    let items = items.map(|it| {
+        json!({
+            "kind": it.kind.name(),
+            "actor": it.actor.map(|it| json!({"id": Id(it.id.0), "name": it.name})),
+            "actor_count": it.actor_count,
+            "video_id": it.video.map(|it| Id(it.id.0)),
+            "comment_id": it.comment.map(|it| Id(it.id.0)),
+            "created_at": Time(it.created),
+            "read": it.is_read,
+        })
+    });
+    let items = items.collect();
+    Ok(Page { items, next: None })
 }
 
 fn target(Target { user, subject }: Target) -> Value {

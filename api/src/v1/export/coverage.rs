@@ -16,6 +16,7 @@ const EXPORTED: &[(&str, &str)] = &[
     ("blocks.json", "BarrierOf"),
     ("reports.json", "ReportBy ReportById CaseById"),
     ("decisions.json", "Notice ActionById AppealOf"),
+    ("notifications.json", "NotificationSummary UnreadNotification ReadNotification"),
     ("messages/", "Inbox MessageIn UnreadFrom"),
     ("videos/", "PublishedBy VideoById VideoCount"),
 ];

@@ -128,7 +128,9 @@ pub(super) fn stored(view: &impl View, user: UserId) -> Result<Vec<(Notification
 }
 
 pub(super) fn like_count(view: &impl View, topic: Topic) -> Result<u64, Fault> {
-    let counts = topic.video.map(|video| view.read(&key::VideoCount { video }));
+    let counts = topic
+        .video
+        .map(|video| view.read(&key::VideoCount { video }));
     let counts = counts.transpose()?.flatten();
     Ok(counts.unwrap_or_default().favorite_count)
 }
@@ -193,7 +195,14 @@ fn item(
     let Some(actors) = visible_actors(view, user, group, usize::MAX)? else {
         return Ok(None);
     };
-    let (Topic { kind, video, detail }, latest) = (group.topic, actors.first());
+    let (
+        Topic {
+            kind,
+            video,
+            detail,
+        },
+        latest,
+    ) = (group.topic, actors.first());
     let actor = user::named_profiles(view, Some(user), latest.map(|it| it.user).as_slice())?.pop();
     let mut comment = None;
     if let (Some(video), Some(id), Some(author)) = (video, latest.and_then(|it| it.comment), &actor)

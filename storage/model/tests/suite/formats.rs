@@ -109,6 +109,7 @@ fn records_are_encoded_as_ever() {
     line(&mut out, "JournalEntry", &entry);
     crate::moderation::records(&mut out);
     crate::site::records(&mut out);
+    crate::notifications::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -358,6 +359,7 @@ fn things(out: &mut String) {
         from: UserId(1025),
         text: "m".to_owned(),
         created: Timestamp(9),
+        video: None,
     };
     line(out, "Message", &message);
 }

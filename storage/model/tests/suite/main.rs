@@ -14,6 +14,7 @@ mod limits;
 mod marks;
 mod moderation;
 mod names;
+mod notifications;
 mod overlay;
 mod privacy;
 mod refounding;

@@ -171,5 +171,5 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
     ];
     unset
         .iter()
-        .fold(lines.join("\n") + "\n", |out, it| out.replace(it, ""))
+        .fold(lines.join("\n").replace("), video: None }", ") }") + "\n", |out, it| out.replace(it, ""))
 }

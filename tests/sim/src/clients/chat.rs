@@ -5,6 +5,7 @@ use checkers::history::Action;
 use http::{HeaderValue, Method};
 use model::conversation::MarkRead;
 use model::id::UserId;
+use model::notification::ReadNotifications;
 use raft::interface::Proposal;
 use serde_json::Value;
 
@@ -69,15 +70,19 @@ impl Client {
         };
         let fresh = self.freshness();
         self.listen_to(node, peer, fresh).await;
-        // Any outcome is valid. The invariants recount the unread messages on every node, and check
-        // that the command stays out of the log until the feature level allows it.
+        // Any outcome is valid. The invariants recount the unread messages and the notifications on every node, and
+        // check that the command stays out of the log until the feature level allows it.
         let mark = MarkRead {
             peer: UserId(peer),
             up_to: None,
         };
+        let mark = match self.rng.below(3) {
+            0 => ReadNotifications { up_to: None }.into(),
+            _ => mark.into(),
+        };
         let proposal = Proposal {
             actor: token_hash(&self.me.token).ok(),
-            ..proposal(&mut self.rng, mark.into())
+            ..proposal(&mut self.rng, mark)
         };
         self.propose(node, proposal).await;
     }

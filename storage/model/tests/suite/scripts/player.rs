@@ -362,6 +362,10 @@ impl Player {
                         super::deletion::operation(word, args, self.user(name), video, author)
                     })
                     .or_else(|| crate::site::operation(word, args, self.user(name)))
+                    .or_else(|| {
+                        let shared = self.video(args.option("video").unwrap_or_default());
+                        crate::notifications::operation(word, args, self.user(name), shared)
+                    })
                     .unwrap_or_else(|| self.cluster_operation(word, args))
             }
         }
@@ -494,6 +498,7 @@ impl Player {
                 token::sessions(view, self.user(args.word(0)), None, 9).ok(),
                 |it| format!("{it:?}"),
             ),
+            "notifications" => crate::notifications::query(view, self.user(args.word(0))),
             "bucket" => self.bucket(),
             "cluster" => self.cluster(),
             "tickets" => list(cluster::tickets(view).ok(), |it| format!("{it:?}")),

@@ -1,0 +1,270 @@
+//! The events of a stream, and its position among them.
+//!
+//! Message ids and the sequence numbers of notifications increase in the order of the log. An event's id contains the
+//! last of each that the client has got, so no node needs to store events in order to continue a stream.
+use std::fmt;
+
+use model::conversation;
+use model::error::Fault;
+use model::id::{MessageId, UserId};
+use model::notification::{self, Kind};
+use model::timeline::{self, TimelineId};
+use model::view::View;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::http::error::ApiError;
+use crate::service::call::Call;
+use crate::service::listeners::Changes;
+use crate::service::session::Reader;
+use crate::v1::call::write_json;
+use crate::v1::conversation::Message;
+use crate::v1::notification::{Notification, Unread};
+use crate::v1::scalar::Id;
+use crate::v1::video::Video;
+
+/// Maximum number of messages, and of notifications, in one batch.
+const BATCH_MAX: usize = 32;
+/// Read marks have no position. After a gap, a stream repeats those of this many of the latest conversations.
+const MARKS_REPEATED: usize = 8;
+
+/// The data of a server-sent event. Ignore kinds that you do not know.
+#[derive(Default, Serialize, ToSchema)]
+pub(in crate::v1) struct Event {
+    /// Known values: `message` (from or to you), `notification` (new, or a group that has grown), `unread` (at the
+    /// start, and when a count changes), `read` (a user has read your messages), `video` (its processing has ended),
+    /// `reset` (events were lost: load your lists again), `ping` (at the start, and after 3 s of silence).
+    kind: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    message: Option<Message>,
+    /// For `message` and `read`: the other user of the conversation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    user_id: Option<Id>,
+    /// For `read`: the id of the last message that the user has read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    up_to: Option<Id>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    notification: Option<Notification>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    unread: Option<Unread>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    video: Option<Video>,
+}
+
+/// An event's id: `TIMELINE-MESSAGE-SEQUENCE`.
+#[derive(Clone, Copy)]
+pub(super) struct EventId {
+    /// After a restore or a recovery, what the client has got may no longer exist.
+    timeline: TimelineId,
+    message: MessageId,
+    sequence: u64,
+}
+
+/// What a stream has sent, and what it has to read next.
+pub(super) struct Cursor {
+    user: UserId,
+    id: EventId,
+    /// `None` until the first counts are sent.
+    unread: Option<Unread>,
+    pub(super) awaits_messages: bool,
+    pub(super) awaits_notifications: bool,
+    readers: Vec<UserId>,
+    lacks_readers: bool,
+    /// The events that the next batch begins with.
+    batch: Vec<u8>,
+}
+
+impl EventId {
+    /// Returns the id after all events in `view`.
+    fn head(view: &impl View) -> Result<Self, Fault> {
+        Ok(Self {
+            timeline: timeline::current(view)?.id,
+            message: conversation::head(view)?,
+            sequence: notification::head(view)?,
+        })
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (timeline, rest) = text.split_once('-')?;
+        let (message, sequence) = rest.split_once('-')?;
+        Some(Self {
+            timeline: timeline.parse().ok()?,
+            message: MessageId(message.parse().ok()?),
+            sequence: sequence.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for EventId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}-{}", self.timeline, self.message, self.sequence)
+    }
+}
+
+impl Cursor {
+    /// Begins after the event id `after`, or at the present. `view` must have all that was committed before the
+    /// request. An id that does not belong to this history causes a `reset`.
+    pub(super) fn begin(
+        view: &impl View,
+        user: UserId,
+        after: Option<EventId>,
+    ) -> Result<Self, Fault> {
+        let head = EventId::head(view)?;
+        let known = after.filter(|it| {
+            it.timeline == head.timeline
+                && it.message <= head.message
+                && it.sequence <= head.sequence
+        });
+        let mut cursor = Self {
+            user,
+            id: known.unwrap_or(head),
+            unread: None,
+            awaits_messages: true,
+            awaits_notifications: true,
+            readers: Vec::new(),
+            lacks_readers: known.is_some(),
+            batch: Vec::new(),
+        };
+        let is_lost = after.is_some() && known.is_none();
+        cursor.push(if is_lost { "reset" } else { "ping" }, |_| {});
+        Ok(cursor)
+    }
+
+    /// Makes the next batch cover `changes`.
+    pub(super) fn note(&mut self, changes: Changes) {
+        self.awaits_messages |= changes.messages;
+        self.awaits_notifications |= changes.notifications;
+        self.lacks_readers |= changes.lacks_readers;
+        self.readers.extend(changes.readers);
+    }
+
+    /// Makes the next batch check the unread counts that could have decreased.
+    pub(super) fn recount(&mut self) {
+        let unread = self.unread.unwrap_or_default();
+        self.awaits_messages |= unread.messages > 0;
+        self.awaits_notifications |= unread.notifications > 0;
+    }
+
+    /// Returns the next events, encoded. Without `may_scan`, notifications wait. With `may_ping`, the batch is not
+    /// empty.
+    pub(super) fn next(
+        &mut self,
+        call: &Call,
+        reader: &Reader,
+        may_scan: bool,
+        may_ping: bool,
+    ) -> Result<Vec<u8>, ApiError> {
+        let (view, user) = (&reader.view, self.user);
+        let mut unread = self.unread.unwrap_or_default();
+        if self.awaits_messages {
+            self.messages(call, reader)?;
+            unread.messages = conversation::unread_total(view, user)?;
+        }
+        if self.awaits_notifications && may_scan {
+            self.notifications(call, reader)?;
+            unread.notifications = notification::unread_count(view, user)?;
+        }
+        self.read_marks(view)?;
+        if self.unread.replace(unread) != Some(unread) {
+            self.push("unread", |it| it.unread = Some(unread));
+        }
+        if self.batch.is_empty() && may_ping {
+            self.push("ping", |_| {});
+        }
+        Ok(std::mem::take(&mut self.batch))
+    }
+
+    fn messages(&mut self, call: &Call, reader: &Reader) -> Result<(), ApiError> {
+        let (view, user) = (&reader.view, self.user);
+        let Some(messages) = conversation::messages_since(view, user, self.id.message, BATCH_MAX)?
+        else {
+            return Ok(self.reset(view)?);
+        };
+        self.awaits_messages = messages.len() == BATCH_MAX;
+        for message in messages {
+            self.id.message = message.id;
+            let peer = if message.to == user {
+                message.from
+            } else {
+                message.to
+            };
+            let message = Message::of(call, reader, message)?;
+            self.push("message", |it| {
+                (it.message, it.user_id) = (Some(message), Some(Id(peer.0)))
+            });
+        }
+        if !self.awaits_messages {
+            // Hidden messages are skipped for good.
+            self.id.message = conversation::head(view)?;
+        }
+        Ok(())
+    }
+
+    fn notifications(&mut self, call: &Call, reader: &Reader) -> Result<(), ApiError> {
+        let (view, user) = (&reader.view, self.user);
+        let settings = notification::settings(view, user)?;
+        if settings.trimmed > self.id.sequence {
+            // Messages are still complete, and continue where they were.
+            self.id.sequence = notification::head(view)?;
+            self.push("reset", |_| {});
+        }
+        let items = notification::changed_since(view, user, self.id.sequence, BATCH_MAX)?;
+        self.awaits_notifications = items.len() == BATCH_MAX;
+        for item in items {
+            if let Some(video) = item.video.clone().filter(|_| item.kind == Kind::Upload) {
+                let video = Video::of(call, reader, video)?;
+                self.push("video", |it| it.video = Some(video));
+            }
+            self.id.sequence = item.sequence;
+            if settings.wants(item.kind) {
+                let notification = Notification::of(call, reader, item)?;
+                self.push("notification", |it| it.notification = Some(notification));
+            }
+        }
+        if !self.awaits_notifications {
+            self.id.sequence = notification::head(view)?;
+        }
+        Ok(())
+    }
+
+    fn read_marks(&mut self, view: &impl View) -> Result<(), Fault> {
+        let mut peers = std::mem::take(&mut self.readers);
+        if std::mem::take(&mut self.lacks_readers) {
+            let latest = conversation::of_user(view, self.user, None, MARKS_REPEATED)?;
+            peers.extend(latest.iter().map(|it| it.peer.id));
+        }
+        for peer in peers {
+            if let Some(last) = conversation::read_by(view, self.user, peer)? {
+                self.push("read", |it| {
+                    (it.user_id, it.up_to) = (Some(Id(peer.0)), Some(Id(last.0)))
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn reset(&mut self, view: &impl View) -> Result<(), Fault> {
+        (self.id, self.awaits_messages) = (EventId::head(view)?, false);
+        self.push("reset", |_| {});
+        Ok(())
+    }
+
+    /// Appends an event with the present id. The id comes last, so that a client that gets only a part of the event
+    /// does not resume after it.
+    fn push(&mut self, kind: &'static str, fill: impl FnOnce(&mut Event)) {
+        let mut event = Event {
+            kind,
+            ..Event::default()
+        };
+        fill(&mut event);
+        self.batch.extend(format!("event: {kind}\ndata: ").bytes());
+        write_json(&event, &mut self.batch);
+        self.batch.extend(format!("\nid: {}\n\n", self.id).bytes());
+    }
+}

@@ -1,0 +1,211 @@
+//! Notifications, their settings, and unread counts.
+use model::conversation;
+use model::notification::{self, Kind, NotificationItem, ReadNotifications, SetNotifications};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::http::error::{ApiError, HandlerResult};
+use crate::service::call::Call;
+use crate::service::session::{Caller, Reader};
+use crate::v1::call::{V1Call, ok};
+use crate::v1::comment::Comment;
+use crate::v1::paging::{Paging, page};
+use crate::v1::scalar::{Id, Time, parse_id};
+use crate::v1::user::{User, follows_viewer};
+use crate::v1::video::Video;
+
+/// What other users did that concerns you. While it is unread, further actions of the same kind on the same subject
+/// join it.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Notification {
+    /// Ids increase.
+    #[schema(value_type = String)]
+    id: Id,
+    /// Known values: `like`, `comment`, `reply`, `mention`, `follow`, `follow_request`, `upload` (the processing of
+    /// your video has ended), `moderation`.
+    kind: &'static str,
+    /// One of the users who acted. Absent for `upload` and `moderation`, and rarely for `like`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    actor: Option<User>,
+    /// The number of users who acted, including `actor`. That of a large group is approximate.
+    actor_count: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    video: Option<Video>,
+    /// The comment of `actor`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    comment: Option<Comment>,
+    /// For `moderation`: the id of the decision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    action_id: Option<Id>,
+    /// The time of the first action.
+    #[schema(value_type = String, format = DateTime)]
+    created_at: Time,
+    read: bool,
+}
+
+page!(NotificationPage of Notification);
+
+/// The numbers for badges.
+#[derive(Clone, Copy, Default, PartialEq, Serialize, ToSchema)]
+pub(super) struct Unread {
+    pub(super) notifications: u64,
+    /// Counts at most 200 conversations.
+    pub(super) messages: u64,
+}
+
+/// How far you have read your notifications.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NotificationMark {
+    /// The id of the latest notification that you have seen. Default: all notifications.
+    #[schema(nullable = false)]
+    up_to: Option<String>,
+}
+
+/// The kinds of notifications that you get. A response has all members. In a request, an absent one stays unchanged.
+#[derive(Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NotificationPreferences {
+    #[schema(nullable = false)]
+    likes: Option<bool>,
+    #[schema(nullable = false)]
+    comments: Option<bool>,
+    #[schema(nullable = false)]
+    replies: Option<bool>,
+    #[schema(nullable = false)]
+    mentions: Option<bool>,
+    /// Includes follow requests.
+    #[schema(nullable = false)]
+    follows: Option<bool>,
+    #[schema(nullable = false)]
+    uploads: Option<bool>,
+}
+
+impl Notification {
+    pub(super) fn of(
+        call: &Call,
+        reader: &Reader,
+        item: NotificationItem,
+    ) -> Result<Self, ApiError> {
+        let mut marks = follows_viewer(reader, item.actor.as_slice(), |it| it.id)?;
+        let follows_you = marks.next().flatten();
+        let video = item.video.map(|it| Video::of(call, reader, it));
+        Ok(Self {
+            id: Id(item.id),
+            kind: item.kind.name(),
+            actor: item.actor.map(|it| User::new(call, it, follows_you)),
+            actor_count: item.actor_count,
+            video: video.transpose()?,
+            comment: item.comment.map(|it| Comment::new(call, it, follows_you)),
+            action_id: item.action.map(Id),
+            created_at: Time(item.created),
+            read: item.is_read,
+        })
+    }
+}
+
+impl From<notification::Summary> for NotificationPreferences {
+    fn from(summary: notification::Summary) -> Self {
+        Self {
+            likes: Some(summary.wants(Kind::Like)),
+            comments: Some(summary.wants(Kind::Comment)),
+            replies: Some(summary.wants(Kind::Reply)),
+            mentions: Some(summary.wants(Kind::Mention)),
+            follows: Some(summary.wants(Kind::Follow)),
+            uploads: Some(summary.wants(Kind::Upload)),
+        }
+    }
+}
+
+fn preferences(reader: &Reader, caller: Caller) -> HandlerResult {
+    let summary = notification::settings(&reader.view, caller.user)?;
+    Ok(ok(&NotificationPreferences::from(summary)))
+}
+
+/// List your notifications
+///
+/// At least the latest 100 are kept.
+#[utoipa::path(
+    get, path = "/v1/notifications", tag = "notifications", params(Paging),
+    responses((status = 200, description = "Latest first", body = NotificationPage))
+)]
+pub(super) async fn list_notifications(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let paging = Paging::of(&call)?;
+    let reader = paging.catch_up(reader).await?;
+    let page = notification::list(&reader.view, caller.user, paging.after, paging.limit)?;
+    let next_cursor = paging.cursor(&reader, page.next);
+    let items = page
+        .into_iter()
+        .map(|it| Notification::of(&call, &reader, it));
+    let items = items.collect::<Result<_, _>>()?;
+    Ok(ok(&NotificationPage { items, next_cursor }))
+}
+
+/// Mark notifications as read
+///
+/// The mark applies to all your devices. Requires the feature `notifications`.
+#[utoipa::path(
+    put, path = "/v1/notifications/read", tag = "notifications", request_body = NotificationMark,
+    responses((status = 204, description = "The notifications are marked as read"))
+)]
+pub(super) async fn read_notifications(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let NotificationMark { up_to } = call.json()?;
+    let up_to = up_to.map(|id| parse_id("up_to", &id)).transpose()?;
+    call.write_and_respond(caller, ReadNotifications { up_to })
+        .await
+}
+
+/// Count your unread notifications and messages
+#[utoipa::path(
+    get, path = "/v1/me/unread", tag = "notifications",
+    responses((status = 200, description = "The counts", body = Unread))
+)]
+pub(super) async fn get_unread(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    Ok(ok(&Unread {
+        notifications: notification::unread_count(&reader.view, caller.user)?,
+        messages: conversation::unread_total(&reader.view, caller.user)?,
+    }))
+}
+
+/// Get your notification preferences
+#[utoipa::path(
+    get, path = "/v1/me/notification-preferences", tag = "notifications",
+    responses((status = 200, description = "The preferences", body = NotificationPreferences))
+)]
+pub(super) async fn get_notification_preferences(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    preferences(&reader, caller)
+}
+
+/// Change your notification preferences
+///
+/// While a kind is off, its earlier notifications are hidden too. Requires the feature `notifications`.
+#[utoipa::path(
+    patch, path = "/v1/me/notification-preferences", tag = "notifications", request_body = NotificationPreferences,
+    responses((status = 200, description = "All preferences", body = NotificationPreferences))
+)]
+pub(super) async fn update_notification_preferences(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let wanted: NotificationPreferences = call.json()?;
+    let kinds = [
+        (Kind::Like, wanted.likes),
+        (Kind::Comment, wanted.comments),
+        (Kind::Reply, wanted.replies),
+        (Kind::Mention, wanted.mentions),
+        (Kind::Follow, wanted.follows),
+        (Kind::FollowRequest, wanted.follows),
+        (Kind::Upload, wanted.uploads),
+    ];
+    let kinds = kinds.into_iter().filter_map(|(kind, on)| Some((kind, on?)));
+    let kinds = kinds.collect();
+    let operation = SetNotifications { kinds }.into();
+    let written = call.write(Some(caller.token), operation).await?;
+    preferences(&call.read_on(caller, &written).await?, caller)
+}

@@ -1,0 +1,234 @@
+//! Notifications, shared videos, read marks, and the event stream.
+use reqwest::RequestBuilder;
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{Api, id, start};
+use crate::support::node::{Node, WITHIN};
+
+/// A client of `GET /v1/events`.
+struct Events {
+    response: reqwest::Response,
+    buffer: Vec<u8>,
+    last_id: String,
+}
+
+impl Api {
+    fn at(&self, node: &Node) -> Self {
+        let (client, user) = (node.client(), self.user.clone());
+        Self { client, user }
+    }
+
+    /// Opens a stream, and checks its first event.
+    async fn events(&self, last_id: &str, first: &str) -> Events {
+        let request: RequestBuilder = self.request("GET /events").header("accept-encoding", "gzip");
+        let response = request.header("last-event-id", last_id).send().await.unwrap();
+        assert_eq!(response.headers()["content-type"], "text/event-stream");
+        let (buffer, last_id) = Default::default();
+        let mut events = Events { response, buffer, last_id };
+        assert_eq!(events.any().await.unwrap()["kind"], first);
+        events
+    }
+
+    async fn say(&self, to: &Api, body: Value) -> Value {
+        let route = format!("POST /conversations/{}/messages", to.id());
+        self.send(&route, body).await.is(201)
+    }
+}
+
+impl Events {
+    /// Returns the next event. At the end of the stream, returns whether it was aborted.
+    async fn any(&mut self) -> Result<Value, bool> {
+        loop {
+            if let Some(end) = self.buffer.windows(2).position(|it| it == b"\n\n") {
+                let text = String::from_utf8(self.buffer.drain(..end + 2).collect()).unwrap();
+                let lines: Vec<_> = text.lines().filter_map(|it| it.split_once(": ")).collect();
+                let [("event", kind), ("data", data), ("id", id)] = lines[..] else {
+                    panic!("{text}");
+                };
+                let data: Value = serde_json::from_str(data).unwrap();
+                assert_eq!(data["kind"], kind);
+                id.clone_into(&mut self.last_id);
+                return Ok(data);
+            }
+            let chunk = timeout(WITHIN, self.response.chunk()).await.unwrap();
+            self.buffer.extend(chunk.map_err(|_| true)?.ok_or(false)?);
+        }
+    }
+
+    /// Skips to the next event of a kind, or to the end of the stream.
+    async fn until(&mut self, kind: &str) -> Result<Value, bool> {
+        let deadline = Instant::now() + 2 * WITHIN;
+        loop {
+            let event = timeout_at(deadline, self.any()).await.expect(kind)?;
+            if event["kind"] == kind {
+                return Ok(event);
+            }
+        }
+    }
+
+    /// Returns the member of the next event of a kind that has its name.
+    async fn next(&mut self, kind: &str) -> Value {
+        self.until(kind).await.unwrap()[kind].take()
+    }
+}
+
+#[tokio::test]
+async fn notifications_are_listed_streamed_and_read_on_all_devices() {
+    let (cluster, guest) = start(2).await;
+    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let video = ann.publish("one").await;
+    let mut phone = ann.at(&cluster.nodes[1]).events("", "ping").await;
+    let counts = |notifications| json!({"notifications": notifications, "messages": 0});
+    assert_eq!(phone.next("unread").await, counts(0));
+
+    bob.call(&format!("PUT {video}/like")).await.is(204);
+    let first = phone.next("notification").await;
+    assert_eq!(phone.next("unread").await, counts(1));
+    let cat = guest.register("cat").await;
+    cat.call(&format!("PUT {video}/like")).await.is(204);
+    let like = phone.next("notification").await;
+    let seen = json!([like["id"], like["actor"]["name"], like["actor_count"], like["video"]["title"]]);
+    assert_eq!(seen, json!([first["id"], "cat", 2, "one"]));
+    let text = json!({"text": "nice"});
+    bob.send(&format!("POST {video}/comments"), text).await.is(201);
+    assert_eq!(phone.next("notification").await["comment"]["text"], "nice");
+    assert_eq!(phone.next("unread").await, counts(2));
+
+    let mark = json!({"up_to": id(&like)});
+    ann.send("PUT /notifications/read", mark).await.is(204);
+    assert_eq!(phone.next("unread").await, counts(1));
+    let off = json!({"follows": false});
+    let changed = ann.send("PATCH /me/notification-preferences", off).await.is(200);
+    assert_eq!(changed, ann.get("/me/notification-preferences").await);
+    assert_eq!(json!([changed["follows"], changed["likes"]]), json!([false, true]));
+    bob.call(&format!("PUT /users/{}/follow", ann.id())).await.is(204);
+    assert_eq!(ann.list("/notifications", "/kind").await, ["comment", "like"]);
+    assert_eq!(ann.get("/me/unread").await, counts(1));
+    ann.call(&format!("PUT /users/{}/mute", bob.id())).await.is(204);
+    assert_eq!(phone.next("unread").await, counts(0));
+}
+
+#[tokio::test]
+async fn a_shared_video_is_shown_while_it_is_visible_and_the_sender_sees_the_read_mark() {
+    let (_cluster, guest) = start(1).await;
+    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let edit = format!("PATCH {}", ann.publish("one").await);
+    let video = ann.send(&edit, json!({"audience": "unlisted"})).await.is(200);
+    let (mut anns, mut bobs) = (ann.events("", "ping").await, bob.events("", "ping").await);
+    let sent = ann.say(&bob, json!({"video_id": id(&video)})).await;
+    assert_eq!(anns.until("message").await.unwrap()["user_id"], bob.id());
+    assert_eq!(bobs.next("message").await["video"]["title"], "one");
+    assert_eq!(bobs.next("unread").await["messages"], 1);
+    let (user, peer) = (bob.user.as_ref().unwrap(), ann.id().parse().unwrap());
+    assert_eq!(bob.client.chat(user, peer, "0").await[0]["content"], "[video]");
+
+    let chat = format!("/conversations/{}/messages", bob.id());
+    assert_eq!(ann.get(&chat).await.get("peer_read_up_to"), None);
+    let before = anns.last_id.clone();
+    bob.call(&format!("PUT /conversations/{peer}/read")).await.is(204);
+    let read = json!({"kind": "read", "user_id": bob.id(), "up_to": id(&sent)});
+    for mut events in [anns, ann.events(&before, "ping").await] {
+        assert_eq!(events.until("read").await.unwrap(), read);
+    }
+    assert_eq!(ann.get(&chat).await["peer_read_up_to"], id(&sent));
+
+    ann.send(&edit, json!({"audience": "private"})).await.is(200);
+    let last = &bob.get("/conversations").await["items"][0]["last_message"];
+    assert_eq!((last.get("video"), &last["video_id"]), (None, &video["id"]));
+}
+
+#[tokio::test]
+async fn a_stream_resumes_after_every_event_at_any_node() {
+    let (cluster, guest) = start(3).await;
+    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let (cat, video) = (guest.register("cat").await, bob.publish("one").await);
+    let mut last_id = ann.events("", "ping").await.last_id;
+    let mut expected = Vec::new();
+    // More than one batch, in two conversations and both directions.
+    for (from, to) in [(&bob, &ann), (&cat, &ann), (&ann, &bob)].repeat(12) {
+        expected.push(from.say(to, json!({"text": "hi"})).await["id"].take());
+    }
+    for text in ["@ann 1", "@ann 2", "@ann 3"] {
+        let route = format!("POST {video}/comments");
+        cat.send(&route, json!({"text": text})).await.is(201);
+    }
+    let mut whole = ann.events(&last_id, "ping").await;
+    for id in &expected {
+        assert_eq!(whole.next("message").await["id"], *id);
+    }
+
+    let (mut messages, mut comments) = (Vec::new(), Vec::new());
+    for node in cluster.nodes.iter().cycle().take(expected.len() + 3) {
+        let mut events = ann.at(node).events(&last_id, "ping").await;
+        let event = events.any().await.unwrap();
+        messages.extend(event.pointer("/message/id").cloned());
+        comments.extend(event.pointer("/notification/comment/text").cloned());
+        last_id = events.last_id;
+    }
+    assert_eq!(messages, expected);
+    assert_eq!(comments, ["@ann 1", "@ann 2", "@ann 3"]);
+
+    // Another timeline, and the future of this one.
+    for lost in ["2.0000000a-0-0", "1-0-99999"] {
+        let mut events = ann.events(lost, "reset").await;
+        assert_eq!(events.any().await.unwrap()["kind"], "unread");
+    }
+    // The oldest of these notifications are no longer stored.
+    for number in 0..=model::notification::STORED_MAX {
+        let text = json!({"text": format!("@ann {number}!")});
+        bob.send(&format!("POST {video}/comments"), text).await.is(201);
+    }
+    let mut late = ann.events(&last_id, "ping").await;
+    assert_eq!(late.any().await.unwrap()["kind"], "reset");
+}
+
+#[tokio::test]
+async fn a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
+    let (mut cluster, guest) = start(3).await;
+    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let mut revoked = ann.events("", "ping").await;
+    ann.call("DELETE /me/sessions/current").await.is(204);
+    bob.say(&ann, json!({"text": "secret"})).await;
+    assert_eq!(revoked.until("message").await, Err(false));
+
+    let mut isolated = bob.at(&cluster.nodes[2]).events("", "ping").await;
+    cluster.cut(1, 3);
+    cluster.cut(2, 3);
+    let mut open = Vec::new();
+    for _ in 0..32 {
+        open.push(bob.events("", "ping").await);
+    }
+    bob.call("GET /events").await.problem(429, "too_often", "");
+    assert_eq!(cluster.first().load.in_flight(), 0);
+    cluster.first().draining.send_replace(true);
+    for mut events in open {
+        assert_eq!(events.until("message").await, Err(true));
+    }
+    // A client that a proxy keeps sending to a draining node still gets its events.
+    let mut late = bob.events("1-0-0", "ping").await;
+    assert_eq!(late.next("message").await["text"], "secret");
+    timeout(WITHIN, cluster.nodes[0].stop()).await.unwrap().unwrap().unwrap();
+    assert_eq!(isolated.until("message").await, Err(true));
+}
+
+#[tokio::test]
+async fn a_client_that_does_not_read_is_disconnected() {
+    let (cluster, guest) = start(1).await;
+    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(4_096).unwrap();
+    let mut socket = socket.connect(cluster.first().address).await.unwrap();
+    let token = &ann.user.as_ref().unwrap().token;
+    let head = format!("GET /v1/events?after=1-0-0 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {token}\r\n\r\n");
+    socket.write_all(head.as_bytes()).await.unwrap();
+    for _ in 0..200 {
+        bob.say(&ann, json!({"text": "😀".repeat(500)})).await;
+    }
+    // Writing to a closed connection fails, even though its data is still unread.
+    let (deadline, mut ticks) = (Instant::now() + 2 * WITHIN, tokio::time::interval(WITHIN / 100));
+    while socket.write_all(b"\r\n").await.is_ok() {
+        assert!(ticks.tick().await < deadline, "the connection is still open");
+    }
+}
