@@ -20,8 +20,8 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::{self, Instant};
 
-use self::cursor::{Cursor, EventId};
 pub(super) use self::cursor::Event;
+use self::cursor::{Cursor, EventId};
 use crate::http::address::ConnectionInfo;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::Unbuffered;

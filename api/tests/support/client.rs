@@ -133,12 +133,19 @@ impl Client {
         let mut response = request.send().await.unwrap();
         let (status, headers) = (response.status(), response.headers().clone());
         // An event stream has no end.
-        let text = if headers.get("content-type").is_some_and(|it| it == "text/event-stream") {
+        let text = if headers
+            .get("content-type")
+            .is_some_and(|it| it == "text/event-stream")
+        {
             String::from_utf8_lossy(&response.chunk().await.unwrap().unwrap()).into_owned()
         } else {
             response.text().await.unwrap()
         };
-        Got { status, headers, text }
+        Got {
+            status,
+            headers,
+            text,
+        }
     }
 
     pub(crate) async fn get(&self, path: &str) -> Got {

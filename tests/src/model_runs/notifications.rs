@@ -1,11 +1,11 @@
 //! Random commands about notifications, and the properties of their queries.
 use harness::rng::Rng;
 use model::command::Operation;
+use model::conversation;
 use model::id::{MessageId, UserId, VideoId};
 use model::memory::Memory;
 use model::message::{SendMessage, SendVideo};
 use model::notification::{self, Kind, NotificationItem, ReadNotifications, SetNotifications};
-use model::conversation;
 
 use super::oracle::Oracle;
 use super::replicas::faulty;
@@ -14,7 +14,10 @@ use super::{Broken, same};
 pub(super) fn operation(rng: &mut Rng, to: UserId, video: VideoId) -> Operation {
     let kind = [Kind::Like, Kind::Comment, Kind::Follow][rng.index(3)];
     let (kinds, up_to) = (vec![(kind, rng.in_thousand(700))], Some(rng.below(200)));
-    let message = SendMessage { to, text: String::new() };
+    let message = SendMessage {
+        to,
+        text: String::new(),
+    };
     match rng.below(3) {
         0 => ReadNotifications { up_to }.into(),
         1 => SetNotifications { kinds }.into(),
@@ -23,7 +26,12 @@ pub(super) fn operation(rng: &mut Rng, to: UserId, video: VideoId) -> Operation 
 }
 
 /// Checks what the event stream and the inbox of `me` would show.
-pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory, me: UserId) -> Result<(), Broken> {
+pub(super) fn check(
+    rng: &mut Rng,
+    oracle: &Oracle,
+    view: &Memory,
+    me: UserId,
+) -> Result<(), Broken> {
     let items = notification::list(view, me, None, usize::MAX).map_err(faulty)?;
     let wrong = items.iter().find(|it| !is_true(oracle, me, it));
     same("a notification that is untrue or hidden", &wrong, &None)?;
@@ -31,7 +39,10 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory, me: UserId) -
     let counted = notification::unread_count(view, me).map_err(faulty)?;
     same("unread notifications", &counted, &unread)?;
 
-    let peers = oracle.user_ids().into_iter().filter(|it| oracle.receives(me, *it));
+    let peers = oracle
+        .user_ids()
+        .into_iter()
+        .filter(|it| oracle.receives(me, *it));
     let mut all: Vec<_> = peers.flat_map(|peer| oracle.between(me, peer)).collect();
     all.sort_by_key(|it| it.id);
     let unread = all.iter().filter(|it| it.to == me && it.is_unread).count() as u64;
@@ -60,5 +71,6 @@ fn is_true(oracle: &Oracle, me: UserId, item: &NotificationItem) -> bool {
         let is_muted = oracle.ties.mutes.contains(&(me, actor));
         stands && actor != me && !is_muted && oracle.lists(Some(me), actor)
     };
-    video.is_none_or(|it| oracle.shows(Some(me), it)) && item.actor.iter().all(|it| is_true_of(it.id))
+    video.is_none_or(|it| oracle.shows(Some(me), it))
+        && item.actor.iter().all(|it| is_true_of(it.id))
 }

@@ -196,7 +196,7 @@ impl Cursor {
             };
             let message = Message::of(call, reader, message)?;
             self.push("message", |it| {
-                (it.message, it.user_id) = (Some(message), Some(Id(peer.0)))
+                (it.message, it.user_id) = (Some(message), Some(Id(peer.0)));
             });
         }
         if !self.awaits_messages {
@@ -242,7 +242,7 @@ impl Cursor {
         for peer in peers {
             if let Some(last) = conversation::read_by(view, self.user, peer)? {
                 self.push("read", |it| {
-                    (it.user_id, it.up_to) = (Some(Id(peer.0)), Some(Id(last.0)))
+                    (it.user_id, it.up_to) = (Some(Id(peer.0)), Some(Id(last.0)));
                 });
             }
         }

@@ -55,7 +55,10 @@ fn world() -> World {
             world.run(name, Operation::AddComment(AddComment { video, text }));
         }
     }
-    world.run("bob", model::notification::ReadNotifications { up_to: None }.into());
+    world.run(
+        "bob",
+        model::notification::ReadNotifications { up_to: None }.into(),
+    );
     take_back_and_do_again(&mut world, videos[0], users[0]);
     world.run("", Operation::ReportTraffic(report_traffic()));
     let again = Idempotent {

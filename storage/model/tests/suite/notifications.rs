@@ -18,9 +18,15 @@ use crate::scripts::line::{Args, Line};
 use crate::world::World;
 
 pub(crate) fn operations() -> Vec<Operation> {
-    let lines = ["read_notifications up_to=300", "set_notifications like=no", "send_video - m"];
+    let lines = [
+        "read_notifications up_to=300",
+        "set_notifications like=no",
+        "send_video - m",
+    ];
     let operations = lines.map(|text| match Line::parse(&format!("> {text}")) {
-        Some(Line::Command { word, args, .. }) => operation(&word, &args, UserId(1025), VideoId(2049)),
+        Some(Line::Command { word, args, .. }) => {
+            operation(&word, &args, UserId(1025), VideoId(2049))
+        }
         _ => None,
     });
     operations.into_iter().flatten().collect()
@@ -43,12 +49,24 @@ pub(crate) fn operation(word: &str, args: &Args, to: UserId, video: VideoId) -> 
 
 pub(crate) fn query(view: &Memory, user: UserId) -> String {
     let unread = notification::unread_count(view, user).unwrap();
-    let items = notification::list(view, user, None, 100).unwrap().into_iter();
+    let items = notification::list(view, user, None, 100)
+        .unwrap()
+        .into_iter();
     let lines = items.map(|it| {
         let (actor, text) = (it.actor.map(|it| it.name), it.comment.map(|it| it.text));
-        let words = [actor, it.video.map(|it| it.title), text, it.is_read.then(|| "read".to_owned())];
+        let words = [
+            actor,
+            it.video.map(|it| it.title),
+            text,
+            it.is_read.then(|| "read".to_owned()),
+        ];
         let words = words.into_iter().flatten().collect::<Vec<_>>().join(", ");
-        format!("\n{} {} by {}: {words}", it.id, it.kind.name(), it.actor_count)
+        format!(
+            "\n{} {} by {}: {words}",
+            it.id,
+            it.kind.name(),
+            it.actor_count
+        )
     });
     lines.fold(format!("{unread} unread"), |all, it| all + it.trim_end())
 }
@@ -60,13 +78,25 @@ pub(crate) fn records(out: &mut String) {
         id: 300,
         sequence: 301,
         created,
-        topic: Topic { kind, video, detail: 7 },
+        topic: Topic {
+            kind,
+            video,
+            detail: 7,
+        },
         actors: vec![Actor { user, comment }],
         others: 2,
         counted_likes: Some(3),
     };
     line(out, "Notification", &group);
-    line(out, "Summary", &Summary { count: 1, trimmed: 2, disabled: 3 });
+    line(
+        out,
+        "Summary",
+        &Summary {
+            count: 1,
+            trimmed: 2,
+            disabled: 3,
+        },
+    );
     let message = record::Message {
         id: MessageId(4097),
         from: user,
@@ -111,11 +141,18 @@ fn go_viral(likes: u64, read_every: u64) -> (usize, usize) {
 
 #[test]
 fn a_viral_video_leaves_a_bounded_number_of_records() {
-    let likes = if std::env::var_os("YIN_LONG").is_some() { 100_000 } else { 1_000 };
+    let likes = if std::env::var_os("YIN_LONG").is_some() {
+        100_000
+    } else {
+        1_000
+    };
     assert_eq!(go_viral(likes, u64::MAX), (2, LIKERS_MAX));
     // The author reads after every fifth like. One key is the summary.
     let (keys, _) = go_viral(likes, 5);
-    assert!((KEPT as u64..=STORED_MAX).contains(&(keys as u64 - 1)), "{keys}");
+    assert!(
+        (KEPT as u64..=STORED_MAX).contains(&(keys as u64 - 1)),
+        "{keys}"
+    );
 }
 
 #[test]

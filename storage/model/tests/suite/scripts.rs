@@ -169,7 +169,8 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
     ];
-    unset
-        .iter()
-        .fold(lines.join("\n").replace("), video: None }", ") }") + "\n", |out, it| out.replace(it, ""))
+    unset.iter().fold(
+        lines.join("\n").replace("), video: None }", ") }") + "\n",
+        |out, it| out.replace(it, ""),
+    )
 }
