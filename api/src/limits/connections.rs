@@ -80,7 +80,6 @@ struct Connection {
     /// `None`: a trusted proxy, which serves many clients.
     client: Option<IpAddr>,
     usage: Arc<Usage>,
-    cut: CancellationToken,
 }
 
 /// What a connection is used for.
@@ -96,6 +95,7 @@ pub(crate) struct Usage {
     videos: AtomicU32,
     /// Bytes received and sent, plus the work noted on its behalf.
     progress: AtomicU64,
+    /// Cancelled when the connection must close.
     cut: CancellationToken,
 }
 
@@ -111,7 +111,6 @@ pub(crate) struct ConnectionSlot {
     shared: Arc<SharedConnections>,
     number: u64,
     usage: Arc<Usage>,
-    cut: CancellationToken,
     is_of_proxy: bool,
 }
 
@@ -127,7 +126,7 @@ impl ConnectionSlot {
 
     /// Returns when another connection needs the slot, and this one must close.
     pub(crate) async fn cut(&self) {
-        self.cut.cancelled().await;
+        self.usage.cut.cancelled().await;
     }
 }
 
@@ -212,18 +211,15 @@ impl ConnectionSlots {
         let number = open.next;
         open.next += 1;
         let usage = Arc::new(Usage::new(self.shared.begun));
-        let cut = usage.cut.clone();
         let connection = Connection {
             client,
             usage: Arc::clone(&usage),
-            cut: cut.clone(),
         };
         open.connections.insert(number, connection);
         Some(ConnectionSlot {
             shared: Arc::clone(&self.shared),
             number,
             usage,
-            cut,
             is_of_proxy: client.is_none(),
         })
     }
@@ -239,7 +235,7 @@ impl OpenConnections {
     /// Is a connection still open that was told to end?
     fn is_ending(&self) -> bool {
         let mut connections = self.connections.values();
-        connections.any(|connection| connection.cut.is_cancelled())
+        connections.any(|connection| connection.usage.cut.is_cancelled())
     }
 
     /// Closes connections of the clients that have the most, or of any if none has many. Returns how many.
@@ -254,7 +250,7 @@ impl OpenConnections {
             its.map_or(1, |its| its.connections)
         };
         let connections = self.connections.values();
-        let staying = connections.filter(|connection| !connection.cut.is_cancelled());
+        let staying = connections.filter(|connection| !connection.usage.cut.is_cancelled());
         let most = staying.clone().map(count).max().unwrap_or(0);
         let has_none_many = most <= connections_max.div_ceil(CLOSED_SHARE);
         let mut candidates: Vec<&Connection> = staying
@@ -267,7 +263,7 @@ impl OpenConnections {
         let closed = batch.take_while(|it| !has_none_many || !it.usage.is_used());
         let closed = closed.count().max(1).min(candidates.len());
         for connection in &candidates[..closed] {
-            connection.cut.cancel();
+            connection.usage.close();
             let client = connection.client;
             let client = client.map_or(LimitKey::AllClients, LimitKey::Address);
             limit.refusals.count(CONNECTIONS, client);
@@ -421,7 +417,7 @@ mod tests {
     }
 
     fn is_cut(slot: &ConnectionSlot) -> bool {
-        slot.cut.is_cancelled()
+        slot.usage.cut.is_cancelled()
     }
 
     fn taken(slots: &ConnectionSlots, client: &str, count: usize) -> Vec<ConnectionSlot> {

@@ -187,18 +187,14 @@ pub(super) async fn list_messages(call: V1Call) -> HandlerResult {
 pub(super) async fn send_message(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let peer = call.id("user_id", UserId)?;
-    let NewMessage {
-        text,
-        video_id,
-        key,
-    } = call.json()?;
-    let link = key.as_deref().and_then(url::link);
-    let id = video_id.map(|id| parse_id("video_id", &id).map(VideoId));
-    let video = id.transpose()?.map(|id| VideoRef { id, link });
-    let text = text.or(video.map(|_| String::new()));
+    let new: NewMessage = call.json()?;
+    let link = new.key.as_deref().and_then(url::link);
+    let id = new.video_id.map(|id| parse_id("video_id", &id));
+    let video = id.transpose()?.map(VideoId).map(|id| VideoRef { id, link });
+    let text = new.text.or(video.map(|_| String::new()));
     let text = text.ok_or_else(|| ApiError::missing("text"))?;
-    let written =
-        service::message::send(&call, caller, peer, Input::new("text", &text), video).await?;
+    let text = Input::new("text", &text);
+    let written = service::message::send(&call, caller, peer, text, video).await?;
     let Reply::Sent { message: id, .. } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };

@@ -81,13 +81,14 @@ pub(super) async fn stream_events(State(api): State<V1>, request: Request) -> Ha
     let connection = peer.map(|it| Arc::clone(&it.usage));
     let call = V1Call::from_request(request, &api).await?;
     let (_, caller) = call.read_as_caller().await?;
-    let after = match header.filter(|it| !it.is_empty()) {
-        Some(text) => Some(parse("Last-Event-ID", &text)?),
-        None => {
-            let text = call.query("after")?.filter(|it| !it.is_empty());
-            text.map(|it| parse("after", it)).transpose()?
-        }
+    let (field, after) = match header.as_deref() {
+        None | Some("") => ("after", call.query("after")?.filter(|it| !it.is_empty())),
+        header => ("Last-Event-ID", header),
     };
+    let why = "this is not the id of an event: connect without it";
+    let invalid = || ApiError::invalid(Code::CursorInvalid, field, why);
+    let after = after.map(|it| EventId::parse(it).ok_or_else(invalid));
+    let after = after.transpose()?;
 
     let app = &api.app;
     if app.listeners.streams_of(caller.user) >= STREAMS_PER_USER_MAX {
@@ -123,11 +124,6 @@ pub(super) async fn stream_events(State(api): State<V1>, request: Request) -> Ha
         ("x-accel-buffering", "no"),
     ];
     Ok((headers, Extension(Unbuffered), Body::from_stream(batches)).into_response())
-}
-
-fn parse(field: &str, text: &str) -> Result<EventId, ApiError> {
-    let why = format!("{field} is not the id of an event: connect without it");
-    EventId::parse(text).ok_or_else(|| ApiError::invalid(Code::CursorInvalid, field, why))
 }
 
 impl Stream {
@@ -166,12 +162,10 @@ impl Stream {
             if may_scan && self.cursor.awaits_notifications {
                 scan_at = now + NOTIFICATIONS_EVERY;
             }
-            let batch = {
-                // Boxed, so that an idle stream needs little memory.
-                let reader = Box::pin(self.read()).await?;
-                let may_ping = now >= ping_at;
-                self.cursor.next(&self.call, &reader, may_scan, may_ping)?
-            };
+            // Boxed, so that an idle stream needs little memory.
+            let (reader, may_ping) = (Box::pin(self.read()).await?, now >= ping_at);
+            let batch = self.cursor.next(&self.call, &reader, may_scan, may_ping)?;
+            drop(reader);
             if !batch.is_empty() {
                 let sent = self.body.send_timeout(Ok(batch.into()), STALL_MAX).await;
                 if sent.is_err() {
@@ -179,13 +173,10 @@ impl Stream {
                 }
                 ping_at = Instant::now() + PING_EVERY;
             }
-            let wake_at = match (
-                self.cursor.awaits_messages,
-                self.cursor.awaits_notifications,
-            ) {
-                (true, _) => now,
-                (false, true) => ping_at.min(scan_at),
-                (false, false) => ping_at,
+            let wake_at = match &self.cursor {
+                it if it.awaits_messages => now,
+                it if it.awaits_notifications => ping_at.min(scan_at),
+                _ => ping_at,
             };
             tokio::select! {
                 biased;

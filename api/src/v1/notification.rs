@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use crate::http::error::{ApiError, HandlerResult};
 use crate::service::call::Call;
-use crate::service::session::{Caller, Reader};
+use crate::service::session::Reader;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::comment::Comment;
 use crate::v1::paging::{Paging, page};
@@ -121,11 +121,6 @@ impl From<notification::Summary> for NotificationPreferences {
     }
 }
 
-fn preferences(reader: &Reader, caller: Caller) -> HandlerResult {
-    let summary = notification::settings(&reader.view, caller.user)?;
-    Ok(ok(&NotificationPreferences::from(summary)))
-}
-
 /// List your notifications
 ///
 /// At least the latest 100 are kept.
@@ -181,7 +176,8 @@ pub(super) async fn get_unread(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn get_notification_preferences(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
-    preferences(&reader, caller)
+    let summary = notification::settings(&reader.view, caller.user)?;
+    Ok(ok(&NotificationPreferences::from(summary)))
 }
 
 /// Change your notification preferences
@@ -207,5 +203,6 @@ pub(super) async fn update_notification_preferences(call: V1Call) -> HandlerResu
     let kinds = kinds.collect();
     let operation = SetNotifications { kinds }.into();
     let written = call.write(Some(caller.token), operation).await?;
-    preferences(&call.read_on(caller, &written).await?, caller)
+    let summary = notification::settings(&call.read_on(caller, &written).await?.view, caller.user)?;
+    Ok(ok(&NotificationPreferences::from(summary)))
 }

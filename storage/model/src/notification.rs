@@ -175,12 +175,11 @@ pub(crate) fn followed(
     followee: UserId,
 ) -> Result<(), Fault> {
     let topic = kind.about(None, 0);
-    if !is_enabled(at)
-        || match kind {
-            Kind::Follow => at.db.has(&key::FollowEnded { follower, followee })?,
-            _ => knows(&at.db, followee, topic, follower)?,
-        }
-    {
+    let is_repeated = |view| match kind {
+        Kind::Follow => Read::has(view, &key::FollowEnded { follower, followee }),
+        _ => knows(view, followee, topic, follower),
+    };
+    if !is_enabled(at) || is_repeated(&at.db)? {
         return Ok(());
     }
     add(at, followee, topic, Some((follower, None)))

@@ -182,22 +182,19 @@ impl Cursor {
 
     fn messages(&mut self, call: &Call, reader: &Reader) -> Result<(), ApiError> {
         let (view, user) = (&reader.view, self.user);
-        let Some(messages) = conversation::messages_since(view, user, self.id.message, BATCH_MAX)?
-        else {
-            return Ok(self.reset(view)?);
-        };
+        let found = conversation::messages_since(view, user, self.id.message, BATCH_MAX)?;
+        if found.is_none() {
+            self.id = EventId::head(view)?;
+            self.push("reset", |_| {});
+        }
+        let messages = found.unwrap_or_default();
         self.awaits_messages = messages.len() == BATCH_MAX;
         for message in messages {
             self.id.message = message.id;
-            let peer = if message.to == user {
-                message.from
-            } else {
-                message.to
-            };
-            let message = Message::of(call, reader, message)?;
-            self.push("message", |it| {
-                (it.message, it.user_id) = (Some(message), Some(Id(peer.0)));
-            });
+            let (from, to) = (message.from, message.to);
+            let peer = Some(Id(if to == user { from.0 } else { to.0 }));
+            let message = Some(Message::of(call, reader, message)?);
+            self.push("message", |it| (it.message, it.user_id) = (message, peer));
         }
         if !self.awaits_messages {
             // Hidden messages are skipped for good.
@@ -241,17 +238,10 @@ impl Cursor {
         }
         for peer in peers {
             if let Some(last) = conversation::read_by(view, self.user, peer)? {
-                self.push("read", |it| {
-                    (it.user_id, it.up_to) = (Some(Id(peer.0)), Some(Id(last.0)));
-                });
+                let mark = (Some(Id(peer.0)), Some(Id(last.0)));
+                self.push("read", |it| (it.user_id, it.up_to) = mark);
             }
         }
-        Ok(())
-    }
-
-    fn reset(&mut self, view: &impl View) -> Result<(), Fault> {
-        (self.id, self.awaits_messages) = (EventId::head(view)?, false);
-        self.push("reset", |_| {});
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use super::{Actor, Kind, Notification, Summary, Topic};
 use crate::comment::CommentItem;
 use crate::error::Fault;
-use crate::id::UserId;
+use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::page::Page;
 use crate::read::Read;
@@ -128,10 +128,8 @@ pub(super) fn stored(view: &impl View, user: UserId) -> Result<Vec<(Notification
 }
 
 pub(super) fn like_count(view: &impl View, topic: Topic) -> Result<u64, Fault> {
-    let counts = topic
-        .video
-        .map(|video| view.read(&key::VideoCount { video }));
-    let counts = counts.transpose()?.flatten();
+    let video = topic.video.unwrap_or(VideoId(0));
+    let counts = view.read(&key::VideoCount { video })?;
     Ok(counts.unwrap_or_default().favorite_count)
 }
 

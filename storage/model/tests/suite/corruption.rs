@@ -323,6 +323,7 @@ fn every_changed_number_is_found() {
         "Renewal",
         "KeyedReply",
         "Job",
+        "Notification",
         "Pending",
         "QueuedEvent",
     ];
@@ -471,7 +472,7 @@ fn differences_are_told_in_words() {
         user 1578 follow_count: 9 but 2
         user 1578 work_count: 2 but 1
         user 2734 total_favorited: 6 but 5
-        Favorite { video: VideoId(3758), user: UserId(1578) }, expected from FavoriteBy { user: UserId(1578), sequence: Newest(5) }: nothing but 5"#]].assert_eq(&told.join("\n"));
+        Favorite { video: VideoId(3758), user: UserId(1578) }, expected from FavoriteBy { user: UserId(1578), sequence: Newest(7) }: nothing but 7"#]].assert_eq(&told.join("\n"));
 }
 
 /// A wrong like count of a video is one difference. Its author's total is right and not reported.

@@ -14,22 +14,17 @@ use model::visibility::VideoRef;
 use model::{conversation, key, level, record};
 
 use crate::formats::line;
-use crate::scripts::line::{Args, Line};
+use crate::scripts::line::Args;
 use crate::world::World;
 
 pub(crate) fn operations() -> Vec<Operation> {
-    let lines = [
-        "read_notifications up_to=300",
-        "set_notifications like=no",
-        "send_video - m",
-    ];
-    let operations = lines.map(|text| match Line::parse(&format!("> {text}")) {
-        Some(Line::Command { word, args, .. }) => {
-            operation(&word, &args, UserId(1025), VideoId(2049))
-        }
-        _ => None,
-    });
-    operations.into_iter().flatten().collect()
+    let (to, video, text) = (UserId(1025), VideoId(2049), "m".to_owned());
+    let (message, kinds) = (SendMessage { to, text }, vec![(Kind::Upload, false)]);
+    vec![
+        ReadNotifications { up_to: Some(300) }.into(),
+        SetNotifications { kinds }.into(),
+        SendVideo { message, video }.into(),
+    ]
 }
 
 /// `to` is named by the first word, and `video` by the option `video`.
@@ -49,24 +44,14 @@ pub(crate) fn operation(word: &str, args: &Args, to: UserId, video: VideoId) -> 
 
 pub(crate) fn query(view: &Memory, user: UserId) -> String {
     let unread = notification::unread_count(view, user).unwrap();
-    let items = notification::list(view, user, None, 100)
-        .unwrap()
-        .into_iter();
-    let lines = items.map(|it| {
+    let items = notification::list(view, user, None, 100).unwrap();
+    let lines = items.into_iter().map(|it| {
         let (actor, text) = (it.actor.map(|it| it.name), it.comment.map(|it| it.text));
-        let words = [
-            actor,
-            it.video.map(|it| it.title),
-            text,
-            it.is_read.then(|| "read".to_owned()),
-        ];
+        let (title, read) = (it.video.map(|it| it.title), "read".to_owned());
+        let words = [actor, title, text, it.is_read.then_some(read)];
         let words = words.into_iter().flatten().collect::<Vec<_>>().join(", ");
-        format!(
-            "\n{} {} by {}: {words}",
-            it.id,
-            it.kind.name(),
-            it.actor_count
-        )
+        let (kind, count) = (it.kind.name(), it.actor_count);
+        format!("\n{} {kind} by {count}: {words}", it.id)
     });
     lines.fold(format!("{unread} unread"), |all, it| all + it.trim_end())
 }
@@ -88,15 +73,9 @@ pub(crate) fn records(out: &mut String) {
         counted_likes: Some(3),
     };
     line(out, "Notification", &group);
-    line(
-        out,
-        "Summary",
-        &Summary {
-            count: 1,
-            trimmed: 2,
-            disabled: 3,
-        },
-    );
+    let mut summary = Summary::default();
+    (summary.count, summary.trimmed, summary.disabled) = (1, 2, 3);
+    line(out, "Summary", &summary);
     let message = record::Message {
         id: MessageId(4097),
         from: user,
@@ -141,31 +120,23 @@ fn go_viral(likes: u64, read_every: u64) -> (usize, usize) {
 
 #[test]
 fn a_viral_video_leaves_a_bounded_number_of_records() {
-    let likes = if std::env::var_os("YIN_LONG").is_some() {
-        100_000
-    } else {
-        1_000
-    };
+    let likes = std::env::var_os("YIN_LONG").map_or(1_000, |_| 100_000);
     assert_eq!(go_viral(likes, u64::MAX), (2, LIKERS_MAX));
     // The author reads after every fifth like. One key is the summary.
-    let (keys, _) = go_viral(likes, 5);
-    assert!(
-        (KEPT as u64..=STORED_MAX).contains(&(keys as u64 - 1)),
-        "{keys}"
-    );
+    let records = go_viral(likes, 5).0 as u64 - 1;
+    assert!((KEPT as u64..=STORED_MAX).contains(&records), "{records}");
 }
 
 #[test]
 fn a_group_counts_the_actors_that_it_no_longer_names() {
     let (mut world, ann, video) = start();
-    for name in (0..30).map(|number| format!("fan{}", number / 2)) {
-        if model::user::named(&world.memory, &name).unwrap().is_none() {
-            world.register(&name);
+    for name in (0..15).map(|number| format!("fan{number}")) {
+        world.register(&name);
+        for text in ["first", "second"].map(str::to_owned) {
+            world.run(&name, AddComment { video, text }.into());
         }
-        let text = format!("at {}", world.now);
-        world.run(&name, AddComment { video, text }.into());
     }
-    let expected = "1 unread\n1 comment by 15: fan14, viral, at 1047";
+    let expected = "1 unread\n1 comment by 15: fan14, viral, second";
     assert_eq!(query(&world.memory, ann), expected);
 }
 
