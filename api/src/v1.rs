@@ -18,6 +18,7 @@ mod privacy;
 pub(crate) mod problem;
 mod report;
 mod scalar;
+mod search;
 mod session;
 mod site;
 mod source;
@@ -104,6 +105,10 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required, routes!(video::unlike_video)),
     endpoint(Read,   Optional, routes!(video::list_user_videos)),
     endpoint(Read,   Optional, routes!(video::list_user_likes)),
+    endpoint(Read,   Optional, routes!(search::search_videos)),
+    endpoint(Read,   Optional, routes!(search::search_users)),
+    endpoint(Read,   Optional, routes!(search::search_tags)),
+    endpoint(Read,   Optional, routes!(search::list_tag_videos)),
     endpoint(Read,   Optional, routes!(comment::list_comments)),
     endpoint(Write,  Required, routes!(comment::create_comment)),
     endpoint(Read,   Optional, routes!(comment::list_replies)),

@@ -116,6 +116,7 @@ codes! {
     5007 Internal              500 500 "internal server error: retry, and report it to the operator";
     5008 UpgradeInProgress     503 503 "this feature is unavailable until all nodes are upgraded: retry later";
     5009 MailFailed            503 503 "the mail could not be sent: check the address, or retry later";
+    5083 SearchUnavailable     503 503 "this node is building its search index: retry shortly, or use another node";
 }
 
 const fn status(number: u16) -> StatusCode {

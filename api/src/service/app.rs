@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use arc_swap::{ArcSwap, Guard};
 use axum::extract::Request;
 use http::HeaderValue;
+use index::search::Search;
 use media::worker::CoverWorker;
 use model::id::NodeId;
 use raft::clock::Clock;
@@ -37,6 +38,7 @@ use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
 use crate::seam::{BlockingExecutor, Random};
 use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
+use crate::service::indexes::Followed;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
 use crate::service::logins::Logins;
 use crate::service::long_poll::LongPolls;
@@ -160,6 +162,7 @@ pub(crate) struct AppState {
     pub(crate) bucket: BucketWatch,
     pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
+    pub(crate) search: Followed<Search>,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
     pub(crate) long_polls: LongPolls,
@@ -222,6 +225,7 @@ impl App {
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::new(fetcher.clone()),
             fetcher,
+            search: Followed::start("search", parts.replica.subscribe(), parts.hashing.clone()),
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             long_polls: LongPolls::default(),

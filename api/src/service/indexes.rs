@@ -178,3 +178,87 @@ impl<I: Index> Follower<I> {
         metrics::gauge!("yin_index_ready", "index" => self.name).set(is_ready);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use model::command::Operation;
+    use model::error::Fault;
+    use model::id::NodeId;
+    use model::token::TokenHash;
+    use model::view::View;
+    use parking_lot::Mutex;
+    use raft::interface::Consistency;
+    use raft::options::{Options, Parts};
+    use raft::replica::Replica;
+    use storage::log::memory::{MemoryLog, Syncing};
+    use transport::memory::{Hub, address_of};
+    use transport::network::PeerId;
+
+    use super::*;
+
+    /// Counts the events since its build. The 21st is a fault.
+    struct Count(usize);
+
+    impl Index for Count {
+        fn build(_: &impl View) -> Result<Self, Fault> {
+            Ok(Self(0))
+        }
+
+        fn update(&mut self, _: &impl View, events: &[Event]) -> Result<(), Fault> {
+            self.0 += events.len();
+            (self.0 <= 20).then_some(()).ok_or(Fault(String::new()))
+        }
+    }
+
+    #[derive(Default)]
+    struct Held(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
+
+    impl BlockingExecutor for Held {
+        fn start(&self, work: Box<dyn FnOnce() + Send>) {
+            self.0.lock().push(work);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_build_may_outlast_the_queue_and_a_fault_causes_another() {
+        let parts = Parts {
+            network: Hub::new().join(PeerId(1)),
+            log: Arc::new(MemoryLog::new(Syncing::AtOnce)),
+            state: Arc::new(storage::state::memory::MemoryState::new()),
+            clock: Arc::new(raft::clock::SystemClock),
+            room: None,
+            metadata: Arc::new(storage::metadata::MemoryMetadata::default()),
+            start: 1,
+        };
+        let mut options = Options::new(NodeId(1));
+        options.limits.events_waiting_max = 4;
+        let (replica, _handlers) = Replica::start(options, parts).await.unwrap();
+        replica.bootstrap(address_of(PeerId(1))).await.unwrap();
+        let held = Arc::new(Held::default());
+        let index = Followed::<Count>::start("test", replica.subscribe(), held.clone());
+        let register_and_count = async |number: u8| {
+            let register = Operation::Register(model::user::Register {
+                name: number.to_string(),
+                password_hash: String::new(),
+                token: TokenHash([number; 32]),
+            });
+            replica.propose(register, 60 * WAIT_MAX).await.unwrap();
+            let reading = replica.read(Consistency::Local, WAIT_MAX).await.unwrap();
+            index.read(reading.position, |it| it.0).await
+        };
+        let finish_build = async || {
+            assert!(!index.built().await && !index.built().await);
+            held.0.lock().pop().unwrap()();
+            assert!(index.built().await && held.0.lock().is_empty());
+        };
+        assert!(!index.built().await);
+        for number in 1..20 {
+            assert_eq!(register_and_count(number).await, None);
+        }
+        finish_build().await;
+        assert_eq!(register_and_count(20).await, Some(20));
+        assert_eq!(register_and_count(21).await, None);
+        finish_build().await;
+        assert_eq!(register_and_count(22).await, Some(1));
+    }
+}

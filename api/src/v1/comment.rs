@@ -13,6 +13,7 @@ use crate::v1::call::{Link, V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, Time, parse_id};
 use crate::v1::user::{User, follows_viewer};
+use crate::v1::video::owned;
 
 /// A comment on a video, or a reply to one.
 #[derive(Serialize, ToSchema)]
@@ -21,6 +22,8 @@ pub(super) struct Comment {
     id: Id,
     author: User,
     text: String,
+    /// The names that the text mentions, as written and without `@`. They need not exist.
+    mentions: Vec<String>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
     /// The id of the top-level comment, if this is a reply.
@@ -48,6 +51,7 @@ impl Comment {
         Self {
             id: Id(item.id.0),
             author: User::new(call, item.author, follows_you),
+            mentions: owned(model::text::mentions(&item.text)),
             text: item.text,
             created_at: Time(item.created),
             reply_to: item.reply_to.map(|id| Id(id.0)),

@@ -104,6 +104,9 @@ impl<'a> Paging<'a> {
             hash.update("/");
             hash.update(value);
         }
+        if let Ok(Some(words)) = self.call.query("q") {
+            hash.update(words);
+        }
         bytes.extend_from_slice(&hash.finalize()[..CHECKSUM_BYTES]);
         URL_SAFE_NO_PAD.encode(bytes)
     }

@@ -9,7 +9,7 @@ use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 
 /// The features that depend on the cluster's feature level.
-const FEATURES: [(&str, u32); 8] = [
+const FEATURES: [(&str, u32); 9] = [
     ("accounts", level::ACCOUNTS),
     ("conversations", level::UNREAD_COUNTS),
     ("deletion", level::COMMUNITY),
@@ -17,6 +17,7 @@ const FEATURES: [(&str, u32); 8] = [
     ("moderation", level::COMMUNITY),
     ("privacy", level::COMMUNITY),
     ("replies", level::REPLIES),
+    ("search", 0),
     ("video_editing", level::VIDEO_EDITING),
 ];
 

@@ -41,6 +41,10 @@ pub(super) struct Video {
     #[schema(value_type = String)]
     id: Id,
     title: String,
+    /// The hashtags in the title, as written and without `#`.
+    tags: Vec<String>,
+    /// The names that the title mentions, as written and without `@`. They need not exist.
+    mentions: Vec<String>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
     /// This, `width` and `height` are absent until a video from an earlier release or an import has been examined.
@@ -174,6 +178,8 @@ impl Video {
             sources: sources(urls, &item),
             cover_url: urls.url("cover", &item, &item.cover),
             share_url: url::video_page(call.site(), &item),
+            tags: owned(index::search::tags(&item.title)),
+            mentions: owned(model::text::mentions(&item.title)),
             title: item.title,
             like_count: item.favorite_count,
             comment_count: item.comment_count,
@@ -226,6 +232,10 @@ impl Video {
         let item = video::item(&reader.view, Some(caller.user), id)?.ok_or(Code::VideoNotFound)?;
         Self::of(call, &reader, item)
     }
+}
+
+pub(super) fn owned(texts: Vec<&str>) -> Vec<String> {
+    texts.into_iter().map(str::to_owned).collect()
 }
 
 pub(super) fn label_names(labels: Labels) -> Vec<&'static str> {

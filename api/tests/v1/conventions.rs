@@ -71,6 +71,7 @@ async fn operations(caller: &Api) -> Vec<Operation> {
                 path: vec![
                     ("id", object.unwrap_or(&peer).to_owned()),
                     ("user_id", peer.clone()),
+                    ("tag", "cats".to_owned()),
                     ("comment_id", id(&comment).to_owned()),
                 ],
                 description: description.clone(),
@@ -105,7 +106,7 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
         let name = parameter["name"].as_str().unwrap();
         let mut values = vec!["%ff"];
         // Names and keys are free text, and session ids are not numbers.
-        if !["name", "key"].contains(&name) && !route.contains("/sessions/") {
+        if !["name", "key", "q", "tag"].contains(&name) && !route.contains("/sessions/") {
             values.extend([
                 "-1",
                 "1.5",

@@ -27,7 +27,9 @@ enum Kind {
 }
 
 /// Every route with a cursor, below `/v1`.
-const LISTS: [(&str, Kind); 11] = [
+const LISTS: [(&str, Kind); 13] = [
+    ("/search/videos?q=clip", Kind::Video),
+    ("/tags/{tag}/videos", Kind::Video),
     ("/feeds/latest", Kind::Video),
     ("/users/{id}/videos", Kind::Video),
     ("/users/{id}/likes", Kind::Like),
@@ -88,6 +90,7 @@ impl World {
         route
             .replace("/users/{id}", &format!("/users/{}", self.owner.id()))
             .replace("/videos/{id}", &self.videos[0])
+            .replace("{tag}", "clip")
             .replace("{comment_id}", &self.thread)
             .replace("{user_id}", &self.others[0].id())
     }
@@ -125,7 +128,7 @@ impl World {
     async fn add(&mut self, kind: Kind) -> Option<String> {
         let other = self.others.choose(&mut self.rng).unwrap().id();
         match kind {
-            Kind::Video => self.videos.push(self.owner.publish("a clip").await),
+            Kind::Video => self.videos.push(self.owner.publish("a #clip").await),
             Kind::Like => {
                 let video = self.videos.choose(&mut self.rng).unwrap();
                 self.relate(kind, "PUT", video.trim_start_matches("/videos/"))
@@ -172,7 +175,7 @@ impl World {
             Kind::Video => {
                 // An edit must not move the video.
                 let route = format!("PATCH /videos/{key}");
-                let title = json!({"title": "edited"});
+                let title = json!({"title": "edited #clip"});
                 self.owner.send(&route, title).await.is(200);
                 return false;
             }
@@ -252,7 +255,9 @@ async fn every_list_is_covered() {
     });
     let lists: BTreeSet<_> = lists.map(|(path, _)| &path["/v1".len()..]).collect();
     let covered = LISTS.map(|(route, _)| route.split('?').next().unwrap());
-    let covered = covered.into_iter().chain(FIXED).collect();
+    // `search.rs` pages through these.
+    let covered = covered.into_iter().chain(["/search/users", "/search/tags"]);
+    let covered = covered.chain(FIXED).collect();
     assert_eq!(lists, covered, "add the new list to LISTS");
 }
 
@@ -312,7 +317,7 @@ async fn cursors_neither_skip_nor_repeat_while_lists_change() {
     let mut world = World {
         rng: StdRng::seed_from_u64(seed),
         nodes: nodes.collect(),
-        videos: vec![owner.publish("a clip").await],
+        videos: vec![owner.publish("a #clip").await],
         owner,
         others,
         thread: String::new(),

@@ -6,6 +6,7 @@ mod deletion;
 mod export;
 mod moderation;
 mod renditions;
+mod search;
 mod site;
 mod stories;
 mod visibility;

@@ -18,7 +18,7 @@ const STATES: [&str; 4] = ["live", "hold", "take_down", "deleted"];
 const AUDIENCES: [&str; 4] = ["public", "unlisted", "followers", "private"];
 const MISSING: &str = "999";
 
-/// A video whose title is `title-NAME.`, with one comment `comment-NAME.`.
+/// A video whose title is `title-NAME. #t`, with one comment `comment-NAME.`.
 struct Case {
     author: &'static str,
     state: &'static str,
@@ -112,7 +112,7 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
         .flat_map(|it| AUDIENCES.map(|to| (it, to)))
     {
         let name = format!("{kind}-{state}-{audience}.");
-        let video = upload_unique(&author, &format!("title-{name}")).await;
+        let video = upload_unique(&author, &format!("title-{name} #t")).await;
         let path = format!("/videos/{}", id(&video));
         fan.call(&format!("PUT {path}/like")).await.is(204);
         let text = json!({"text": format!("comment-{name}")});
@@ -195,10 +195,19 @@ fn path(route: &str, user: &str, name: &str, video: &str, comment: &str) -> Opti
         .replace("/v/{id}", &format!("/v/{video}"))
         .replace("{user_id}", user)
         .replace("{comment_id}", comment)
-        .replace("{name}", name);
+        .replace("{name}", name)
+        .replace("{tag}", "t");
+    let words = name.replace(
+        "author",
+        if route.ends_with("users") {
+            "author"
+        } else {
+            "title"
+        },
+    );
     assert!(!path.contains('{'), "add {route} to this test");
     Some(format!(
-        "{path}?limit=100&user_id={user}&to_user_id={user}&video_id={video}&name={name}"
+        "{path}?limit=100&user_id={user}&to_user_id={user}&video_id={video}&name={name}&q={words}"
     ))
 }
 
@@ -233,6 +242,7 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
         let got = viewer.fetch(&asked).await;
         let place = match route {
             "/v1/feeds/latest" | "/douyin/feed/" => Some("feed"),
+            "/v1/search/videos" | "/v1/tags/{tag}/videos" => Some("feed"),
             "/v1/users/{id}/videos" | "/douyin/publish/list/" => Some("list"),
             _ => is_liked.then_some("list"),
         };

@@ -1,6 +1,6 @@
 //! The global feed, newest first.
 use crate::error::Fault;
-use crate::id::{UserId, VideoId};
+use crate::id::{SLOT_BITS, UserId, VideoId};
 use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::page::Page;
@@ -25,6 +25,23 @@ pub fn before(
 ) -> Result<Page<VideoItem>, Fault> {
     let context = Context::Feed(hidden_labels(view, viewer)?);
     video::page(view, viewer, context, scan(view, bound), limit)
+}
+
+/// Returns a page of those `candidates`, each with its sort key, that a feed may show to `viewer`. They come from
+/// an index, which may be ahead of `view`.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn among(
+    view: &impl View,
+    viewer: Option<UserId>,
+    candidates: impl Iterator<Item = (u64, VideoId)>,
+    limit: usize,
+) -> Result<Page<VideoItem>, Fault> {
+    let count = view.read(&key::Watermarks {})?.unwrap_or_default().videos;
+    let stored = candidates.filter(|(_, video)| video.0 >> SLOT_BITS <= count);
+    let context = Context::Feed(hidden_labels(view, viewer)?);
+    video::page(view, viewer, context, stored.map(Ok), limit)
 }
 
 /// Returns whether the feed of `viewer` has all of these videos from a guest's feed, which have `labels`

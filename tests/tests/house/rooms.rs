@@ -94,7 +94,9 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 23] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 6] = [
+pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 7] = [
+    // Seeds.
+    ("index", &["harness"]),
     // Seeds, and a transport for a whole node in one process.
     ("api", &["harness", "transport"]),
     // Test tiers and skipped tests.

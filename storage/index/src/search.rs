@@ -1,0 +1,276 @@
+//! Search for videos, users and hashtags.
+//!
+//! The index holds only what guests may see. Its results depend on the state alone, not on when it was built, so
+//! all nodes return the same ones.
+mod query;
+mod table;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use model::error::Fault;
+use model::event::Event;
+use model::id::{ID_MAX, SLOT_BITS, UserId, VideoId};
+use model::key::{self, Key as _};
+use model::media::Status;
+use model::read::Read as _;
+use model::view::View;
+use model::visibility::{self, Access, Context, Labels, Standing, Viewpoint};
+use model::{record, video};
+
+pub use self::query::Query;
+use self::table::{Kind, Table};
+pub use self::text::tags;
+use crate::Index;
+
+/// Only this many of the newest videos, and of the newest users, are indexed.
+const CAPACITY: u64 = if cfg!(test) { 10_000 } else { 500_000 };
+/// A tag's rank has its number of videos above this many bits of a hash.
+const TAG_HASH_BITS: u32 = 40;
+
+/// The search index. Each query returns at most `count` results whose sort keys are below `after`, with those keys,
+/// in descending order.
+pub struct Search {
+    videos: Ring,
+    users: Ring,
+    tags: Table,
+    free_tags: Vec<usize>,
+}
+
+/// A hashtag of public videos.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Tag {
+    key: String,
+    /// Its most popular video.
+    example: VideoId,
+    pub video_count: u64,
+}
+
+/// A table in which each object replaces the one that was created [`CAPACITY`] earlier.
+struct Ring {
+    table: Table,
+    entries: Vec<Entry>,
+}
+
+/// Hidden objects have an entry too, because their score is counted from events.
+#[derive(Clone, Copy, Default)]
+struct Entry {
+    id: u64,
+    author: u64,
+    /// Likes or followers.
+    score: u32,
+    /// Whether the video counts for its tags. It does not until it can be played.
+    is_counted: bool,
+}
+
+impl Search {
+    /// Finds videos by title: those with the query as a hashtag first, then by likes and by age.
+    #[must_use]
+    pub fn videos(&self, query: &Query, after: Option<u64>, count: usize) -> Vec<(u64, VideoId)> {
+        let hits = self.videos.table.find(query, after, count).into_iter();
+        hits.map(|(key, _)| (key, VideoId(key & ID_MAX))).collect()
+    }
+
+    /// Finds users by name and display name: exact matches first, then by followers and by age.
+    #[must_use]
+    pub fn users(&self, query: &Query, after: Option<u64>, count: usize) -> Vec<(u64, UserId)> {
+        let hits = self.users.table.find(query, after, count).into_iter();
+        hits.map(|(key, _)| (key, UserId(key & ID_MAX))).collect()
+    }
+
+    /// Finds hashtags: an exact match first, then by their number of videos.
+    #[must_use]
+    pub fn tags(&self, query: &Query, after: Option<u64>, count: usize) -> Vec<(u64, Tag)> {
+        let hits = self.tags.find(query, after, count).into_iter();
+        let tag = |(sort_key, slot)| {
+            let key = text::keys(self.tags.text(slot)).next()?;
+            let (rank, _) = self.videos.table.with_key(key, !0, None, 1).pop()?;
+            let tag = Tag {
+                key: key.to_owned(),
+                example: VideoId(rank & ID_MAX),
+                video_count: self.tags.ranks[slot] >> TAG_HASH_BITS,
+            };
+            Some((sort_key, tag))
+        };
+        hits.filter_map(tag).collect()
+    }
+
+    /// Lists the videos whose hashtag is `tag`, newest first.
+    #[must_use]
+    pub fn tagged(&self, tag: &Query, after: Option<u64>, count: usize) -> Vec<(u64, VideoId)> {
+        let hits = self.videos.table.with_key(&tag.key, ID_MAX, after, count);
+        hits.into_iter().map(|(id, _)| (id, VideoId(id))).collect()
+    }
+
+    fn set_video(
+        &mut self,
+        view: &impl View,
+        id: VideoId,
+        record: &record::Video,
+    ) -> Result<(), Fault> {
+        let Some(slot) = self.videos.claim(id.0) else {
+            return Ok(());
+        };
+        let is_shown = is_public(&record.access, &visibility::standing(view, record.author)?);
+        let title = if is_shown { &record.title[..] } else { "" };
+        let new = text::document(title, tags(title));
+        let entry = &mut self.videos.entries[slot];
+        entry.author = record.author.0;
+        let is_ready = (record.media.as_ref()).is_none_or(|it| it.status == Status::Ready);
+        let was_counted = std::mem::replace(&mut entry.is_counted, is_ready);
+        if is_ready {
+            self.count_tags(&new, 1);
+        }
+        let old = self.videos.table.set(slot, new);
+        if was_counted {
+            self.count_tags(&old, -1);
+        }
+        Ok(())
+    }
+
+    fn refresh_video(&mut self, view: &impl View, id: VideoId) -> Result<(), Fault> {
+        video::record(view, id)?.map_or(Ok(()), |record| self.set_video(view, id, &record))
+    }
+
+    fn set_user(&mut self, id: UserId, record: &record::User) {
+        let is_shown = Viewpoint::default().lists_user(&record.standing);
+        let names = [&record.name[..], &record.display_name];
+        let names = if is_shown { &names[..] } else { &[] };
+        if let Some(slot) = self.users.claim(id.0) {
+            let text = text::document(&names.join(" "), names.iter().copied());
+            self.users.table.set(slot, text);
+        }
+    }
+
+    fn refresh_user(&mut self, view: &impl View, user: UserId) -> Result<(), Fault> {
+        if let Some(record) = view.read(&key::UserById { user })? {
+            self.set_user(user, &record);
+        }
+        Ok(())
+    }
+
+    fn count_tags(&mut self, document: &str, step: i64) {
+        for key in text::keys(document) {
+            let known = self.tags.with_key(key, !0, None, 1).pop();
+            let (rank, slot) = known.unwrap_or_else(|| {
+                let slot = self.free_tags.pop().unwrap_or(self.tags.ranks.len());
+                self.tags.set(slot, format!("#{key}"));
+                (text::hash(key) >> (u64::BITS - TAG_HASH_BITS), slot)
+            });
+            self.tags.ranks[slot] = rank.saturating_add_signed(step << TAG_HASH_BITS);
+            if self.tags.ranks[slot] >> TAG_HASH_BITS == 0 {
+                self.tags.set(slot, String::new());
+                self.free_tags.push(slot);
+            }
+        }
+    }
+}
+
+impl Index for Search {
+    fn build(view: &impl View) -> Result<Self, Fault> {
+        let ring = |kind| Ring {
+            table: Table::new(kind),
+            entries: Vec::new(),
+        };
+        let mut search = Self {
+            videos: ring(Kind::Titles),
+            users: ring(Kind::Names),
+            tags: Table::new(Kind::Names),
+            free_tags: Vec::new(),
+        };
+        let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+        let first = |count: u64| count.saturating_sub(CAPACITY) << SLOT_BITS;
+        let from = key::UserById::prefix(first(totals.users));
+        for entry in view.list_from::<key::UserById>((), from) {
+            let (key::UserById { user }, record) = entry?;
+            search.set_user(user, &record);
+            let counts = view.read_once(&key::UserCount { user })?;
+            let followers = counts.unwrap_or_default().follower_count;
+            search.users.add(user.0, followers.cast_signed());
+        }
+        for entry in video::records(view, VideoId(first(totals.videos))) {
+            let (video, record) = entry?;
+            search.set_video(view, video, &record)?;
+            let counts = view.read_once(&key::VideoCount { video })?;
+            let likes = counts.unwrap_or_default().favorite_count;
+            search.videos.add(video.0, likes.cast_signed());
+        }
+        Ok(search)
+    }
+
+    fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault> {
+        for event in events {
+            match *event {
+                Event::Liked { video, .. } => self.videos.add(video.0, 1),
+                Event::Unliked { video, .. } => self.videos.add(video.0, -1),
+                Event::Followed { followee, .. } => self.users.add(followee.0, 1),
+                Event::Unfollowed { followee, .. } => self.users.add(followee.0, -1),
+                Event::VideoPublished { video, .. }
+                | Event::VideoEdited { video }
+                | Event::VideoAccessChanged { video, .. } => self.refresh_video(view, video)?,
+                Event::UserRegistered { user } | Event::ProfileEdited { user } => {
+                    self.refresh_user(view, user)?;
+                }
+                Event::StandingChanged { user, old, new } => {
+                    self.refresh_user(view, user)?;
+                    if is_public(&Access::default(), &old) != is_public(&Access::default(), &new) {
+                        let own = self.videos.entries.iter().filter(|it| it.author == user.0);
+                        for id in own.map(|it| VideoId(it.id)).collect::<Vec<_>>() {
+                            self.refresh_video(view, id)?;
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Tag {
+    /// Returns the tag as its most popular video spells it; `None` if `view` is too old to have that.
+    ///
+    /// # Errors
+    /// [`Fault`] when the state cannot be read.
+    pub fn name(&self, view: &impl View) -> Result<Option<String>, Fault> {
+        Ok(video::record(view, self.example)?.and_then(|record| {
+            let mut written = tags(&record.title).into_iter();
+            let name = written.find(|it| text::key(it) == self.key);
+            name.map(str::to_owned)
+        }))
+    }
+}
+
+impl Ring {
+    fn slot(id: u64) -> usize {
+        usize::try_from((id >> SLOT_BITS) % CAPACITY).expect("the capacity is small")
+    }
+
+    /// Returns the slot of `id`, unless a newer object has it.
+    fn claim(&mut self, id: u64) -> Option<usize> {
+        let slot = Self::slot(id);
+        if slot >= self.entries.len() {
+            self.entries.resize(slot + 1, Entry::default());
+            self.table.grow(slot);
+        }
+        let entry = &mut self.entries[slot];
+        if entry.id < id {
+            (entry.id, entry.score, self.table.ranks[slot]) = (id, 0, id);
+        }
+        (entry.id == id).then_some(slot)
+    }
+
+    /// Changes a score. The rank has only its binary magnitude, so that results rarely move between two pages.
+    fn add(&mut self, id: u64, step: i64) {
+        let slot = Self::slot(id);
+        if let Some(entry) = self.entries.get_mut(slot).filter(|it| it.id == id) {
+            entry.score = u32::try_from(i64::from(entry.score) + step).unwrap_or(entry.score);
+            let magnitude = u64::from(u32::BITS - entry.score.leading_zeros());
+            self.table.ranks[slot] = magnitude * (ID_MAX + 1) + id;
+        }
+    }
+}
+
+fn is_public(video: &Access, author: &Standing) -> bool {
+    Viewpoint::default().sees_video(video, author, Context::Feed(Labels::default()))
+}

@@ -1,0 +1,204 @@
+//! Folds text for matching, and extracts its hashtags and grams.
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use caseless::Caseless as _;
+use pinyin::ToPinyinMulti as _;
+use unicode_normalization::UnicodeNormalization as _;
+use unicode_normalization::char::is_combining_mark;
+
+/// Grams are hashed to this many bits, which bounds the number of lists. A collision only adds candidates.
+const GRAM_BITS: u32 = 18;
+/// The longest beginning of a word that is a gram.
+const PREFIX_MAX: usize = 6;
+/// Normalization can expand a character to 18. The rest of such a text is ignored.
+const FOLDED_MAX: usize = 200;
+const SEED: u64 = 0xcbf2_9ce4_8422_2325;
+
+/// Maps traditional and Japanese characters to simplified ones.
+static SIMPLIFIED: LazyLock<HashMap<char, char>> = LazyLock::new(|| {
+    let lines = include_str!("variants.txt").lines();
+    let groups = lines
+        .filter(|it| !it.starts_with('#'))
+        .flat_map(str::split_whitespace);
+    let pairs = groups.flat_map(|it| it.chars().skip(1).zip(it.chars().take(1).cycle()));
+    pairs.collect()
+});
+
+pub(super) type Gram = u32;
+
+/// The class of a folded character. A word ends where the class changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Class {
+    Separator,
+    Digit,
+    /// Of a script with spaces between words, such as Latin, Cyrillic or Arabic.
+    Spaced,
+    /// Chinese, Japanese, Korean, Thai and emoji: a match may begin at any character.
+    Dense,
+}
+
+impl Class {
+    pub(super) fn of(letter: char) -> Self {
+        match letter {
+            '0'..='9' => Self::Digit,
+            '\u{4e00}'..='\u{9fff}' | '\u{2600}'..='\u{27bf}' | '\u{1f000}'..='\u{1faff}' => {
+                Self::Dense
+            }
+            _ if !letter.is_alphanumeric() && !is_combining_mark(letter) => Self::Separator,
+            '\0'..='\u{dff}' | '\u{10a0}'..='\u{10ff}' | '\u{1e00}'..='\u{1fff}' => Self::Spaced,
+            _ => Self::Dense,
+        }
+    }
+}
+
+/// Returns the distinct hashtags of a title as written: `#` or `＃`, then letters, digits and `_`. No space need
+/// precede one, as in `好看#猫咪#可爱`. The fragment of a URL is none.
+#[must_use]
+pub fn tags(title: &str) -> Vec<&str> {
+    let is_inner =
+        |it: char| it.is_alphanumeric() || is_combining_mark(it) || matches!(it, '_' | '\u{200c}');
+    let (mut tags, mut parts) = (Vec::new(), title.split(['#', '＃']));
+    let mut before = parts.next().unwrap_or_default();
+    for part in parts {
+        let mut word = before.rsplit(|it: char| !it.is_ascii_graphic()).take(1);
+        let tag = part.split(|it| !is_inner(it)).next().unwrap_or_default();
+        if tag.contains(char::is_alphanumeric)
+            && !word.any(|it| it.contains("://"))
+            && !tags.contains(&tag)
+        {
+            tags.push(tag);
+        }
+        before = part;
+    }
+    tags
+}
+
+/// Folds width, case, accents, katakana and variants of Chinese characters. Separators become spaces.
+pub(super) fn fold(text: &str) -> String {
+    let is_ignored = |it: char| {
+        let is_accent_or_skin_tone =
+            matches!(it, '\u{300}'..='\u{36f}' | '\u{1f3fb}'..='\u{1f3ff}');
+        is_accent_or_skin_tone || model::text::is_hidden(it)
+    };
+    let plain = text.nfkd().filter(|it| !is_ignored(*it));
+    let folded = plain.default_case_fold().nfc().map(|letter| match letter {
+        'ァ'..='ヶ' => char::from_u32(u32::from(letter) - 0x60).unwrap_or(letter),
+        'đ' => 'd',
+        'ı' => 'i',
+        'ł' => 'l',
+        'ø' => 'o',
+        _ if Class::of(letter) == Class::Separator => ' ',
+        '\0'..='\u{33ff}' => letter,
+        _ => *SIMPLIFIED.get(&letter).unwrap_or(&letter),
+    });
+    folded.take(FOLDED_MAX).collect()
+}
+
+/// Returns the form in which hashtags and whole names are compared.
+pub(super) fn key(name: &str) -> String {
+    fold(name).replace(' ', "")
+}
+
+/// Returns `text#key#key`: the folded text and the distinct keys of `names`.
+pub(super) fn document<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
+    let mut document = fold(text);
+    for key in names.into_iter().map(key) {
+        if !key.is_empty() && !keys(&document).any(|it| it == key) {
+            document.extend(["#", &key]);
+        }
+    }
+    document
+}
+
+pub(super) fn keys(document: &str) -> impl Iterator<Item = &str> {
+    document.split('#').skip(1)
+}
+
+/// Returns each dense character, each pair of them, and the beginnings of other words, in the order of the text.
+pub(super) fn word_grams(folded: &str) -> Vec<Gram> {
+    let mut grams = Vec::with_capacity(folded.len());
+    let (mut previous, mut state, mut length) = (Class::Separator, SEED, 0);
+    for letter in folded.chars() {
+        let class = Class::of(letter);
+        if class != std::mem::replace(&mut previous, class) {
+            (state, length) = (SEED, 0);
+        }
+        (state, length) = (mix(state, letter), length + 1);
+        if class == Class::Dense && length > 1 {
+            grams.push(gram(state));
+            (state, length) = (mix(SEED, letter), 1);
+        }
+        if class != Class::Separator && length <= PREFIX_MAX {
+            grams.push(gram(state));
+        }
+    }
+    grams
+}
+
+pub(super) fn key_gram(key: &str) -> Gram {
+    gram(mix(hash(key), '#'))
+}
+
+/// Returns the dense characters of a name, and each pair of other characters that is adjacent in one of its
+/// spellings.
+pub(super) fn spelling_grams<R>(name: &str, readings: impl Fn(char) -> R) -> Vec<Gram>
+where
+    R: IntoIterator<Item = &'static str>,
+{
+    let pair = |first, second| gram(mix(mix(!SEED, first), second));
+    let (mut grams, mut ends) = (Vec::new(), Vec::new());
+    for letter in name.chars() {
+        let before = std::mem::take(&mut ends);
+        if Class::of(letter) == Class::Dense {
+            grams.push(gram(mix(SEED, letter)));
+        } else {
+            grams.extend(before.iter().map(|end| pair(*end, letter)));
+            ends.push(letter);
+        }
+        for syllable in readings(letter) {
+            let at = |index: usize| char::from(syllable.as_bytes()[index]);
+            grams.extend(before.iter().map(|end| pair(*end, at(0))));
+            grams.extend((1..syllable.len()).map(|index| pair(at(index - 1), at(index))));
+            ends.extend([0, initial(syllable) - 1, syllable.len() - 1].map(at));
+        }
+        ends.sort_unstable();
+        ends.dedup();
+    }
+    grams
+}
+
+/// Returns all pinyin syllables of a folded character, as they are typed. Names often use a rare one.
+pub(super) fn readings(letter: char) -> impl Iterator<Item = &'static str> {
+    let known = letter.to_pinyin_multi().into_iter().flatten();
+    let typed = known.flat_map(|reading| match reading.plain() {
+        "lü" => ["lv", "lu"],
+        "nü" => ["nv", "nu"],
+        "lüe" => ["lve", "lue"],
+        "nüe" => ["nve", "nue"],
+        plain => [plain, ""],
+    });
+    // 乾 is folded to 干.
+    let lost = (letter == '干').then_some("qian");
+    typed
+        .chain(lost)
+        .filter(|it| !it.is_empty() && it.is_ascii())
+}
+
+/// Returns the length of a syllable's initial: 2 for `zh`, `ch` and `sh`, otherwise 1.
+pub(super) fn initial(syllable: &str) -> usize {
+    1 + usize::from(syllable.as_bytes().get(1) == Some(&b'h'))
+}
+
+/// A multiplicative hash that is the same on all nodes. Use its high bits.
+pub(super) fn hash(text: &str) -> u64 {
+    text.chars().fold(SEED, mix)
+}
+
+fn mix(state: u64, letter: char) -> u64 {
+    (state.rotate_left(23) ^ u64::from(letter)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+fn gram(state: u64) -> Gram {
+    Gram::try_from(state >> (u64::BITS - GRAM_BITS)).expect("a gram has few bits")
+}
