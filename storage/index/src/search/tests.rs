@@ -23,25 +23,19 @@ struct World {
 impl World {
     /// The users are numbered from 0. The first publishes the videos.
     fn new(names: &[&str], titles: &[&str]) -> (Self, Vec<VideoId>) {
-        let (state, commands) = (Memory::default(), 0);
-        let index = Search::build(&state).unwrap();
         let mut world = Self {
-            state,
-            index,
-            commands,
+            state: Memory::default(),
+            index: Search::build(&Memory::default()).unwrap(),
+            commands: 0,
         };
         world.run(None, model::level::raise(model::level::LATEST));
         for (number, name) in (0..).zip(names) {
-            let (name, password_hash) = ((*name).to_owned(), String::new());
-            let token = TokenHash([number; 32]);
-            world.run(
-                None,
-                Register {
-                    name,
-                    password_hash,
-                    token,
-                },
-            );
+            let register = Register {
+                name: (*name).to_owned(),
+                password_hash: String::new(),
+                token: TokenHash([number; 32]),
+            };
+            world.run(None, register);
         }
         let videos = titles.iter().map(|it| world.publish(it)).collect();
         (world, videos)
@@ -68,15 +62,12 @@ impl World {
             key: format!("{kind}{}", self.commands),
             ..BlobRef::default()
         });
-        let title = title.to_owned();
-        match self.run(
-            Some(0),
-            Publish {
-                title,
-                video,
-                cover,
-            },
-        ) {
+        let publish = Publish {
+            title: title.to_owned(),
+            video,
+            cover,
+        };
+        match self.run(Some(0), publish) {
             Reply::Published { video, .. } => video,
             other => panic!("{other:?}"),
         }
@@ -85,113 +76,68 @@ impl World {
     /// Returns the titles, the names and the tags that `words` finds.
     fn find(&self, words: &str) -> [String; 3] {
         let (query, state) = (Query::new(words), &self.state);
-        let all = |it: &Search| {
-            (
-                it.videos(&query, None, 9),
-                it.users(&query, None, 9),
-                it.tags(&query, None, 9),
-            )
-        };
-        let found = all(&self.index);
-        assert_eq!(found, all(&Search::build(state).unwrap()), "{words}");
         let title = |(_, id)| video::record(state, id).unwrap().unwrap().title;
         let name = |(_, user)| state.read(&key::UserById { user }).unwrap().unwrap().name;
-        let tag =
-            |(_, it): (_, Tag)| format!("{} {}", it.name(state).unwrap().unwrap(), it.video_count);
-        let texts: [Vec<_>; 3] = [
-            found.0.into_iter().map(title).collect(),
-            found.1.into_iter().map(name).collect(),
-            found.2.into_iter().map(tag).collect(),
-        ];
-        texts.map(|it| it.join("|"))
+        let spelling = |it: &Tag| it.name(state).unwrap().unwrap();
+        let tag = |(_, it)| format!("{} {}", spelling(&it), it.video_count);
+        let [followed, built] = [&self.index, &Search::build(state).unwrap()].map(|it| {
+            let videos = Vec::from_iter(it.videos(&query, None, 9).into_iter().map(title));
+            let users = Vec::from_iter(it.users(&query, None, 9).into_iter().map(name));
+            let tags = Vec::from_iter(it.tags(&query, None, 9).into_iter().map(tag));
+            [videos, users, tags].map(|it| it.join("|"))
+        });
+        assert_eq!(followed, built, "{words}");
+        followed
     }
 }
 
-/// Each row is a text, the queries that find it, and queries that do not.
-fn check(rows: &[(&str, &str, &str)], column: usize) {
-    for (text, found, missed) in rows {
+#[test]
+fn texts_are_found_as_people_type() {
+    for line in include_str!("matches.txt")
+        .lines()
+        .filter(|it| !it.starts_with("//"))
+    {
+        let [kind, text, found, missed] = Vec::from_iter(line.split(" ; "))[..] else {
+            panic!("{line}");
+        };
         let (world, _) = World::new(&[text], &[text]);
-        for (queries, expected) in [(found, *text), (missed, "")] {
+        if kind == "tags" {
+            assert_eq!(tags(text).join("|"), found);
+            continue;
+        }
+        for (queries, expected) in [(found, text), (missed, "")] {
             for query in queries.split('|') {
-                assert_eq!(world.find(query)[column], expected, "{query}");
+                let found = world.find(query);
+                assert_eq!(found[usize::from(kind == "name")], expected, "{query}");
             }
         }
     }
 }
 
 #[test]
-fn titles_are_found_as_people_type() {
-    #[rustfmt::skip]
-    check(&[
-        ("可爱的猫咪在睡觉", "猫|貓咪|睡覺　可愛|猫咪可爱|#猫", "咪猫|猫狗|猫咪可怜|mao|| |#"),
-        ("為什麼臺灣的麵這麼好吃，看著就餓", "为什么|台湾|面|看着", "吃看"),
-        ("故郷の広島でﾗｰﾒﾝ、研究と選挙", "故乡|廣島|らーめん|ラーメン|研究|选举", "広島て"),
-        ("iPhone 15手机壳和T恤", "iph|ＩＰＨＯＮＥ15|iphone手机壳|t恤|15", "phone|5|i恤|150"),
-        ("Crème brûlée in der Straße, Đà Nẵng", "creme BRU|strasse|da nang", "rulee|cremes"),
-        ("I don’t know 👍🏽 안녕하세요", "don't|👍|녕하|kno\u{200b}w", "👎|now"),
-    ], 0);
-}
-
-#[test]
-fn names_are_found_by_pinyin() {
-    #[rustfmt::skip]
-    check(&[
-        ("曾小贤", "zeng|zengxiaoxian|zxx|zengx|xiao xia|xiao'xian|曾xx|曾小賢", "zengxian|iao|zxxx"),
-        ("单長沙", "shan|changsha|shchsh|scs", "shasha"),
-        ("吕乾隆", "lv|lu|lüqian|lvqianlong", "li"),
-        ("xX_Alice99", "alice|lice9|xxalice99|@xx", "alice8"),
-    ], 1);
-}
-
-#[test]
-fn tags_are_cut_from_titles() {
-    for (title, expected) in [
-        (
-            "好看#猫咪#可爱，＃ラーメン #猫咪 ##a_1. #वीडियो",
-            "猫咪 可爱 ラーメン a_1 वीडियो",
-        ),
-        ("C# and https://example.org/#top #\u{fe0f}\u{20e3} #_ #", ""),
-    ] {
-        assert_eq!(tags(title).join(" "), expected);
-    }
-}
-
-#[test]
 fn results_follow_likes_edits_and_deletions() {
-    let (mut world, videos) =
-        World::new(&["猫王", "猫"], &["#貓", "猫 1", "猫 2 #猫粮", "#猫 #貓"]);
-    assert_eq!(
-        world.find("猫"),
-        ["#猫 #貓|#貓|猫 2 #猫粮|猫 1", "猫|猫王", "猫 2|猫粮 1"]
-    );
+    let titles = ["#貓", "猫1", "#猫粮", "#猫#貓"];
+    let (mut world, videos) = World::new(&["猫王", "猫"], &titles);
+    let check = |world: &World, words, found| assert_eq!(world.find(words).join(";"), found);
+    check(&world, "猫", "#猫#貓|#貓|#猫粮|猫1;猫|猫王;猫 2|猫粮 1");
     for &video in &videos[..3] {
         world.run(Some(1), Like { video });
     }
     world.run(Some(1), Unlike { video: videos[2] });
-    assert_eq!(
-        world.find("猫"),
-        ["#貓|#猫 #貓|猫 1|猫 2 #猫粮", "猫|猫王", "貓 2|猫粮 1"]
-    );
-    assert_eq!(world.find("mao"), ["", "猫|猫王", "貓 2|猫粮 1"]);
+    check(&world, "猫", "#貓|#猫#貓|猫1|#猫粮;猫|猫王;貓 2|猫粮 1");
     let (_, user) = world.index.users(&Query::new("猫王"), None, 1)[0];
     world.run(Some(1), model::relation::Follow { user });
-    assert_eq!(world.find("mao")[1], "猫王|猫");
+    check(&world, "mao", ";猫王|猫;貓 2|猫粮 1");
 
     let (video, title) = (videos[2], Some("#狗".to_owned()));
     world.run(Some(0), EditVideo { video, title });
     world.run(Some(0), DeleteVideo { video: videos[0] });
-    let display_name = Some("小狗".to_owned());
-    world.run(
-        Some(1),
-        EditProfile {
-            display_name,
-            bio: None,
-        },
-    );
-    assert_eq!(world.find("猫"), ["#猫 #貓|猫 1", "猫|猫王", "猫 1"]);
-    assert_eq!(world.find("狗"), ["#狗", "猫", "狗 1"]);
+    let (display_name, bio) = (Some("小狗".to_owned()), None);
+    world.run(Some(1), EditProfile { display_name, bio });
+    check(&world, "猫", "#猫#貓|猫1;猫|猫王;猫 1");
+    check(&world, "狗", "#狗;猫;狗 1");
     world.run(None, ForceDelete::Account(user));
-    assert_eq!(world.find("猫"), ["", "猫", ""]);
+    check(&world, "猫", ";猫;");
 }
 
 #[test]

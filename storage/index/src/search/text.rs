@@ -178,8 +178,9 @@ pub(super) fn readings(letter: char) -> impl Iterator<Item = &'static str> {
         "nüe" => ["nve", "nue"],
         plain => [plain, ""],
     });
-    // 乾 is folded to 干.
-    let lost = (letter == '干').then_some("qian");
+    // The readings of 乾, 著 and 藉, which are folded to these.
+    let lost = [('干', "qian"), ('着', "zhu"), ('借', "ji")].into_iter();
+    let lost = lost.filter(move |it| it.0 == letter).map(|it| it.1);
     typed
         .chain(lost)
         .filter(|it| !it.is_empty() && it.is_ascii())
