@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-before bench-delivery bench-depth bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-before bench-delivery bench-depth bench-discovery bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy rocksdb release-rocksdb deps demo-deps test-deps long-deps clean-data
 
@@ -60,7 +60,11 @@ bench: release-rocksdb ## runs the benchmark suite (ROUNDS=, SECONDS=, SCALE=, O
 		$(if $(NODES),--nodes $(NODES)) $(if $(CONNECTIONS),--connections $(CONNECTIONS)) \
 		$(if $(DEPTH),--depth $(DEPTH)) $(if $(LASTING),--lasting $(LASTING)) \
 		$(if $(filter 1,$(HIQLITE)),--hiqlite $(HIQLITE_TARGET)/release/hiqlite-peer)
-	@$(if $(ONLY),,$(MAKE) --no-print-directory bench-delivery)
+	@$(if $(ONLY),,$(MAKE) --no-print-directory bench-delivery bench-discovery)
+
+bench-discovery: release-rocksdb ## measures the "for you" feed, search and views with 100,000 videos; part of `make bench`
+	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
+	@$(ENV); exec "$$CARGO_TARGET_DIR/release/bench" discovery --yin "$$CARGO_TARGET_DIR/release/yin" --dir $(DATA)/bench
 
 bench-delivery: release-rocksdb ## compares video delivery with nginx's cache; part of `make bench` (ROUNDS=, SECONDS=)
 	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)

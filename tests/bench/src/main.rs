@@ -11,6 +11,7 @@ mod cluster;
 mod compare;
 mod delivery;
 mod depth;
+mod discovery;
 mod failover;
 mod goals;
 mod http;
@@ -53,6 +54,8 @@ enum Command {
     Compare(compare::Compare),
     /// Compares video delivery with nginx's cache.
     Delivery(delivery::Delivery),
+    /// Measures the "for you" feed, search and views on one node with 100,000 videos.
+    Discovery(discovery::Discovery),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]
     Serve(Serve),
@@ -162,6 +165,7 @@ fn main() -> ExitCode {
         Command::Run(run) => rounds::run(&run),
         Command::Compare(compare) => compare.run(),
         Command::Delivery(delivery) => delivery.run(),
+        Command::Discovery(discovery) => discovery.run(),
         Command::Serve(serve) => match serve {
             Serve::Web { listen } => yardstick::web::serve(listen),
             Serve::Stack {

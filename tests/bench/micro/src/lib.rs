@@ -8,6 +8,7 @@
 //! - [`mod@fill`]: builds such a state;
 //! - [`roster`]: lists its users and videos for clients over HTTP;
 //! - [`zipf`]: random numbers of which small ones are frequent.
+pub mod discovery;
 pub mod fill;
 pub mod plan;
 pub mod rest;

@@ -59,6 +59,6 @@ impl Roster {
 }
 
 /// Returns the token as the api writes it. Its log index is 0, which every node has reached.
-fn token(number: usize) -> String {
+pub(crate) fn token(number: usize) -> String {
     format!("yin1.0.{}", URL_SAFE_NO_PAD.encode(secret(number)))
 }

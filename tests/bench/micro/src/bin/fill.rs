@@ -11,6 +11,7 @@ use anyhow::{Context as _, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Parser;
+use micro::discovery;
 use micro::fill::{Filler, by_plan};
 use micro::plan::Plan;
 use micro::roster::Roster;
@@ -18,6 +19,7 @@ use micro::store::Store;
 use model::time::Timestamp;
 use serde::Deserialize;
 use storage::directory_owner::DirectoryOwner;
+use storage::state::StateStore as _;
 use storage::state::options::Options;
 use storage::state::rocks::RocksState;
 
@@ -28,6 +30,9 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 #[derive(Parser)]
 #[command(name = "fill", about = "Fills the state of a stopped node")]
 struct Flags {
+    /// `discovery` adds `objects` videos with views instead. `index-memory` only prints the size of the indexes in MB.
+    #[arg(value_parser = ["discovery", "index-memory"])]
+    mode: Option<String>,
     /// The node's data directory. The node was started once, alone, and has no users.
     #[arg(long)]
     data: PathBuf,
@@ -50,14 +55,25 @@ struct Identity {
 
 fn main() -> Result<()> {
     let flags = Flags::parse();
-    let plan = Plan::of(flags.objects);
-    let owner = owner(&flags.data)?;
-    let state = RocksState::open(&flags.data.join("state"), &owner, Options::default())?;
-    let store = Store::adopt(state, now()?, plan.objects())?;
-    let mut filler = Filler::new(store, plan.objects())?;
-    let world = by_plan(&mut filler, &plan)?;
+    let (plan, owner) = (Plan::of(flags.objects), owner(&flags.data)?);
+    let open = |options| RocksState::open(&flags.data.join("state"), &owner, options);
+    if flags.mode.as_deref() == Some("index-memory") {
+        let state = open(Options {
+            block_cache_bytes: 1 << 20,
+            value_cache_bytes: 1 << 20,
+            ..Options::default()
+        })?;
+        println!("{}", discovery::memory(&state.read()?.view)? / 1_000_000);
+        return Ok(());
+    }
+    let commands = plan.objects() * if flags.mode.is_some() { 4 } else { 1 };
+    let store = Store::adopt(open(Options::default())?, now()?, commands)?;
+    let mut filler = Filler::new(store, commands)?;
+    let roster = match flags.mode {
+        Some(_) => serde_json::to_vec(&discovery::fill(&mut filler, flags.objects)?)?,
+        None => serde_json::to_vec(&Roster::of(&plan, &by_plan(&mut filler, &plan)?))?,
+    };
     filler.finish()?;
-    let roster = serde_json::to_vec(&Roster::of(&plan, &world))?;
     fs::write(&flags.roster, roster).with_context(|| format!("writing {}", flags.roster.display()))
 }
 
