@@ -22,6 +22,7 @@ mod v1;
 pub mod words;
 
 use axum::Router;
+pub use index::feed::SETTINGS as FEED_SETTINGS;
 
 pub use crate::delivery::cache::{CacheOptions, CacheStats, MediaCache};
 pub use crate::delivery::keeper::CacheKeeper;
@@ -42,6 +43,7 @@ pub use crate::server::tuner::Tuner;
 pub use crate::service::app::{Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor};
 pub use crate::service::role::service_token;
+pub use crate::service::views::ViewRecorder;
 pub use crate::service::{codes, import, logins, names, processing};
 pub use crate::upload::sweeper;
 

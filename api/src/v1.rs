@@ -6,6 +6,7 @@ mod action;
 mod call;
 mod comment;
 mod conversation;
+mod discovery;
 mod docs;
 mod export;
 mod feed;
@@ -109,6 +110,16 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Optional, routes!(comment::list_replies)),
     endpoint(Write,  Required, routes!(comment::delete_comment)),
     endpoint(Read,   Optional, routes!(feed::latest_feed)).tag(Tag::Feed),
+    endpoint(Read,   Optional, routes!(discovery::for_you_feed)).tag(Tag::Feed),
+    endpoint(Read,   Optional, routes!(discovery::trending_feed)).tag(Tag::Feed),
+    endpoint(Read,   Required, routes!(discovery::following_feed)).tag(Tag::Feed),
+    endpoint(Write,  Optional, routes!(discovery::report_views)),
+    endpoint(Write,  Required, routes!(discovery::dismiss_video)),
+    endpoint(Write,  Required, routes!(discovery::undismiss_video)),
+    endpoint(Read,   Required, routes!(discovery::list_history)),
+    endpoint(Write,  Required, routes!(discovery::clear_history)),
+    endpoint(Read,   Required, routes!(discovery::get_feed_preferences)),
+    endpoint(Write,  Required, routes!(discovery::update_feed_preferences)),
     endpoint(Write,  Optional, routes!(report::create_report)),
     endpoint(Read,   Public,   routes!(report::get_report)),
     endpoint(Read,   Required, routes!(report::list_my_reports)),

@@ -1,5 +1,4 @@
 //! `/douyin/favorite/…`: likes of videos.
-use model::command::Operation;
 use model::error::Fault;
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
@@ -16,12 +15,16 @@ use crate::http::error::{Code, HandlerResult};
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let video = call.params.id("video_id", VideoId)?;
-    let operation = if call.params.is_first_action()? {
-        Operation::Like(Like { video })
-    } else {
-        Operation::Unlike(Unlike { video })
-    };
-    call.write_and_respond(caller, operation).await
+    if !call.params.is_first_action()? {
+        return call
+            .write_and_respond(caller, Unlike { video }.into())
+            .await;
+    }
+    let response = call
+        .write_and_respond(caller, Like { video }.into())
+        .await?;
+    call.rank_like(caller.user, video).await;
+    Ok(response)
 }
 
 /// `GET /douyin/favorite/list/`: the videos that a user likes, most recently liked first.

@@ -7,6 +7,7 @@ use crate::service::app::App;
 use crate::service::health::Health;
 use crate::service::import::Importer;
 use crate::service::processing::MediaProcessor;
+use crate::service::views::ViewRecorder;
 
 impl Options {
     /// Validates the settings.
@@ -57,6 +58,12 @@ impl Tuner {
     #[must_use]
     pub fn importer(&self) -> Importer {
         Importer::new(self.0.clone())
+    }
+
+    /// Returns what the jobs for views use.
+    #[must_use]
+    pub fn views(&self) -> ViewRecorder {
+        ViewRecorder(self.0.clone())
     }
 
     /// Returns what the media jobs of this node use to process videos.

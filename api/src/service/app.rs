@@ -41,6 +41,7 @@ use crate::service::live_options::{LiveOptions, ParsedOptions};
 use crate::service::logins::Logins;
 use crate::service::long_poll::LongPolls;
 use crate::service::password::Hasher;
+use crate::service::views::Views;
 use crate::traces::Traces;
 use crate::upload::picture::Pictures;
 use crate::upload::{UploadParts, Uploads};
@@ -160,6 +161,7 @@ pub(crate) struct AppState {
     pub(crate) bucket: BucketWatch,
     pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
+    pub(crate) views: Views,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
     pub(crate) long_polls: LongPolls,
@@ -221,6 +223,7 @@ impl App {
             bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::new(fetcher.clone()),
+            views: Views::new(&parts),
             fetcher,
             meters: Meters::default(),
             health: Health::new(&options, &parts),

@@ -47,7 +47,7 @@ impl NewestVideos {
         Ok(page)
     }
 
-    fn covering(&self, view: &SharedView) -> Result<Arc<Head>, Fault> {
+    pub(crate) fn covering(&self, view: &SharedView) -> Result<Arc<Head>, Fault> {
         let known = Arc::clone(&self.head.read());
         if known.covers(view)? {
             return Ok(known);

@@ -42,6 +42,8 @@ pub(super) struct Paging<'a> {
     pub(super) limit: usize,
     /// The sort key of the previous page's last item.
     pub(super) after: Option<u64>,
+    /// What the list has added to the cursor.
+    pub(super) payload: Vec<u8>,
     /// The log index of the previous page.
     index: u64,
 }
@@ -57,11 +59,12 @@ impl<'a> Paging<'a> {
             call,
             limit,
             after: None,
+            payload: Vec::new(),
             index: 0,
         };
         if let Some(cursor) = call.query("cursor")? {
-            let (after, index) = paging.decode(cursor).ok_or_else(invalid_cursor)?;
-            (paging.after, paging.index) = (Some(after), index);
+            let (after, index, payload) = paging.decode(cursor).ok_or_else(invalid_cursor)?;
+            (paging.after, paging.index, paging.payload) = (Some(after), index, payload);
         }
         Ok(paging)
     }
@@ -93,11 +96,11 @@ impl<'a> Paging<'a> {
 
     /// Returns the cursor for the page after the sort key `after`; `None` for `None`.
     pub(super) fn cursor(&self, reader: &Reader, after: Option<u64>) -> Option<String> {
-        Some(self.encode(after?, reader.position.index))
+        Some(self.encode(after?, reader.position.index, &[]))
     }
 
-    fn encode(&self, after: u64, index: u64) -> String {
-        let mut bytes = [after.to_be_bytes(), index.to_be_bytes()].concat();
+    pub(super) fn encode(&self, after: u64, index: u64, payload: &[u8]) -> String {
+        let mut bytes = [&after.to_be_bytes(), &index.to_be_bytes(), payload].concat();
         let mut hash = Sha256::new_with_prefix(&bytes);
         hash.update(self.call.trace.steps().route.map_or("", |route| route.path));
         for (_, value) in self.call.path.iter().flatten() {
@@ -108,18 +111,17 @@ impl<'a> Paging<'a> {
         URL_SAFE_NO_PAD.encode(bytes)
     }
 
-    fn decode(&self, cursor: &str) -> Option<(u64, u64)> {
+    fn decode(&self, cursor: &str) -> Option<(u64, u64, Vec<u8>)> {
         let bytes = URL_SAFE_NO_PAD.decode(cursor).ok()?;
         let (after, rest) = bytes.split_first_chunk()?;
-        let (after, index) = (
-            u64::from_be_bytes(*after),
-            u64::from_be_bytes(*rest.first_chunk()?),
-        );
-        (self.encode(after, index) == cursor).then_some((after, index))
+        let (index, rest) = rest.split_first_chunk()?;
+        let (payload, _) = rest.split_last_chunk::<CHECKSUM_BYTES>()?;
+        let (after, index) = (u64::from_be_bytes(*after), u64::from_be_bytes(*index));
+        (self.encode(after, index, payload) == cursor).then(|| (after, index, payload.to_vec()))
     }
 }
 
-fn invalid_cursor() -> ApiError {
+pub(super) fn invalid_cursor() -> ApiError {
     ApiError::from(Code::CursorInvalid).about("cursor")
 }
 

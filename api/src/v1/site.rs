@@ -9,10 +9,11 @@ use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 
 /// The features that depend on the cluster's feature level.
-const FEATURES: [(&str, u32); 8] = [
+const FEATURES: &[(&str, u32)] = &[
     ("accounts", level::ACCOUNTS),
     ("conversations", level::UNREAD_COUNTS),
     ("deletion", level::COMMUNITY),
+    ("discovery", level::VIEWS),
     ("email", level::ACCOUNTS),
     ("moderation", level::COMMUNITY),
     ("privacy", level::COMMUNITY),
@@ -47,7 +48,7 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `email`, `moderation`, `privacy`, `replies`,
+    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `discovery`, `email`, `moderation`, `privacy`, `replies`,
     /// `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,

@@ -28,6 +28,7 @@ use crate::service::session::{Caller, Reader};
 use crate::service::video::{UploadForm, checked_title, new_link, publish, with_link};
 use crate::v1::V1;
 use crate::v1::call::{Link, V1Call, created, not_utf8, ok};
+use crate::v1::discovery::FeedReason;
 use crate::v1::paging::{Paging, page};
 use crate::v1::privacy::AUDIENCES;
 use crate::v1::scalar::{Id, Names, Time};
@@ -79,6 +80,12 @@ pub(super) struct Video {
     cover_url: String,
     /// The page of this video. That of an unlisted video ends in its `key`.
     share_url: String,
+    /// Each user who has watched it counts once in 6 days, by default. It may lag by a minute.
+    view_count: u64,
+    /// Only in the for-you feed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) reason: Option<FeedReason>,
     like_count: u64,
     /// Includes replies.
     comment_count: u64,
@@ -175,6 +182,8 @@ impl Video {
             cover_url: urls.url("cover", &item, &item.cover),
             share_url: url::video_page(call.site(), &item),
             title: item.title,
+            view_count: item.view_count,
+            reason: None,
             like_count: item.favorite_count,
             comment_count: item.comment_count,
             author: User::new(call, item.author, follows_you),
@@ -247,14 +256,23 @@ pub(super) fn respond(
     Page { mut items, next }: Page<VideoItem>,
 ) -> HandlerResult {
     let next_cursor = paging.cursor(reader, next);
-    let urls = MediaUrls::of(call, &reader.view, reader.viewer(), &items)?;
     items.retain(|item| is_listed(item, reader.viewer()));
+    let items = render(call, reader, items)?;
+    Ok(ok(&VideoPage { items, next_cursor }))
+}
+
+/// Converts videos that were read for the viewer of `reader`.
+pub(super) fn render(
+    call: &Call,
+    reader: &Reader,
+    items: Vec<VideoItem>,
+) -> Result<Vec<Video>, ApiError> {
+    let urls = MediaUrls::of(call, &reader.view, reader.viewer(), &items)?;
     let marks = follows_viewer(reader, &items, |item| item.author.id)?;
     let items = items.into_iter().zip(marks);
-    let items = items
+    Ok(items
         .map(|(item, mark)| Video::new(call, &urls, item, mark))
-        .collect();
-    Ok(ok(&VideoPage { items, next_cursor }))
+        .collect())
 }
 
 struct Form {
@@ -436,8 +454,10 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
 pub(super) async fn like_video(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let VideoRef { id: video, link } = call.video()?;
-    call.write_and_respond(caller, with_link(link, Like { video }))
-        .await
+    let like = with_link(link, Like { video });
+    let response = call.write_and_respond(caller, like).await?;
+    call.rank_like(caller.user, video).await;
+    Ok(response)
 }
 
 /// Remove your like from a video

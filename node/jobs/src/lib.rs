@@ -8,6 +8,7 @@ pub mod purge;
 mod runner;
 mod status;
 pub mod sweeps;
+pub mod views;
 
 pub use crate::job::{Job, Placement, Progress, Spec};
 pub use crate::runner::{ClusterState, Runner};

@@ -415,7 +415,10 @@ pub(crate) fn specs() -> impl Iterator<Item = &'static SettingSpec> {
 
 /// Returns the settings that are read directly from the state, and so are the same on all nodes.
 pub(crate) fn read_from_state() -> impl Iterator<Item = &'static SettingSpec> {
-    APPLIED.iter().chain(&model::site::SETTINGS)
+    APPLIED
+        .iter()
+        .chain(&model::site::SETTINGS)
+        .chain(&api::FEED_SETTINGS)
 }
 
 /// Returns the error message for an unknown setting.

@@ -2,6 +2,8 @@
 //!
 //! They are not replicated, so their rules can change without a feature level. They only propose candidates: the
 //! caller applies the visibility rule to each.
+pub mod feed;
+
 use model::error::Fault;
 use model::event::Event;
 use model::view::View;

@@ -165,6 +165,9 @@ commands! {
     outbox::AckEvents since COMMUNITY,
 
     // Views and feeds.
+    viewing::RecordViews since VIEWS,
+    viewing::CountViews since VIEWS,
+    viewing::TuneFeed since VIEWS,
 
     // Notifications.
 

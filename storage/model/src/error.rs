@@ -125,8 +125,6 @@ pub enum Rejection {
         hours_and_minutes(*.retry_ms)
     )]
     RepeatedComment { limit: u64, retry_ms: u64 },
-    // Views and feeds.
-
     // Notifications.
 
     // Web Push.

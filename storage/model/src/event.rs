@@ -101,7 +101,11 @@ pub enum Event {
         user: UserId,
     },
     // Views and feeds.
-
+    /// Batches of views were stored, counted or deleted.
+    ViewsChanged,
+    HistoryCleared {
+        user: UserId,
+    },
     // Notifications.
 
     // Web Push.

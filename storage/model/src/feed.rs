@@ -1,14 +1,20 @@
-//! The global feed, newest first.
+//! The global feed and the feed of followed users, newest first.
+use std::collections::BinaryHeap;
+
+use crate::adjacency::EDGES_MAX;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::page::Page;
-use crate::read::Read;
+use crate::read::{Read, decode};
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 use crate::view::View;
 use crate::visibility::{Context, Labels};
+
+/// The feed of followed users covers this many of a user's latest follows. Each costs one seek per page.
+pub const FOLLOWS_MAX: usize = 2_000;
 
 /// Returns up to `limit` videos published strictly before `bound` (no bound: the newest).
 ///
@@ -41,6 +47,85 @@ pub fn is_like_guests(
     let barriers = marks::barriers(view, viewer, authors)?;
     Ok(!barriers.iter().any(|it| it.separates() || it.mutes)
         && (labels == Labels::default() || !labels.intersects(hidden_labels(view, Some(viewer))?)))
+}
+
+/// Returns the videos of the users that `viewer` follows, newest first. The sort key is the video's id.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn following(
+    view: &impl View,
+    viewer: UserId,
+    after: Option<VideoId>,
+    limit: usize,
+) -> Result<Page<VideoItem>, Fault> {
+    let next = |author, after| Ok(previous_by(view, author, after)?.map(|video| (video, author)));
+    let mut heads = BinaryHeap::new();
+    for entry in view.list::<key::Following>(viewer, None).take(FOLLOWS_MAX) {
+        heads.extend(next(entry?.1, after)?);
+    }
+    let merged = std::iter::from_fn(|| {
+        let (video, author) = heads.pop()?;
+        let refilled = next(author, Some(video)).map(|next| heads.extend(next));
+        Some(refilled.map(|()| (video.0, video)))
+    });
+    let context = Context::Following(hidden_labels(view, Some(viewer))?);
+    video::page(view, Some(viewer), context, merged, limit)
+}
+
+/// Returns the users that `user` follows, at most the latest [`EDGES_MAX`].
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn followed(view: &impl View, user: UserId) -> Result<Vec<UserId>, Fault> {
+    if let Some(list) = view.adjacency(&key::Following::prefix(user))? {
+        return list.values().map(decode::<key::Following>).collect();
+    }
+    let listed = view.list::<key::Following>(user, None).take(EDGES_MAX);
+    listed.map(|entry| Ok(entry?.1)).collect()
+}
+
+/// Returns the newest video of `author` that is older than `after`, whether or not it is hidden.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn previous_by(
+    view: &impl View,
+    author: UserId,
+    after: Option<VideoId>,
+) -> Result<Option<VideoId>, Fault> {
+    let after = after
+        .map(Newest)
+        .map(|video| key::PublishedBy { author, video });
+    let first = view.list(author, after.as_ref()).next().transpose()?;
+    Ok(first.map(|(key, ())| key.video.0))
+}
+
+/// Returns those of `videos` that are in `view` and that `viewer` may see, in the same order: in feeds if `is_feed`,
+/// and otherwise in lists.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn visible(
+    view: &impl View,
+    viewer: Option<UserId>,
+    videos: impl Iterator<Item = VideoId>,
+    is_feed: bool,
+) -> Result<Vec<VideoItem>, Fault> {
+    let count = view.read(&key::Watermarks {})?.unwrap_or_default().videos;
+    let known = videos.filter(|it| it.0 >> crate::id::SLOT_BITS <= count);
+    let context = match is_feed {
+        true => Context::Feed(hidden_labels(view, viewer)?),
+        false => Context::List,
+    };
+    let page = video::page(
+        view,
+        viewer,
+        context,
+        known.map(|it| Ok((0, it))),
+        usize::MAX,
+    );
+    Ok(page?.items)
 }
 
 fn hidden_labels(view: &impl View, viewer: Option<UserId>) -> Result<Labels, Fault> {
@@ -115,6 +200,18 @@ impl Head {
             head.entries.push((published, video));
         }
         Ok(head)
+    }
+
+    /// Returns the whole feed of a covered view, including videos that are hidden from some viewers.
+    ///
+    /// # Errors
+    /// [`Fault`] when the state cannot be read.
+    pub fn ids<'a, V: View>(
+        &'a self,
+        view: &'a V,
+    ) -> Result<impl Iterator<Item = Result<VideoId, Fault>> + 'a, Fault> {
+        let videos = self.scan(view, newest(view)?.unwrap_or_default(), None);
+        Ok(videos.map(|entry| entry.map(|(_, video)| video)))
     }
 
     /// Like [`scan`], for a covered view whose latest publish time is `newest`. It reads the view only

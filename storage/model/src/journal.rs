@@ -1,4 +1,4 @@
-//! The journal of deletions, takedowns, suspensions and legal holds, and of their reversals.
+//! The journal of deletions, takedowns, suspensions and legal holds, of their reversals, and of cleared histories.
 //!
 //! It is copied to the backup location, and a restore repeats the entries after its target. It contains ids
 //! only, and is kept permanently. Commands need not call this module: entries derive from their events.
@@ -36,6 +36,7 @@ pub enum Change {
     User { user: UserId, state: UserState },
     CommentDeleted { video: VideoId, comment: CommentId },
     LegalHold { user: UserId, is_held: bool },
+    HistoryCleared { user: UserId },
 }
 
 /// Returns the number of entries.
@@ -135,6 +136,7 @@ impl Change {
             Event::CommentDeleted { video, comment } => video::record(view, video)?
                 .filter(|it| it.access.state != VideoState::Deleted)
                 .map(|_| Self::CommentDeleted { video, comment }),
+            Event::HistoryCleared { user } => Some(Self::HistoryCleared { user }),
             Event::LegalHoldChanged { user } => {
                 let is_held = view.has(&key::LegalHold { user })?;
                 Some(Self::LegalHold { user, is_held })
@@ -173,6 +175,13 @@ impl Change {
             },
             Self::CommentDeleted { video, comment } => {
                 comment::delete(at, video, comment)?;
+            }
+            Self::HistoryCleared { user } => {
+                let record = at.db.read(&key::UserById { user })?;
+                let is_live = record.is_some_and(|it| it.standing.state != UserState::Deleted);
+                if is_live && at.totals.level >= level::VIEWS {
+                    crate::viewing::clear(at, user)?;
+                }
             }
             Self::LegalHold { user, is_held } => {
                 let key = key::LegalHold { user };

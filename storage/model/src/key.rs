@@ -402,6 +402,12 @@ keys! {
     0x98 Outbox { hook: u64, number: u64 } => QueuedEvent;
 
     // Views and feeds.
+    /// Which batches of views are stored and counted; absent: there never was one.
+    0xa0 ViewProgress {} => crate::viewing::Progress;
+    /// The views that one node gathered in about a second, oldest first.
+    0xa1 ViewBatch { id: Timestamp } => crate::viewing::Batch;
+    /// A user's feed preferences; absent: the defaults.
+    0xa2 FeedOf { user: UserId } => crate::viewing::Preferences;
 
     // Notifications.
 

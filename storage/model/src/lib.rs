@@ -61,4 +61,5 @@ pub mod user;
 pub mod verify;
 pub mod video;
 pub mod view;
+pub mod viewing;
 pub mod visibility;

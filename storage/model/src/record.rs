@@ -101,9 +101,12 @@ macro_rules! records {
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
     Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
-    BackupStatus, Timeline, Token, Traffic, UserCounts, VideoCounts,
+    BackupStatus, Timeline, Token, Traffic, UserCounts,
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
     Barrier,
+
+    // Views and feeds.
+    crate::viewing::Batch, crate::viewing::Preferences, crate::viewing::Progress,
 
     // Deletion.
     crate::purge::Pending,
@@ -155,6 +158,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 extended_record!(Comment: reply_to, reply_count);
 extended_record!(SettingChange: author, reason);
+extended_record!(VideoCounts: view_count);
 
 /// The counters and times that nearly every command changes. They share one record, so updating
 /// them takes one write.
@@ -377,11 +381,13 @@ impl Record for Video {
     }
 }
 
-/// Each is the size of a set that is stored as well.
+/// The first two are the sizes of sets that are stored as well.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VideoCounts {
     pub favorite_count: u64,
     pub comment_count: u64,
+    /// This field came with version 2.
+    pub view_count: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

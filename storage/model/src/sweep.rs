@@ -20,7 +20,7 @@ use crate::view::View;
 /// keeps batches small.
 pub const SWEEP_MAX: u32 = 10_000;
 
-/// Removes what has expired: remembered requests by request time; session tokens, join tokens and
+/// Removes what has expired: remembered requests and views by request time; session tokens, join tokens and
 /// sums of traffic by log time. At most `limit`, and never more than [`SWEEP_MAX`]. It also ends timed
 /// suspensions and removes expired copies of reported texts, within separate limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +66,7 @@ impl Sweep {
         let reports = traffic::sweep(at, limit - requests - tokens)?;
         moderation::sweep(at)?;
         let removed = requests + tokens + reports;
+        let removed = removed + crate::viewing::sweep(at, limit - removed)?;
         let removed = u64::try_from(removed).expect("at most ten thousand");
         Ok(Reply::Swept { removed })
     }

@@ -18,6 +18,7 @@ mod totals;
 mod traffic;
 mod users;
 mod videos;
+mod viewing;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -76,6 +77,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     users::recount(&mut audit)?;
     conversations::recount(&mut audit)?;
     threads::recount(&mut audit)?;
+    viewing::recount(&mut audit)?;
     sessions::recount(&mut audit)?;
     accounts::recount(&mut audit)?;
     media::recount(&mut audit)?;

@@ -61,6 +61,7 @@ pub struct VideoItem {
     pub published: Timestamp,
     pub favorite_count: u64,
     pub comment_count: u64,
+    pub view_count: u64,
     pub is_favorite: bool,
     /// `None` until the file has been cleaned.
     pub media: Option<Media>,
@@ -214,6 +215,7 @@ pub(crate) fn named_items(
                 published: record.published,
                 favorite_count: counts.favorite_count,
                 comment_count: counts.comment_count,
+                view_count: counts.view_count,
                 is_favorite,
                 media: record.media,
                 access: record.access,

@@ -111,6 +111,8 @@ pub struct Standing {
 pub enum Context {
     /// Feeds and other discovery. The viewer's feed omits videos with any of these labels.
     Feed(Labels),
+    /// The feed of followed users: like [`Context::Feed`], but with the videos that only followers may see.
+    Following(Labels),
     /// The author's list, and lists of liked videos.
     List,
     /// A request by id, and the video's comments.
@@ -218,6 +220,10 @@ impl Viewpoint {
         match context {
             Context::Feed(hidden) => {
                 is_open && is_for_all && !self.barrier.mutes && !video.labels.intersects(hidden)
+            }
+            Context::Following(hidden) => {
+                let is_listed = video.audience != Audience::Unlisted;
+                is_open && is_listed && !self.barrier.mutes && !video.labels.intersects(hidden)
             }
             Context::List => is_open || self.is_self,
             Context::Direct => is_open || self.is_self || self.reviews,

@@ -99,6 +99,7 @@ pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 6] = [
     ("api", &["harness", "transport"]),
     // Test tiers and skipped tests.
     ("media", &["harness"]),
+    ("index", &["harness"]),
     ("router", &["harness"]),
     // Random histories.
     ("checkers", &["harness"]),

@@ -165,6 +165,7 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
             published: Timestamp(1),
             favorite_count: counts.0,
             comment_count: counts.1,
+            view_count: 0,
             is_favorite: counts.2,
             media: None,
             access: Default::default(),

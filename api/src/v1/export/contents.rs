@@ -11,7 +11,7 @@ use model::quota::{self, Daily};
 use model::read::Read;
 use model::video::BlobRef;
 use model::visibility::{self, Context};
-use model::{account, record, time, token};
+use model::{account, record, time, token, viewing};
 use serde_json::{Value, json};
 use storage::state::SharedView;
 
@@ -42,6 +42,7 @@ pub(super) const LISTS: &[(&str, List)] = &[
             Ok(Some(json!({"video_id": Id(video.0)})))
         })
     }),
+    ("history.json", history),
     ("comments.json", comments),
     ("following.json", |view, user, from| {
         users::<key::Following>(view, user, from, |_, other| Some(other))
@@ -71,6 +72,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
     let record = view.read(&key::UserById { user })?.ok_or_else(missing)?;
     let (recovery, privacy) = (account::recovery(view, user)?, record.standing.privacy);
     let today = quota::today(view, user, time::log_time(view)?)?.counts;
+    let feed = viewing::preferences(view, user)?;
     let account = json!({
         "id": Id(user.0),
         "name": record.name,
@@ -89,6 +91,10 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
             "default_audience": variant_name(privacy.default_audience),
             "hide_sensitive": privacy.hidden_labels.is_sensitive,
             "hide_ai_generated": privacy.hidden_labels.is_ai_generated,
+        },
+        "feed": {
+            "personalized": !feed.is_unpersonalized,
+            "not_interested": feed.dismissed.iter().map(|it| Id(it.0)).collect::<Vec<_>>(),
         },
         "usage": {
             "stored_bytes": quota::stored_bytes(view, user)?,
@@ -137,6 +143,7 @@ pub(super) fn video(
         "comments_enabled": !record.access.comments_off,
         "sensitive": record.access.labels.is_sensitive,
         "ai_generated": record.access.labels.is_ai_generated,
+        "view_count": counts.view_count,
         "like_count": counts.favorite_count,
         "comment_count": counts.comment_count,
     });
@@ -190,6 +197,23 @@ fn sessions(view: &SharedView, user: UserId, _: Vec<u8>) -> Result<Page<Value>, 
         items: items.collect(),
         next: None,
     })
+}
+
+/// Scans the batches of all users, because the state has no index of views by user.
+fn history(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
+    let own = (user, viewing::preferences(view, user)?.generation);
+    let Page { items, next } = page::<key::ViewBatch, Vec<_>>(view, (), from, |_, batch| {
+        let groups = batch
+            .groups
+            .iter()
+            .filter(|it| (it.user, it.generation) == own);
+        let signals = groups.flat_map(|it| &it.signals).map(|(video, signal)| {
+            json!({"video_id": Id(video.0), "kind": variant_name(signal), "created_at": Time(batch.created)})
+        });
+        Ok(Some(signals.collect()))
+    })?;
+    let items = items.concat();
+    Ok(Page { items, next })
 }
 
 fn comments(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {

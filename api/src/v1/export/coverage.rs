@@ -4,10 +4,11 @@ use model::key::TABLE;
 /// The kinds of keys whose content is exported, by the path that `README.txt` names.
 #[rustfmt::skip]
 const EXPORTED: &[(&str, &str)] = &[
-    ("account.json", "UserById RecoveryOf StoredBy UsedToday"),
+    ("account.json", "UserById FeedOf RecoveryOf StoredBy UsedToday"),
     ("avatar.jpg", "AvatarOf"),
     ("sessions.json", "SessionOf SessionStart"),
     ("likes.json", "FavoriteBy"),
+    ("history.json", "ViewBatch"),
     ("comments.json", "CommentOn CommentBy"),
     ("following.json", "Following"),
     ("followers.json", "Follower"),
@@ -24,7 +25,7 @@ const EXPORTED: &[(&str, &str)] = &[
 /// so every kind must be listed.
 #[rustfmt::skip]
 const EXEMPT: &[(&str, &str)] = &[
-    ("names no user", "Watermarks Founded Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
+    ("names no user", "ViewProgress Watermarks Founded Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
         Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
         Invited NamesIndexed VideosCounted WebhookOf Erasure"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \

@@ -151,6 +151,10 @@ impl RunningNode {
         ];
         jobs.extend(self.media_jobs(config, http_api));
         jobs.push(jobs::freshness::job(replica()));
+        jobs.extend(jobs::views::jobs(
+            http_api.tuner.views(),
+            Duration::from_secs(1),
+        ));
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());

@@ -219,6 +219,9 @@ impl<V: View> Step<'_, '_, V> {
     fn profile(&mut self, user: UserId) -> Ended {
         let record = self.referenced(&key::UserById { user })?;
         self.at.db.put(&key::UserById { user }, &record.stub());
+        if self.at.db.has(&key::FeedOf { user })? {
+            self.at.db.delete(&key::FeedOf { user });
+        }
         self.at.db.delete(&key::RecoveryOf { user });
         crate::quota::forget_user(self.at, user)?;
         Ok(true)

@@ -71,6 +71,7 @@ fn world() -> World {
     world.run("", Operation::Import(Import { records }));
     add_level_7_data(&mut world, videos[5]);
     add_level_8_data(&mut world, users[2], videos[5]);
+    crate::viewing::add_data(&mut world);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
     crate::moderation::populate(&mut world, users[0], videos[1]);
@@ -237,6 +238,7 @@ const ALONE: &[&str] = &[
 /// Kinds that may be absent, and whose first number is stored only once.
 const OPTIONAL: &[&str] = &[
     "CopiedText",
+    "FeedOf",
     "InForce",
     "Invited",
     "LegalHold",
@@ -310,6 +312,7 @@ fn every_changed_number_is_found() {
     let unknown = [
         "Comment",
         "SettingChange",
+        "crate::viewing::Batch",
         "Account",
         "Node",
         "()",
@@ -451,6 +454,7 @@ fn differences_are_told_in_words() {
     let likes = VideoCounts {
         favorite_count: 2,
         comment_count: 3,
+        view_count: 0,
     };
     memory.commit(Changes::from([
         (key::UserCount { user }.encode(), Some(counts.encode())),
@@ -478,6 +482,7 @@ fn one_damaged_counter_is_one_difference() {
     let wrong = VideoCounts {
         favorite_count: 7,
         comment_count: 3,
+        view_count: 0,
     };
     memory.commit(Changes::from([(
         key::VideoCount { video }.encode(),

@@ -103,6 +103,7 @@ fn records_are_encoded_as_ever() {
     level_7(&mut out);
     level_8(&mut out);
     crate::privacy::records(&mut out);
+    crate::viewing::records(&mut out);
     line(&mut out, "Pending", &crate::deletion::pending());
     let (progress, entry) = crate::erasure::records();
     line(&mut out, "ErasureProgress", &progress);
@@ -333,6 +334,7 @@ fn things(out: &mut String) {
         &record::VideoCounts {
             favorite_count: 300,
             comment_count: 2,
+            view_count: 0,
         },
     );
     let (author, created) = (UserId(1025), Timestamp(9));
@@ -417,7 +419,7 @@ fn an_older_record_migrates_when_it_is_read() {
 #[test]
 fn a_newer_record_says_so() {
     let newer = record::VideoCounts::decode(&[9, 1, 1]).unwrap_err();
-    expect!["this replica cannot read its state: a record has version 9, but this build supports at most 1: was it downgraded?"]
+    expect!["this replica cannot read its state: a record has version 9, but this build supports at most 2: was it downgraded?"]
         .assert_eq(&newer.to_string());
 }
 
@@ -425,7 +427,8 @@ fn a_newer_record_says_so() {
 fn values_can_be_told_in_words() {
     let key = [0x21, 0, 0, 0, 0, 0, 0, 8, 1];
     let words = (row(&key).unwrap().describe_value)(&[1, 2, 3]);
-    expect!["VideoCounts { favorite_count: 2, comment_count: 3 }"].assert_eq(&words.unwrap());
+    expect!["VideoCounts { favorite_count: 2, comment_count: 3, view_count: 0 }"]
+        .assert_eq(&words.unwrap());
     assert_eq!((row(&key).unwrap().describe_value)(&[1, 2]), None);
 }
 

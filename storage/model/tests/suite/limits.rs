@@ -215,6 +215,7 @@ fn a_counter_below_its_set_stops_the_replica() {
     let wrong = VideoCounts {
         favorite_count: 0,
         comment_count: 0,
+        view_count: 0,
     };
     let key = key::VideoCount { video }.encode();
     world

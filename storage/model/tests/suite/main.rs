@@ -21,4 +21,5 @@ mod samples;
 mod scripts;
 mod site;
 mod time;
+mod viewing;
 mod world;

@@ -166,6 +166,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", display_name: \"\", bio: \"\", avatar: None",
         ", reply_to: None, reply_count: 0",
         ", media: None",
+        ", view_count: 0",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
     ];

@@ -1,0 +1,183 @@
+//! Builds pages of the trending and for-you feeds from the candidates of the index, filled up with the latest videos.
+use index::feed::{FeedIndex, Reason, Tuning, VideoSet, Viewer};
+use model::error::Fault;
+use model::id::{UserId, VideoId};
+use model::media::Status;
+use model::page::SKIPPED_MAX;
+use model::video::{self, VideoItem};
+use model::{feed, time, viewing};
+use storage::state::SharedView;
+
+use crate::seam::{self, Random};
+use crate::service::app::App;
+use crate::service::session::Reader;
+
+/// A feed ends after this many videos, because its cursor lists them all.
+pub(crate) const SHOWN_MAX: usize = 500;
+/// The slots for new videos draw from this many of the newest.
+const NEWEST: usize = 50;
+/// How many candidates are searched for one by another author.
+const LOOKAHEAD_MAX: usize = 100;
+/// A slot for followed users tries this many of them, and takes only a recent video.
+const FOLLOWED_TRIES: usize = 3;
+const FOLLOWED_AGE_MS_MAX: u64 = 7 * 86_400_000;
+
+/// What earlier pages have shown. Ranks change between pages, so a position would not identify that.
+#[derive(Debug)]
+pub(crate) struct Shown {
+    pub(crate) videos: Vec<VideoId>,
+    pub(crate) last_author: UserId,
+}
+
+type Ranked = (VideoItem, Reason);
+
+/// The videos of a feed in order, each once, before the visibility rule is applied.
+struct Candidates<'a, L> {
+    view: &'a SharedView,
+    random: &'a dyn Random,
+    tuning: Tuning,
+    position: u64,
+    skip: VideoSet,
+    ranked: std::vec::IntoIter<(VideoId, Reason)>,
+    latest: L,
+    newest: Vec<VideoId>,
+    followed: Vec<UserId>,
+}
+
+/// Returns the next page and whether more may follow, and adds the page to `shown`. Unless `is_for_you`, the order is
+/// that of the trend.
+pub(crate) async fn page(
+    app: &App,
+    reader: &Reader,
+    is_for_you: bool,
+    shown: &mut Shown,
+    limit: usize,
+) -> Result<(Vec<Ranked>, bool), Fault> {
+    let (view, mut viewer, mut followed) = (&reader.view, None, Vec::new());
+    let mut skip: VideoSet = shown.videos.iter().copied().collect();
+    if let Some(user) = reader.viewer().filter(|_| is_for_you) {
+        let preferences = viewing::preferences(view, user)?;
+        let recent = app.views.recent(user, preferences.generation);
+        skip.extend(recent.iter().map(|it| &it.0).chain(&preferences.dismissed));
+        if !preferences.is_unpersonalized {
+            followed = feed::followed(view, user)?;
+        }
+        viewer = Some(Viewer {
+            user,
+            preferences,
+            recent,
+        });
+    }
+    let rank = |index: &FeedIndex| (index.rank(viewer.as_ref(), &mut skip), index.tuning());
+    let (ranked, tuning) = match app.views.index.read(reader.position, rank).await {
+        Some(found) => found,
+        None => (Vec::new(), Tuning::read(view)?),
+    };
+    let head = app.newest_videos.covering(view)?;
+    let newest = head.ids(view)?.take(if is_for_you { NEWEST } else { 0 });
+    let mut candidates = Candidates {
+        view,
+        random: &*app.parts.random,
+        tuning,
+        position: shown.videos.len() as u64,
+        skip,
+        ranked: ranked.into_iter(),
+        latest: head.ids(view)?,
+        newest: newest.collect::<Result<_, _>>()?,
+        followed,
+    };
+    let (mut page, mut pool) = (Vec::with_capacity(limit), Vec::<Ranked>::new());
+    let (mut scanned, mut has_more) = (0, true);
+    while page.len() < limit {
+        let next = match is_for_you {
+            true => next_author(&pool, shown.last_author, !has_more),
+            false => (!pool.is_empty()).then_some(0),
+        };
+        if next.is_none() && has_more && pool.len() < LOOKAHEAD_MAX && scanned < SKIPPED_MAX {
+            let count = (limit - page.len()).max(pool.len());
+            has_more = candidates.resolve(reader.viewer(), count, &mut pool)?;
+            scanned += count;
+        } else if pool.is_empty() {
+            break;
+        } else {
+            let (item, reason) = pool.remove(next.unwrap_or(0));
+            shown.last_author = item.author.id;
+            shown.videos.push(item.id);
+            page.push((item, reason));
+        }
+    }
+    let is_full = page.len() == limit && shown.videos.len() < SHOWN_MAX;
+    let has_more = is_full && (!pool.is_empty() || candidates.next()?.is_some());
+    Ok((page, has_more))
+}
+
+/// Returns the position of the first video that is not by `last`. If the pool holds all remaining videos, an author
+/// with more than half of them goes first, because the others are needed to separate those.
+fn next_author(pool: &[Ranked], last: UserId, is_all: bool) -> Option<usize> {
+    let authors = || pool.iter().map(|it| it.0.author.id);
+    let is_most = |author| is_all && 2 * authors().filter(|it| *it == author).count() > pool.len();
+    let most = authors().position(|it| it != last && is_most(it));
+    most.or_else(|| authors().position(|it| it != last))
+}
+
+impl<L: Iterator<Item = Result<VideoId, Fault>>> Candidates<'_, L> {
+    /// Appends those of the next `count` candidates that `viewer` may see. Returns whether there were that many.
+    fn resolve(
+        &mut self,
+        viewer: Option<UserId>,
+        count: usize,
+        pool: &mut Vec<Ranked>,
+    ) -> Result<bool, Fault> {
+        let next = std::iter::from_fn(|| self.next().transpose()).take(count);
+        let next = next.collect::<Result<Vec<_>, _>>()?;
+        for item in feed::visible(self.view, viewer, next.iter().map(|it| it.0), true)? {
+            let reason = next.iter().find(|it| it.0 == item.id).map(|it| it.1);
+            pool.extend(
+                reason
+                    .filter(|_| *item.status() == Status::Ready)
+                    .map(|it| (item, it)),
+            );
+        }
+        Ok(next.len() == count)
+    }
+
+    fn next(&mut self) -> Result<Option<(VideoId, Reason)>, Fault> {
+        self.position += 1;
+        // With the default shares: the 5th of 10 videos is new, and the 3rd of 5 is by a followed user.
+        let is_slot = |percent, offset| (self.position + offset) * percent % 100 < percent;
+        let is_followed = is_slot(self.tuning.following_percent, 2);
+        if is_slot(self.tuning.new_percent, 5) {
+            while let Some(video) = draw(self.random, &mut self.newest) {
+                if self.skip.insert(video) {
+                    return Ok(Some((video, Reason::New)));
+                }
+            }
+        }
+        for _ in 0..if is_followed { FOLLOWED_TRIES } else { 0 } {
+            if let Some(author) = draw(self.random, &mut self.followed)
+                && let Some(video) = feed::previous_by(self.view, author, None)?
+                && let Some(record) = video::record(self.view, video)?
+                && record.published.0 + FOLLOWED_AGE_MS_MAX > time::last_stamp(self.view)?.0
+                && self.skip.insert(video)
+            {
+                return Ok(Some((video, Reason::Following)));
+            }
+        }
+        if let Some(found) = self.ranked.find(|it| self.skip.insert(it.0)) {
+            return Ok(Some(found));
+        }
+        for video in &mut self.latest {
+            let video = video?;
+            if self.skip.insert(video) {
+                return Ok(Some((video, Reason::Latest)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Removes a random element.
+fn draw<T>(random: &dyn Random, from: &mut Vec<T>) -> Option<T> {
+    let at = usize::from_le_bytes(seam::id(random)).checked_rem(from.len())?;
+    Some(from.swap_remove(at))
+}

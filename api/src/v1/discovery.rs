@@ -1,0 +1,284 @@
+//! Views, the feeds that depend on views or follows, and the user's history and feed preferences.
+use std::collections::BTreeMap;
+
+use axum::response::IntoResponse;
+use http::StatusCode;
+use index::feed::{FeedIndex, Reason};
+use model::id::{UserId, VideoId};
+use model::page::Page;
+use model::viewing::{self, TuneFeed};
+use model::visibility::{self, Context, VideoRef};
+use model::{feed, level};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::delivery::url;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service::ranking::{self, Shown};
+use crate::v1::call::{V1Call, ok};
+use crate::v1::paging::{Paging, invalid_cursor};
+use crate::v1::scalar::{Id, parse_id};
+use crate::v1::video::{self, VideoPage};
+
+const REPORTS_MAX: usize = 100;
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ViewReports {
+    /// Oldest first.
+    #[schema(max_items = 100)]
+    views: Vec<ViewReport>,
+}
+
+/// A video that was on the screen, however briefly.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ViewReport {
+    video_id: String,
+    /// How long it played. By default, 3 seconds or half of its duration count as a view.
+    watched_ms: u64,
+    /// For an unlisted video: the `key` in its `share_url`.
+    #[schema(nullable = false)]
+    key: Option<String>,
+}
+
+/// Why a video is in the for-you feed.
+#[derive(Serialize, ToSchema)]
+pub(super) struct FeedReason {
+    /// Known values: `similar`, `trending`, `new`, `following`, `latest`.
+    kind: &'static str,
+    /// For `similar`: the video that you watched or liked, if you can still see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    video_id: Option<Id>,
+    /// The title of that video.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    title: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct FeedPreferences {
+    /// If `false`, the order of the for-you feed does not depend on what you watch, like or follow.
+    personalized: bool,
+}
+
+/// An absent member stays unchanged.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct FeedPreferencesUpdate {
+    #[schema(nullable = false)]
+    personalized: Option<bool>,
+}
+
+/// Report watch times
+///
+/// Repeats are harmless. Reports without a token, and those of videos that you cannot see, are ignored. Requires the
+/// feature `discovery`.
+#[utoipa::path(
+    post, path = "/v1/views", tag = "feeds", request_body = ViewReports,
+    responses((status = 202, description = "The views will be stored within about a second"))
+)]
+pub(super) async fn report_views(call: V1Call) -> HandlerResult {
+    let reader = call.read().await?;
+    let ViewReports { views } = call.json()?;
+    if views.len() > REPORTS_MAX {
+        let message = format!("views has more than {REPORTS_MAX} items: send several requests");
+        return Err(ApiError::invalid(Code::BodyMalformed, "views", message));
+    }
+    let reports = views.iter().map(|it| {
+        let id = VideoId(parse_id("video_id", &it.video_id)?);
+        let link = it.key.as_deref().and_then(url::link);
+        Ok((VideoRef { id, link }, it.watched_ms))
+    });
+    let reports = reports.collect::<Result<Vec<_>, ApiError>>()?;
+    call.require_level(level::VIEWS).await?;
+    if let Some(user) = reader.viewer() {
+        call.app.views.watched(&reader.view, user, &reports)?;
+    }
+    Ok(StatusCode::ACCEPTED.into_response())
+}
+
+/// List recommended videos
+///
+/// Each video has a `reason`. The feed omits what you have seen, so it may be empty. It ends after about 500 videos.
+#[utoipa::path(
+    get, path = "/v1/feeds/for-you", tag = "feeds", params(Paging),
+    responses((status = 200, description = "Best first", body = VideoPage))
+)]
+pub(super) async fn for_you_feed(call: V1Call) -> HandlerResult {
+    ranked_feed(&call, true).await
+}
+
+/// List trending videos
+///
+/// The latest videos follow those with recent views. The feed ends after about 500 videos.
+#[utoipa::path(
+    get, path = "/v1/feeds/trending", tag = "feeds", params(Paging),
+    responses((status = 200, description = "Most watched recently first", body = VideoPage))
+)]
+pub(super) async fn trending_feed(call: V1Call) -> HandlerResult {
+    ranked_feed(&call, false).await
+}
+
+/// The cursor's sort key is the last author. Its payload is the differences between the sorted ids of all videos so far.
+async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
+    let paging = Paging::of(call)?;
+    let steps: Vec<u64> = match paging.after {
+        Some(_) => postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?,
+        None => Vec::new(),
+    };
+    let videos = steps.into_iter().scan(0_u64, |id, step| {
+        *id = id.wrapping_add(step);
+        Some(VideoId(*id))
+    });
+    let mut shown = Shown {
+        videos: videos.take(ranking::SHOWN_MAX).collect(),
+        last_author: UserId(paging.after.unwrap_or(0)),
+    };
+    let reader = paging.read().await?;
+    let page = ranking::page(&call.app, &reader, is_for_you, &mut shown, paging.limit);
+    let (ranked, has_more) = page.await?;
+    let (items, reasons): (Vec<_>, Vec<_>) = ranked.into_iter().unzip();
+    call.app.fetcher.warm(&items);
+    let (mut items, mut titles) = (video::render(call, &reader, items)?, BTreeMap::new());
+    for (item, reason) in items.iter_mut().zip(reasons).filter(|_| is_for_you) {
+        let (kind, source) = match reason {
+            Reason::Similar(source) => ("similar", Some(source)),
+            Reason::Trending => ("trending", None),
+            Reason::New => ("new", None),
+            Reason::Following => ("following", None),
+            Reason::Latest => ("latest", None),
+        };
+        if let Some(source) = source.filter(|it| !titles.contains_key(it)) {
+            let record = visibility::video(&reader.view, reader.viewer(), source, Context::List)?;
+            titles.insert(source, record.map(|it| it.title));
+        }
+        let title = source.and_then(|it| titles[&it].clone());
+        let video_id = source.filter(|_| title.is_some()).map(|it| Id(it.0));
+        item.reason = Some(FeedReason {
+            kind,
+            video_id,
+            title,
+        });
+    }
+    shown.videos.sort_unstable();
+    let steps = shown
+        .videos
+        .iter()
+        .scan(0, |last, id| Some(id.0 - std::mem::replace(last, id.0)));
+    let payload = postcard::to_stdvec(&steps.collect::<Vec<_>>()).expect("numbers can be encoded");
+    let next_cursor =
+        has_more.then(|| paging.encode(shown.last_author.0, reader.position.index, &payload));
+    Ok(ok(&VideoPage { items, next_cursor }))
+}
+
+/// List the videos of the users that you follow
+#[utoipa::path(
+    get, path = "/v1/feeds/following", tag = "feeds", params(Paging),
+    responses((status = 200, description = "Newest first, from your latest 2,000 follows", body = VideoPage))
+)]
+pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let paging = Paging::of(&call)?;
+    let reader = paging.catch_up(reader).await?;
+    let page = feed::following(
+        &reader.view,
+        caller.user,
+        paging.after.map(VideoId),
+        paging.limit,
+    )?;
+    call.app.fetcher.warm(&page.items);
+    video::respond(&call, &reader, &paging, page)
+}
+
+/// List the videos that you have watched
+///
+/// A view appears after about a second, and stays for 6 days by default.
+#[utoipa::path(
+    get, path = "/v1/me/history", tag = "feeds", params(Paging),
+    responses((status = 200, description = "Latest first, by the first view", body = VideoPage))
+)]
+pub(super) async fn list_history(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let (paging, index) = (Paging::of(&call)?, &call.app.views.index);
+    let reader = paging.catch_up(reader).await?;
+    let generation = viewing::preferences(&reader.view, caller.user)?.generation;
+    index.built().await;
+    let listed = index.read(reader.position, |index: &FeedIndex| -> Vec<_> {
+        let history = index.history(caller.user, generation);
+        let rest = history.skip_while(|it| paging.after.is_some_and(|after| it.0 >= after));
+        rest.take(paging.fetch()).collect()
+    });
+    let mut listed = listed.await.ok_or(Code::Unavailable)?;
+    let next = paging.trim(&mut listed).map(|it| it.0);
+    let items = feed::visible(
+        &reader.view,
+        reader.viewer(),
+        listed.iter().map(|it| it.1),
+        false,
+    )?;
+    video::respond(&call, &reader, &paging, Page { items, next })
+}
+
+/// Clear your history
+///
+/// The for-you feed also forgets what you have seen and liked. View counts stay.
+#[utoipa::path(
+    delete, path = "/v1/me/history", tag = "feeds",
+    responses((status = 204, description = "The history is empty"))
+)]
+pub(super) async fn clear_history(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    call.write_and_respond(caller, TuneFeed::ClearHistory).await
+}
+
+/// Mark a video as not interesting
+///
+/// Your for-you feed omits it, and ranks similar videos lower. The latest 1,000 marks are kept.
+#[utoipa::path(
+    put, path = "/v1/videos/{id}/not-interested", tag = "feeds",
+    responses((status = 204, description = "The video is marked"))
+)]
+pub(super) async fn dismiss_video(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let operation = TuneFeed::Dismiss(call.id("id", VideoId)?);
+    call.write_and_respond(caller, operation).await
+}
+
+/// Remove the mark "not interesting"
+#[utoipa::path(
+    delete, path = "/v1/videos/{id}/not-interested", tag = "feeds",
+    responses((status = 204, description = "The video is not marked"))
+)]
+pub(super) async fn undismiss_video(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let operation = TuneFeed::Undismiss(call.id("id", VideoId)?);
+    call.write_and_respond(caller, operation).await
+}
+
+/// Get your feed preferences
+#[utoipa::path(
+    get, path = "/v1/me/feed-preferences", tag = "feeds",
+    responses((status = 200, description = "The preferences", body = FeedPreferences))
+)]
+pub(super) async fn get_feed_preferences(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let personalized = !viewing::preferences(&reader.view, caller.user)?.is_unpersonalized;
+    Ok(ok(&FeedPreferences { personalized }))
+}
+
+/// Change your feed preferences
+#[utoipa::path(
+    patch, path = "/v1/me/feed-preferences", tag = "feeds", request_body = FeedPreferencesUpdate,
+    responses((status = 200, description = "The new preferences", body = FeedPreferences))
+)]
+pub(super) async fn update_feed_preferences(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let Some(personalized) = call.json::<FeedPreferencesUpdate>()?.personalized else {
+        return get_feed_preferences(call).await;
+    };
+    let operation = TuneFeed::Personalize(personalized);
+    call.write(Some(caller.token), operation.into()).await?;
+    Ok(ok(&FeedPreferences { personalized }))
+}

@@ -1,0 +1,345 @@
+//! Trends, similar videos and each user's history, derived from the stored batches of views.
+//!
+//! The trend is an exact function of the stored batches, so it is the same on a node that has followed the log for
+//! weeks and on one that has just started. For that, its counters are integers from which an expired signal is
+//! subtracted, and a repeated signal replaces the earlier one.
+mod rank;
+mod tuning;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::OnceLock;
+
+use hashbrown::HashMap;
+use model::error::Fault;
+use model::event::Event;
+use model::id::{UserId, VideoId};
+use model::time::Timestamp;
+use model::view::View;
+use model::viewing::{self, BATCH_MAX, CountViews, Group, Signal};
+
+pub use self::rank::{Reason, VideoSet, Viewer};
+pub use self::tuning::{SETTINGS, Tuning};
+use crate::Index;
+
+/// A view links its video with this many of the user's previous ones.
+const LINKED: usize = 8;
+/// The links of one video. A new one replaces the weakest.
+const LINKS_MAX: usize = 64;
+/// A user's further signals are dropped while this many are stored.
+const USER_SIGNALS_MAX: usize = 20_000;
+/// The weight of a view at the epoch. Weights grow with time instead of fading.
+const UNIT: f64 = (1 << 24) as f64;
+/// The epoch advances after this many of the shortest half-life, so that no counter overflows.
+const EPOCH_HALF_LIVES: u64 = 8;
+/// More uncounted views than this wait for [`COUNT_DELAY_MS`], so that a popular video needs one write for many.
+const COUNT_AT_ONCE_MAX: usize = 200;
+const COUNT_DELAY_MS: u64 = 60_000;
+
+/// The index behind the trending and for-you feeds.
+#[derive(Debug)]
+pub struct FeedIndex {
+    tuning: Tuning,
+    /// The id of the last batch, which is also the time at which trends are compared.
+    last: Timestamp,
+    expired: Timestamp,
+    counted: Timestamp,
+    epoch: Timestamp,
+    /// Each user's signals, oldest first.
+    users: HashMap<UserId, Vec<Entry>>,
+    /// The position of each video in `videos`.
+    slots: HashMap<VideoId, u32>,
+    videos: Vec<Video>,
+    free_slots: Vec<u32>,
+    /// The first views in each batch after `counted`.
+    uncounted: VecDeque<(Timestamp, Vec<VideoId>)>,
+    /// The best trends, computed on demand after each change.
+    trending: OnceLock<Vec<(f64, u32)>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    batch: Timestamp,
+    slot: u32,
+    generation: u16,
+    signal: Signal,
+}
+
+#[derive(Debug)]
+struct Video {
+    id: VideoId,
+    /// One counter for each half-life.
+    trend: [u64; 3],
+    links: Vec<(u32, f32)>,
+}
+
+impl Index for FeedIndex {
+    fn build(view: &impl View) -> Result<Self, Fault> {
+        let mut index = Self::new(Tuning::read(view)?);
+        index.update(view, &[Event::ViewsChanged])?;
+        Ok(index)
+    }
+
+    fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault> {
+        let is_relevant = |it| matches!(it, &Event::ViewsChanged | &Event::SettingsChanged);
+        if !events.iter().any(is_relevant) {
+            return Ok(());
+        }
+        let progress = viewing::progress(view)?;
+        self.rescale(Tuning::read(view)?, progress.last);
+        self.counted = progress.counted;
+        if progress.last > self.last {
+            for entry in viewing::batches(view, self.last.max(progress.expired)) {
+                let (key, batch) = entry?;
+                self.add(key.id, &batch.groups);
+            }
+        }
+        self.last = progress.last;
+        self.expire(progress.expired);
+        let done = progress.counted.max(progress.expired);
+        self.uncounted.retain(|(batch, _)| *batch > done);
+        Ok(())
+    }
+}
+
+impl FeedIndex {
+    /// Returns an empty index.
+    #[must_use]
+    pub fn new(tuning: Tuning) -> Self {
+        let [last, expired, counted, epoch] = Default::default();
+        Self {
+            tuning,
+            last,
+            expired,
+            counted,
+            epoch,
+            users: HashMap::new(),
+            slots: HashMap::new(),
+            videos: Vec::new(),
+            free_slots: Vec::new(),
+            uncounted: VecDeque::new(),
+            trending: OnceLock::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn tuning(&self) -> Tuning {
+        self.tuning
+    }
+
+    /// Adds a batch, whose id must not be less than that of any earlier one.
+    pub fn add(&mut self, batch: Timestamp, groups: &[Group]) {
+        self.rescale(self.tuning, batch.max(self.epoch));
+        (self.last, self.trending) = (batch, OnceLock::new());
+        let mut scale = Scale::new(self.tuning, self.epoch);
+        let strength = narrow(growth(batch, self.epoch, self.tuning.similar_half_life_s));
+        let mut viewed = Vec::new();
+        for group in groups {
+            let mut entries = self.users.remove(&group.user).unwrap_or_default();
+            for &(video, signal) in &group.signals {
+                let (slot, generation) = (self.slot(video), group.generation);
+                let old = position(&entries, slot, signal).map(|at| entries.remove(at));
+                if let Some(old) = old {
+                    scale.count(&mut self.videos, old, u64::wrapping_sub);
+                } else if signal == Signal::Watched {
+                    viewed.push(video);
+                    let previous = entries.iter().rev().take(8 * LINKED);
+                    for other in previous.filter(|it| it.signal == signal).take(LINKED) {
+                        self.videos[slot as usize].link(other.slot, strength);
+                        self.videos[other.slot as usize].link(slot, strength);
+                    }
+                }
+                let entry = Entry {
+                    batch,
+                    slot,
+                    generation,
+                    signal,
+                };
+                scale.count(&mut self.videos, entry, u64::wrapping_add);
+                entries.push(entry);
+            }
+            self.users.insert(group.user, entries);
+        }
+        if batch > self.counted && !viewed.is_empty() {
+            self.uncounted.push_back((batch, viewed));
+        }
+    }
+
+    /// Removes the batches up to the id `expired`. Links are left to fade.
+    pub fn expire(&mut self, expired: Timestamp) {
+        if expired <= self.expired {
+            return;
+        }
+        (self.expired, self.trending) = (expired, OnceLock::new());
+        let mut scale = Scale::new(self.tuning, self.epoch);
+        self.users.retain(|_, entries| {
+            let count = entries.iter().take_while(|it| it.batch <= expired).count();
+            for entry in entries.drain(..count) {
+                scale.count(&mut self.videos, entry, u64::wrapping_sub);
+            }
+            entries.shrink_to(2 * entries.len());
+            !entries.is_empty()
+        });
+    }
+
+    /// Removes the signals that need not be stored: repeats, and those beyond the limit per user.
+    pub fn retain_new(&self, group: &mut Group) {
+        let entries = self.users.get(&group.user).map_or(&[][..], Vec::as_slice);
+        group.signals.retain(|(video, signal)| {
+            let slot = self.slots.get(video);
+            let old = slot.and_then(|slot| position(entries, *slot, *signal));
+            old.is_none_or(|at| entries[at].generation != group.generation)
+        });
+        let room = USER_SIGNALS_MAX.saturating_sub(entries.len());
+        group.signals.truncate(room);
+    }
+
+    /// Returns the videos that a user has watched, latest first, each with a unique, descending sort key.
+    pub fn history(&self, user: UserId, generation: u16) -> impl Iterator<Item = (u64, VideoId)> {
+        let entries = self.users.get(&user).map_or(&[][..], Vec::as_slice);
+        let batches = entries.chunk_by(|one, next| one.batch == next.batch);
+        let numbered = batches.flat_map(|batch| batch.iter().enumerate()).rev();
+        numbered
+            .filter(move |(_, it)| it.generation == generation && it.signal == Signal::Watched)
+            .map(|(number, it)| ((it.batch.0 << 16) + number as u64, self.id(it.slot)))
+    }
+
+    /// Returns the command that counts the next views, if that is due at the request time `now`.
+    #[must_use]
+    pub fn due_counts(&self, now: Timestamp) -> Option<CountViews> {
+        let waiting: usize = self.uncounted.iter().map(|it| it.1.len()).sum();
+        let (after, mut until) = (self.counted, self.uncounted.front()?.0);
+        if waiting > COUNT_AT_ONCE_MAX && now.0 < until.0 + COUNT_DELAY_MS {
+            return None;
+        }
+        let mut views = BTreeMap::new();
+        for (batch, videos) in &self.uncounted {
+            if views.len() >= BATCH_MAX {
+                break;
+            }
+            until = *batch;
+            for video in videos {
+                *views.entry(*video).or_default() += 1;
+            }
+        }
+        let views = views.into_iter().collect();
+        Some(CountViews {
+            after,
+            until,
+            views,
+        })
+    }
+
+    fn id(&self, slot: u32) -> VideoId {
+        self.videos[slot as usize].id
+    }
+
+    fn slot(&mut self, id: VideoId) -> u32 {
+        *self.slots.entry(id).or_insert_with(|| {
+            let (trend, links) = Default::default();
+            let slot = self
+                .free_slots
+                .pop()
+                .map_or(self.videos.len(), |it| it as usize);
+            match self.videos.get_mut(slot) {
+                Some(free) => free.id = id,
+                None => self.videos.push(Video { id, trend, links }),
+            }
+            u32::try_from(slot).expect("the number of stored signals is bounded")
+        })
+    }
+
+    /// If the settings or the epoch of `now` differ, recomputes the trends and frees the videos without signals.
+    fn rescale(&mut self, tuning: Tuning, now: Timestamp) {
+        let half_lives = tuning.half_lives_s.into_iter();
+        let period_ms =
+            half_lives.fold(tuning.similar_half_life_s, u64::min) * 1_000 * EPOCH_HALF_LIVES;
+        let epoch = Timestamp(now.0 - now.0 % period_ms);
+        if (tuning, epoch) == (self.tuning, self.epoch) {
+            return;
+        }
+        let fading = narrow(growth(self.epoch, epoch, tuning.similar_half_life_s));
+        (self.tuning, self.epoch, self.trending) = (tuning, epoch, OnceLock::new());
+        let (mut scale, mut is_used) = (Scale::new(tuning, epoch), vec![false; self.videos.len()]);
+        self.videos.iter_mut().for_each(|it| it.trend = [0; 3]);
+        for entry in self.users.values().flatten() {
+            is_used[entry.slot as usize] = true;
+            scale.count(&mut self.videos, *entry, u64::wrapping_add);
+        }
+        self.slots.retain(|_, slot| is_used[*slot as usize]);
+        self.free_slots.clear();
+        for (slot, video) in (0..).zip(&mut self.videos) {
+            video.links.retain_mut(|(other, strength)| {
+                *strength = (*strength * fading).min(f32::MAX);
+                is_used[*other as usize]
+            });
+            if !is_used[slot as usize] {
+                video.links = Vec::new();
+                self.free_slots.push(slot);
+            }
+        }
+    }
+}
+
+impl Video {
+    fn link(&mut self, other: u32, strength: f32) {
+        if let Some(link) = self.links.iter_mut().find(|it| it.0 == other) {
+            link.1 += strength;
+        } else if self.links.len() < LINKS_MAX {
+            self.links.push((other, strength));
+        } else if let Some(weakest) = self.links.iter_mut().min_by_key(|it| it.1.to_bits()) {
+            *weakest = (other, strength);
+        }
+    }
+}
+
+/// Converts signals to the integer weights of the trend. It caches the weights of the last batch.
+struct Scale {
+    tuning: Tuning,
+    epoch: Timestamp,
+    cached: Option<(Timestamp, [u64; 3])>,
+}
+
+impl Scale {
+    fn new(tuning: Tuning, epoch: Timestamp) -> Self {
+        let cached = None;
+        Self {
+            tuning,
+            epoch,
+            cached,
+        }
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "weights are below 2^32")]
+    fn count(&mut self, videos: &mut [Video], entry: Entry, step: fn(u64, u64) -> u64) {
+        let factor = match entry.signal {
+            Signal::Skipped => return,
+            Signal::Watched => 1,
+            Signal::Liked => self.tuning.like_weight,
+        };
+        let weight = |half_life_s| (UNIT * growth(entry.batch, self.epoch, half_life_s)) as u64;
+        self.cached.take_if(|it| it.0 != entry.batch);
+        let compute = || (entry.batch, self.tuning.half_lives_s.map(weight));
+        let (_, weights) = *self.cached.get_or_insert_with(compute);
+        for (counter, weight) in videos[entry.slot as usize].trend.iter_mut().zip(weights) {
+            *counter = step(*counter, weight * factor);
+        }
+    }
+}
+
+fn position(entries: &[Entry], slot: u32, signal: Signal) -> Option<usize> {
+    let is_same = |it: &Entry| it.slot == slot && it.signal == signal;
+    entries.iter().position(is_same)
+}
+
+/// Returns the weight of a signal at `time`, relative to one at `epoch`.
+fn growth(time: Timestamp, epoch: Timestamp, half_life_s: u64) -> f64 {
+    ((time.0 as f64 - epoch.0 as f64) / (1e3 * half_life_s as f64)).exp2()
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "links need little precision"
+)]
+fn narrow(value: f64) -> f32 {
+    value.min(f32::MAX.into()) as f32
+}

@@ -1,0 +1,159 @@
+//! Ranks videos for a viewer: (taste ÷ best taste + trend weight) × trend.
+use hashbrown::{HashMap, HashSet};
+use model::id::{UserId, VideoId};
+use model::viewing::{Preferences, Signal};
+
+use super::{FeedIndex, growth};
+
+const TRENDING_MAX: usize = 1_000;
+/// The number of videos that one query returns.
+const RANKED_MAX: usize = 200;
+/// Taste derives from this many of the latest watched or liked videos, and as many dismissed ones.
+const SOURCES_MAX: usize = 16;
+/// The weight of a source relative to the next later one.
+const SOURCE_FADING: f64 = 0.9;
+
+pub type VideoSet = HashSet<VideoId>;
+
+/// Why a video is recommended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// Those who watched this other video also watched it.
+    Similar(VideoId),
+    Trending,
+    New,
+    Following,
+    Latest,
+}
+
+/// The user for whom videos are ranked.
+#[derive(Clone, Debug)]
+pub struct Viewer {
+    pub user: UserId,
+    pub preferences: Preferences,
+    /// Signals that the index may not have yet, oldest first.
+    pub recent: Vec<(VideoId, Signal)>,
+}
+
+/// How well a video matches a taste, and the source that contributes most.
+#[derive(Clone, Copy, Default)]
+struct Match {
+    sum: f64,
+    strongest: (f64, u32),
+}
+
+impl FeedIndex {
+    /// Returns up to 200 videos that are not in `skip`, the best first. Without a viewer, that is the trend.
+    /// It adds the videos that the viewer has seen or dismissed to `skip`.
+    pub fn rank(&self, viewer: Option<&Viewer>, skip: &mut VideoSet) -> Vec<(VideoId, Reason)> {
+        let mut matches = viewer.map_or_else(HashMap::new, |viewer| self.taste(viewer, skip));
+        matches.retain(|slot, _| !skip.contains(&self.id(*slot)));
+        let best = matches
+            .values()
+            .fold(0.0, |best, it| it.sum.abs().max(best));
+        let (base, factors) = (self.tuning.trend_percent as f64 / 100.0, self.factors());
+        let mut scored = Vec::with_capacity(matches.len() + RANKED_MAX);
+        for (&slot, found) in &matches {
+            let taste = found.sum / best;
+            // The opposite of the taste is ranked low, but stays ahead of videos without any views.
+            let score = (taste + base).max(base / 100.0) * self.trend(slot, factors);
+            let similar = Reason::Similar(self.id(found.strongest.1));
+            let reason = if taste > 0.0 {
+                similar
+            } else {
+                Reason::Trending
+            };
+            scored.push((score, (self.id(slot), reason)));
+        }
+        let trending = self
+            .trending()
+            .iter()
+            .filter(|it| !matches.contains_key(&it.1));
+        let trending = trending.map(|it| (base * it.0, (self.id(it.1), Reason::Trending)));
+        scored.extend(
+            trending
+                .filter(|it| !skip.contains(&it.1.0))
+                .take(RANKED_MAX),
+        );
+        keep_best(&mut scored, RANKED_MAX, |it| it.0);
+        scored.into_iter().map(|it| it.1).collect()
+    }
+
+    fn taste(&self, viewer: &Viewer, skip: &mut VideoSet) -> HashMap<u32, Match> {
+        let preferences = &viewer.preferences;
+        let entries = self.users.get(&viewer.user).into_iter().flatten();
+        let stored = entries.filter(|it| it.generation == preferences.generation);
+        let stored = stored.map(|it| (self.id(it.slot), it.signal));
+        let mut sources = Vec::with_capacity(SOURCES_MAX);
+        for (video, signal) in stored.chain(viewer.recent.iter().copied()).rev() {
+            skip.insert(video);
+            let is_source = sources.len() < SOURCES_MAX && signal != Signal::Skipped;
+            if is_source && !sources.contains(&video) && !preferences.dismissed.contains(&video) {
+                sources.push(video);
+            }
+        }
+        skip.extend(&preferences.dismissed);
+        if preferences.is_unpersonalized {
+            return HashMap::new();
+        }
+        let mut matches = HashMap::<u32, Match>::with_capacity(32 * sources.len());
+        let weights = |first| std::iter::successors(Some(first), |it| Some(it * SOURCE_FADING));
+        let dismissed = preferences.dismissed.iter().rev().take(SOURCES_MAX);
+        for (video, weight) in
+            (sources.iter().zip(weights(1.0))).chain(dismissed.zip(weights(-1.0)))
+        {
+            let Some(&source) = self.slots.get(video) else {
+                continue;
+            };
+            let links = &self.videos[source as usize].links;
+            let length = links
+                .iter()
+                .map(|it| f64::from(it.1).powi(2))
+                .sum::<f64>()
+                .sqrt();
+            for &(slot, strength) in links.iter().filter(|it| it.1 > 0.0) {
+                let part = weight * f64::from(strength) / length;
+                let found = matches.entry(slot).or_default();
+                found.sum += part;
+                if part > found.strongest.0 {
+                    found.strongest = (part, source);
+                }
+            }
+        }
+        matches
+    }
+
+    fn trending(&self) -> &[(f64, u32)] {
+        self.trending.get_or_init(|| {
+            let (factors, slots) = (self.factors(), (0..).take(self.videos.len()));
+            let scored = slots.map(|slot| (self.trend(slot, factors), slot));
+            let mut scored: Vec<_> = scored.filter(|it| it.0 > 0.0).collect();
+            keep_best(&mut scored, TRENDING_MAX, |slot| self.id(*slot));
+            scored
+        })
+    }
+
+    /// Returns what converts each counter to a rate of views at the time of the last batch.
+    fn factors(&self) -> [f64; 3] {
+        let factor = |half_life_s| growth(self.epoch, self.last, half_life_s) / half_life_s as f64;
+        self.tuning.half_lives_s.map(factor)
+    }
+
+    fn trend(&self, slot: u32, factors: [f64; 3]) -> f64 {
+        let counters = self.videos[slot as usize].trend.into_iter().zip(factors);
+        counters.map(|(count, factor)| count as f64 * factor).sum()
+    }
+}
+
+/// Keeps the `count` highest scores, in descending order. The newer video wins a tie.
+fn keep_best<T>(scored: &mut Vec<(f64, T)>, count: usize, id: impl Fn(&T) -> VideoId) {
+    let order = |one: &(f64, T), other: &(f64, T)| {
+        let by_score = other.0.total_cmp(&one.0);
+        by_score.then_with(|| id(&other.1).cmp(&id(&one.1)))
+    };
+    if scored.len() > count {
+        scored.select_nth_unstable_by(count, order);
+        scored.truncate(count);
+    }
+    scored.sort_unstable_by(order);
+}

@@ -1,0 +1,72 @@
+//! The cluster settings of the feeds. They are read from the state, so all nodes rank alike.
+use model::error::Fault;
+use model::setting::{SettingKind, SettingSpec};
+use model::site;
+use model::view::View;
+
+const HALF_LIFE: (u64, u64, &str) = (1, 365 * 86_400, "s");
+const PERCENT: (u64, u64, &str) = (0, 50, "%");
+
+/// In the order in which [`Tuning::read`] reads them.
+#[rustfmt::skip]
+pub static SETTINGS: [SettingSpec; 9] = [
+    spec("feed.half_life_short_s", HALF_LIFE, "3600", "The shortest of the three half-lives of a view in the trend."),
+    spec("feed.half_life_medium_s", HALF_LIFE, "86400", "The second half-life of a view in the trend."),
+    spec("feed.half_life_long_s", HALF_LIFE, "604800", "The longest half-life of a view in the trend."),
+    spec("feed.half_life_similar_s", HALF_LIFE, "172800", "The half-life of the link between videos that one user watched."),
+    spec("feed.like_weight", (0, 100, "views"), "1", "What a like adds to the trend."),
+    spec("feed.trend_weight", (1, 1_000, "%"), "30", "The weight of a video that is only trending, if the best match of a user's taste adds 100."),
+    spec("feed.new_percent", PERCENT, "10", "The share of the for-you feed that is reserved for the 50 newest videos."),
+    spec("feed.following_percent", PERCENT, "20", "The share of the for-you feed that is reserved for new videos of followed users."),
+    spec("feed.watched_ms_min", (0, 600_000, "ms"), "3000", "The watch time that counts as a view. Half of a video's duration always does."),
+];
+
+/// The values of [`SETTINGS`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tuning {
+    pub half_lives_s: [u64; 3],
+    pub similar_half_life_s: u64,
+    pub like_weight: u64,
+    pub trend_percent: u64,
+    pub new_percent: u64,
+    pub following_percent: u64,
+}
+
+impl Tuning {
+    /// # Errors
+    /// [`Fault`] when the state cannot be read.
+    pub fn read(view: &impl View) -> Result<Self, Fault> {
+        let value = |row: usize| site::limit(view, &SETTINGS[row]).map(Option::unwrap_or_default);
+        Ok(Self {
+            half_lives_s: [value(0)?, value(1)?, value(2)?],
+            similar_half_life_s: value(3)?,
+            like_weight: value(4)?,
+            trend_percent: value(5)?,
+            new_percent: value(6)?,
+            following_percent: value(7)?,
+        })
+    }
+
+    /// Returns the watch time that counts as a view.
+    ///
+    /// # Errors
+    /// [`Fault`] when the state cannot be read.
+    pub fn watched_ms_min(view: &impl View) -> Result<u64, Fault> {
+        Ok(site::limit(view, &SETTINGS[8])?.unwrap_or_default())
+    }
+}
+
+const fn spec(
+    name: &'static str,
+    (min, max, unit): (u64, u64, &'static str),
+    default: &'static str,
+    purpose: &'static str,
+) -> SettingSpec {
+    SettingSpec {
+        name,
+        kind: SettingKind::Number { min, max },
+        unit,
+        default: Some(default),
+        purpose,
+    }
+}
