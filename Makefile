@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-before bench-delivery bench-depth bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-before bench-delivery bench-depth bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy rocksdb release-rocksdb deps demo-deps test-deps long-deps clean-data
 
@@ -80,6 +80,9 @@ bench-before: release-rocksdb ## compares CPU time per request with an older bui
 
 bench-micro: release-rocksdb ## runs the micro-benchmarks: apply, keys, feed, log, QUIC, word filter (ONLY=NAME)
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --features jemalloc --bench micro -- $(ONLY)
+
+bench-feed: release-rocksdb ## replays an interaction log through the feed index, and prints its quality (LOG=FILE.tsv or FILE.tsv.xz)
+	@$(RELEASE_ENV); xz -dcf $(LOG) | cargo run --release --locked -p micro --bin replay
 
 compare: release-rocksdb ## compares instruction counts of a feed and a like with an older commit; needs valgrind (BEFORE=COMMIT)
 	@tests/ratchet/compare.sh $(BEFORE)

@@ -51,6 +51,13 @@ const FIXED: [&str; 8] = [
     "/moderation/actions",
     "/invites",
 ];
+/// Lists that `discovery.rs` walks.
+const DISCOVERY: [&str; 4] = [
+    "/feeds/for-you",
+    "/feeds/trending",
+    "/feeds/following",
+    "/me/history",
+];
 const WALKS_PER_LIST: usize = 4;
 /// The changes during one walk. With the initial items, all lists fit into one page of 100.
 const CHANGES_MAX: usize = 5;
@@ -252,7 +259,7 @@ async fn every_list_is_covered() {
     });
     let lists: BTreeSet<_> = lists.map(|(path, _)| &path["/v1".len()..]).collect();
     let covered = LISTS.map(|(route, _)| route.split('?').next().unwrap());
-    let covered = covered.into_iter().chain(FIXED).collect();
+    let covered = covered.into_iter().chain(FIXED).chain(DISCOVERY).collect();
     assert_eq!(lists, covered, "add the new list to LISTS");
 }
 

@@ -149,6 +149,10 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
         .await
         .is(200);
 
+    for user in [&anna, &friend] {
+        user.watch(&[&other], 9_000).await;
+    }
+    super::discovery::settle(&cluster).await;
     let url = anna.export_url("secret-anna").await;
     let export = Export::of(&Api::new(cluster.nodes[1].client()), &url).await;
 
@@ -179,6 +183,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
             "/video_id",
             json!([other.strip_prefix("/videos/")]),
         ),
+        ("history.json", "/kind", json!(["liked", "watched"])),
         ("comments.json", "/id", json!([id(&comment)])),
         ("comments.json", "/text", json!(["\"nice\" 好"])),
         ("following.json", "/name", json!(["friend"])),

@@ -3,6 +3,7 @@ mod accounts;
 mod conventions;
 mod cursors;
 mod deletion;
+mod discovery;
 mod export;
 mod moderation;
 mod renditions;

@@ -34,6 +34,8 @@ impl Case {
     fn viewers(&self, place: &str) -> &'static str {
         match (self.author, self.state, self.audience, place) {
             ("deleted", ..) | (_, "deleted", ..) => "",
+            ("active" | "private", "live", "public" | "followers", "following") => "F",
+            (.., "following") => "",
             ("active", "live", "public", _) => "AFSGM",
             (.., "feed") => "",
             (_, "take_down", _, "media") => "M",
@@ -115,6 +117,9 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
         let video = upload_unique(&author, &format!("title-{name}")).await;
         let path = format!("/videos/{}", id(&video));
         fan.call(&format!("PUT {path}/like")).await.is(204);
+        for user in [follower, blocked] {
+            user.watch(&[&path], 9_000).await;
+        }
         let text = json!({"text": format!("comment-{name}")});
         let comment = fan
             .send(&format!("POST {path}/comments"), text)
@@ -233,6 +238,8 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
         let got = viewer.fetch(&asked).await;
         let place = match route {
             "/v1/feeds/latest" | "/douyin/feed/" => Some("feed"),
+            "/v1/feeds/trending" => Some("feed"),
+            "/v1/feeds/following" => Some("following"),
             "/v1/users/{id}/videos" | "/douyin/publish/list/" => Some("list"),
             _ => is_liked.then_some("list"),
         };
@@ -310,6 +317,7 @@ async fn every_route_shows_each_video_to_its_audience_only() {
     let moderator = guest.register_as(&cluster, "warden", Role::Moderator).await;
     for kind in AUTHORS {
         let scene = scene(kind, [&follower, &blocked, &moderator]).await;
+        super::discovery::settle(&cluster).await;
         let viewers = [
             &scene.author,
             &follower,

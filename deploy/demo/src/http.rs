@@ -8,7 +8,7 @@ use harness::client::{ask_admin, upload};
 use reqwest::header::RETRY_AFTER;
 use reqwest::multipart::Part;
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::layout::{Layout, NODES};
 
@@ -127,6 +127,28 @@ impl Api {
         self.answer(path, request).await
     }
 
+    /// Reports that a user has watched `videos`.
+    pub(crate) async fn watch(
+        &self,
+        token: &str,
+        videos: impl Iterator<Item = &String>,
+    ) -> anyhow::Result<()> {
+        let views: Value = videos
+            .map(|id| json!({"video_id": id, "watched_ms": 4_000}))
+            .collect();
+        let (url, body) = (
+            self.url(self.next_node(), "/v1/views", &[])?,
+            json!({"views": views}),
+        );
+        let request = || {
+            self.client
+                .post(url.clone())
+                .bearer_auth(token)
+                .body(body.to_string())
+        };
+        self.answer("/v1/views", request).await.map(drop)
+    }
+
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.
     pub(crate) async fn is_there(&self, url: &str) -> anyhow::Result<bool> {
         let answer = self
@@ -174,6 +196,9 @@ impl Api {
             if is_put_off(&answer) {
                 tokio::time::sleep(retry_after(&answer)).await;
                 continue;
+            }
+            if status == StatusCode::ACCEPTED {
+                return Ok(Answer::Done(Value::Null));
             }
             let body = answer
                 .text()

@@ -1,4 +1,4 @@
-//! Sample data: six people, eight clips, follows, likes, comments and chats. All of it goes through
+//! Sample data: six people, twelve clips, follows, likes, views, comments and chats. All of it goes through
 //! the public API.
 //!
 //! Each step first checks whether an interrupted run has already done it.
@@ -17,15 +17,23 @@ pub(crate) const PASSWORD: &str = "yin-demo";
 pub(crate) const PEOPLE: [&str; 6] = ["mei", "anton", "李雷", "sofia", "kofi", "noor"];
 
 /// Author (index in [`PEOPLE`]), file, title.
-const CLIPS: [(usize, &str, &str); 8] = [
-    (0, "clip1.mp4", "One: a slow blue morning"),
-    (1, "clip2.mp4", "Two: test bars, but dancing"),
-    (2, "clip3.mp4", "三：红色方块掉下来"),
-    (3, "clip4.mp4", "Four: Conway's garden"),
-    (4, "clip5.mp4", "Five: a ring that grows"),
-    (5, "clip6.mp4", "Six: stripes on the move"),
-    (0, "clip7.mp4", "Seven goes for a walk"),
-    (3, "clip8.mp4", "Eight: time passes"),
+const CLIPS: [(usize, &str, &str); 12] = [
+    (0, "clip1.mp4", "One: a slow blue morning #colour #calm"),
+    (1, "clip2.mp4", "Two: test bars, but dancing #colour"),
+    (2, "clip3.mp4", "三：红色方块掉下来 #shapes #几何"),
+    (3, "clip4.mp4", "Four: Conway's garden #shapes with @mei"),
+    (4, "clip5.mp4", "Five: a ring that grows #shapes"),
+    (5, "clip6.mp4", "Six: stripes on the move #shapes #colour"),
+    (0, "clip7.mp4", "Seven goes for a walk #colour"),
+    (3, "clip8.mp4", "Eight: time passes #calm"),
+    (
+        1,
+        "../app/clips/sea.mp4",
+        "Evening by the sea #travel #calm",
+    ),
+    (4, "../app/clips/dunes.mp4", "Dunes #travel"),
+    (2, "../app/clips/lanterns.mp4", "元宵节的灯笼 #travel #旅行"),
+    (5, "../app/clips/city.mp4", "City lights #travel"),
 ];
 
 /// (follower, followed). Two users that follow each other are friends.
@@ -66,6 +74,16 @@ const LIKES: [(usize, usize); 18] = [
     (5, 6),
 ];
 
+/// The clips that each user has watched. mei has only begun with travel, and is recommended the rest of it.
+const VIEWS: [&[usize]; 6] = [
+    &[8],
+    &[8, 10, 11, 9],
+    &[2, 3, 4, 5],
+    &[9, 8, 10],
+    &[3, 5, 4],
+    &[0, 1, 6, 7],
+];
+
 /// (user, clip, text).
 const COMMENTS: [(usize, usize, &str); 9] = [
     (1, 0, "What a colour!"),
@@ -100,7 +118,7 @@ struct Person {
 /// Fills an empty service, or completes the data after an interrupted run.
 pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow::Result<()> {
     let total = PEOPLE.len() + CLIPS.len() + FOLLOWS.len() + LIKES.len() + COMMENTS.len();
-    progress.set_total(total + MESSAGES.len());
+    progress.set_total(total + MESSAGES.len() + VIEWS.len());
 
     progress.begin("people register", PEOPLE.len());
     let mut people = Vec::with_capacity(PEOPLE.len());
@@ -153,27 +171,33 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         send(api, &people[from], &people[to], text).await?;
         progress.step();
     }
+    progress.begin("people watch", VIEWS.len());
+    for (person, clips) in people.iter().zip(VIEWS) {
+        api.watch(&person.token, clips.iter().map(|&clip| &videos[clip]))
+            .await?;
+        progress.step();
+    }
     Ok(())
 }
 
 /// Checks that every node shows the same clips in the feed, and that each can be fetched.
 pub(crate) async fn verify(api: &Api) -> anyhow::Result<()> {
     let viewer = login(api, PEOPLE[0]).await?;
+    let mut first = None;
     for node in 0..NODES {
         // With a token, because an anonymous reader may get a slightly older feed.
         let feed = api
             .get_from(node, "/douyin/feed/", &[("token", &viewer.token)])
             .await?;
         let videos = list(&feed, "video_list");
-        for (_, _, title) in CLIPS {
-            // Newer videos of a user may have moved them off the first page.
-            let is_shown = videos.iter().any(|video| video["title"] == title);
-            ensure!(
-                is_shown || videos.len() >= 30,
-                "node{} does not show '{title}'",
-                node + 1
-            );
-        }
+        // The data may be from an earlier version, and users may have changed it.
+        let ids: Vec<_> = videos.iter().map(|video| number(video, "id")).collect();
+        let expected = first.get_or_insert_with(|| ids.clone());
+        ensure!(
+            !ids.is_empty() && ids == *expected,
+            "node{} shows the videos {ids:?}",
+            node + 1
+        );
         for (kind, video) in ["play_url", "cover_url"].into_iter().zip(videos) {
             let url = video[kind].as_str().unwrap_or_default();
             ensure!(

@@ -179,7 +179,7 @@ fn a_demo_starts_survives_and_stops() {
     let printed = demo.succeeds(&["up", "--detach"]);
     assert!(printed.contains("sample data: loaded"), "{printed}");
     assert_eq!(demo.pid_files(), 4);
-    let shown = demo.shows(0, 8);
+    let shown = demo.shows(0, 12);
 
     // A second `up` has nothing to do.
     let printed = demo.succeeds(&["up", "--detach"]);
@@ -190,12 +190,12 @@ fn a_demo_starts_survives_and_stops() {
 
     // One node dies. The others give the same answers, and it returns.
     demo.succeeds(&["kill", "1"]);
-    assert_eq!(demo.shows(1, 8), shown);
-    assert_eq!(demo.shows(2, 8), shown);
+    assert_eq!(demo.shows(1, 12), shown);
+    assert_eq!(demo.shows(2, 12), shown);
     let twice = demo.run(&["kill", "1"]);
     assert!(String::from_utf8_lossy(&twice.stderr).contains("node1 is not running"));
     demo.succeeds(&["start", "1"]);
-    assert_eq!(demo.shows(0, 8), shown);
+    assert_eq!(demo.shows(0, 12), shown);
 
     let printed = demo.succeeds(&["stop"]);
     assert_eq!(
@@ -221,7 +221,7 @@ fn a_demo_starts_survives_and_stops() {
         ready.into_iter().all(|line| !line.contains("sample data")),
         "it was there already"
     );
-    assert_eq!(demo.shows(1, 8), shown);
+    assert_eq!(demo.shows(1, 12), shown);
     let pid = Pid::from_raw(i32::try_from(foreground.id()).unwrap()).unwrap();
     kill_process(pid, Signal::INT).unwrap();
     // Keep reading, so that the demo can print its last lines.
@@ -243,7 +243,7 @@ fn the_documented_examples_work() {
     let demo = Demo::new();
     let guide = demo.succeeds(&["up", "--detach"]);
     for node in 0..3 {
-        demo.shows(node, 8);
+        demo.shows(node, 12);
     }
     let hints: Vec<_> = guide.lines().filter(|it| it.contains("curl")).collect();
     let printed = demo.example("sh", &hints.join("\n"));
@@ -269,10 +269,10 @@ fn the_documented_examples_work() {
         assert!(printed.contains("rejected: [{'field': 'text'"), "{printed}");
         assert_eq!(printed.matches("\n@").count(), videos, "{printed}");
     };
-    // The sample data has eight videos, and each tutorial adds one.
-    run_client(10);
+    // The sample data has twelve videos, and each tutorial adds one.
+    run_client(14);
     demo.succeeds(&["kill", "1"]);
-    run_client(11);
+    run_client(15);
 }
 
 #[test]

@@ -289,13 +289,13 @@ impl Boot {
             .await
             .map_err(|error| error.to_string())?;
         self.plug.serve(handlers);
-        let front = self.front(&replica)?;
-        self.spawn_jobs(&replica);
+        let (front, tuner) = self.front(&replica)?;
+        self.spawn_jobs(&replica, &tuner);
         Ok(Running { replica, front })
     }
 
     /// Starts the production sweeps, purges and media jobs, with short intervals. They end with the runtime.
-    fn spawn_jobs(&self, replica: &Replica) {
+    fn spawn_jobs(&self, replica: &Replica, tuner: &api::Tuner) {
         let purpose = format!("jobs {} {}", self.id, self.life);
         let random = Arc::new(Seeded::new(self.ground.seed, &purpose));
         let media = MediaJobs {
@@ -334,6 +334,7 @@ impl Boot {
             }),
         ];
         jobs.extend(media.all(1));
+        jobs.extend(jobs::views::jobs(tuner.views(), Duration::from_millis(250)));
         let backfill = jobs::backfill::Backfill {
             replica: replica.clone(),
         };
@@ -342,10 +343,10 @@ impl Boot {
         runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
     }
 
-    fn front(&self, replica: &Replica) -> Result<Front, String> {
+    fn front(&self, replica: &Replica) -> Result<(Front, api::Tuner), String> {
         let ground = &self.ground;
         let purpose = format!("random {} {}", self.id, self.life);
-        let router = api::router(
+        let (router, tuner) = api::tunable_router(
             ground.shape.api(),
             api::NodeParts {
                 cache: None,
@@ -372,7 +373,7 @@ impl Boot {
             },
         )
         .map_err(|invalid| invalid.to_string())?;
-        Ok(Arc::new(move |request| {
+        let front: Front = Arc::new(move |request| {
             let router = router.clone();
             Box::pin(async move {
                 let Ok(response) = router.oneshot(request).await;
@@ -384,6 +385,7 @@ impl Boot {
                     body: body.to_bytes(),
                 })
             })
-        }))
+        });
+        Ok((front, tuner))
     }
 }

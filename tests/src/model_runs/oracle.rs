@@ -8,6 +8,7 @@ mod moderation;
 mod privacy;
 mod site;
 mod social;
+mod viewing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -123,6 +124,7 @@ pub(super) struct Oracle {
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
     processing: media::Processing,
+    batches: viewing::Batches,
     moderation: moderation::Moderation,
     /// By id, counted from 1: is it retired?
     members: Vec<bool>,
@@ -241,6 +243,7 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
+                .or_else(|| self.act_on_views(other, &actor, request_time))
                 .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
                 .or_else(|| self.act_on_site(command, now))
                 .or_else(|| self.act_on_deletion(other, &actor, now))

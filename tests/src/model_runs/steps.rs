@@ -105,6 +105,9 @@ impl Steps {
         };
         let mut operation = if is_next(rng, level::COMMUNITY, 150) {
             self.privacy_operation(rng, oracle, me)
+        } else if is_next(rng, level::VIEWS, 40) {
+            let video = video(rng, oracle);
+            oracle.views_operation(rng, me, video)
         } else if is_next(rng, level::COMMUNITY, 170) {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {

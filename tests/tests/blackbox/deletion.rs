@@ -76,8 +76,11 @@ fn assert_only_stubs_remain(data: &Path, user: UserId) {
     let state = open_state(data);
     let view = state.read().expect("readable").view;
     let mut kinds = Vec::new();
-    // Deduplication records expire within an hour.
-    for row in key::TABLE.iter().filter(|row| row.name != "Request") {
+    // Deduplication records expire within an hour, and batches of views within the erasure deadline.
+    for row in key::TABLE
+        .iter()
+        .filter(|row| !["Request", "ViewBatch"].contains(&row.name))
+    {
         for pair in view.scan(&[row.tag], &[]) {
             let (key, value) = pair.expect("readable");
             let value = (row.describe_value)(&value).expect("a record");

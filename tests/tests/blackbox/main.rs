@@ -25,6 +25,7 @@ mod crowd;
 mod crowd_cost;
 mod damage;
 mod deletion;
+mod discovery;
 mod edge;
 mod erasure;
 mod failover;

@@ -10,6 +10,7 @@ mod names;
 mod settings;
 pub(crate) mod stage;
 mod videos;
+mod views;
 mod visibility;
 
 use std::collections::BTreeMap;
@@ -146,7 +147,10 @@ impl Client {
                 continue;
             };
             match self.rng.below(26) {
-                0..=2 => self.like(node).await,
+                0..=2 => {
+                    self.like(node).await;
+                    self.view(node).await;
+                }
                 3..=4 => self.follow(node).await,
                 5..=8 => self.comment(node).await,
                 9 => self.uncomment(node).await,

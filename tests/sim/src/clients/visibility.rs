@@ -142,7 +142,7 @@ impl Client {
         })
     }
 
-    async fn send(&self, node: u64, request: &Request) -> Heard {
+    pub(super) async fn send(&self, node: u64, request: &Request) -> Heard {
         let mut builder = http::Request::builder()
             .method(request.method)
             .uri(&request.path)

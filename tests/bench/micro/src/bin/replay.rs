@@ -1,0 +1,112 @@
+//! Replays an interaction log through the feed index, and prints the quality of its ranking.
+//!
+//! The input has a header, and then lines of tab-separated Unix time, user and video, in time order. Each line counts
+//! as a view. On each of the last 7 days, a user gets one page just before their first event, without the videos that
+//! they have had. Hits are that day's events of the user with videos that had an event before the page.
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context as _, Result, ensure};
+use index::feed::{FeedIndex, Tuning, VideoSet, Viewer};
+use model::id::{UserId, VideoId};
+use model::memory::Memory;
+use model::time::Timestamp;
+use model::viewing::{self, Group, Preferences, Signal};
+
+const PAGE: usize = 20;
+const TEST_DAYS: u64 = 7;
+const DAY_MS: u64 = 86_400_000;
+const METHODS: [&str; 3] = ["newest", "trending", "for-you"];
+
+/// The sums of recall and nDCG over all pages, and the videos that were shown.
+#[derive(Default)]
+struct Quality(f64, f64, BTreeSet<VideoId>);
+
+fn main() -> Result<()> {
+    let (events, defaults) = (read()?, Memory::default());
+    let (mut index, retention_ms) = (
+        FeedIndex::new(Tuning::read(&defaults)?),
+        viewing::retention_ms(&defaults)?,
+    );
+    let end = events.last().context("the log is empty")?.0 + 1;
+    let day = |time: u64| (end - time - 1) / DAY_MS;
+    let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
+    for &(time, user, video) in events.iter().filter(|it| day(it.0) < TEST_DAYS) {
+        wanted.entry((day(time), user)).or_default().insert(video);
+    }
+    let (mut had, mut known, mut catalogue) =
+        (BTreeMap::<_, VideoSet>::new(), VideoSet::new(), Vec::new());
+    let (mut qualities, mut pages) = (<[Quality; 3]>::default(), 0.0);
+    for (time, user, video) in events {
+        let had = had.entry(user).or_default();
+        let mut hits = wanted.remove(&(day(time), user)).unwrap_or_default();
+        hits.retain(|it| known.contains(it) && !had.contains(it));
+        if !hits.is_empty() {
+            index.expire(Timestamp(time.saturating_sub(retention_ms)));
+            let (preferences, recent) = (Preferences::default(), Vec::new());
+            let viewer = Viewer {
+                user,
+                preferences,
+                recent,
+            };
+            let ranked = |viewer| index.rank(viewer, &mut had.clone());
+            let methods = [Vec::new(), ranked(None), ranked(Some(&viewer))];
+            for (ranked, quality) in methods.into_iter().zip(&mut qualities) {
+                let mut skip = had.clone();
+                let filled = ranked
+                    .into_iter()
+                    .map(|it| it.0)
+                    .chain(catalogue.iter().rev().copied());
+                quality.add(filled.filter(|it| skip.insert(*it)).take(PAGE), &hits);
+            }
+            pages += 1.0;
+        }
+        had.insert(video);
+        catalogue.extend(known.insert(video).then_some(video));
+        let (generation, signals) = (0, vec![(video, Signal::Watched)]);
+        index.add(
+            Timestamp(time),
+            &[Group {
+                user,
+                generation,
+                signals,
+            }],
+        );
+    }
+    println!("{pages} pages\nmethod    recall@20  nDCG@20  coverage");
+    for (name, Quality(recall, ndcg, shown)) in METHODS.into_iter().zip(qualities) {
+        let coverage = 100.0 * shown.len() as f64 / catalogue.len() as f64;
+        println!(
+            "{name:9} {:9.3} {:8.3} {coverage:8.1}%",
+            recall / pages,
+            ndcg / pages
+        );
+    }
+    Ok(())
+}
+
+fn read() -> Result<Vec<(u64, UserId, VideoId)>> {
+    let mut events = Vec::new();
+    for (number, line) in (1..).zip(std::io::stdin().lines()).skip(1) {
+        let fields: Result<Vec<u64>, _> = line?.split('\t').take(3).map(str::parse).collect();
+        let Ok(&[time_s, user, video]) = fields.as_deref() else {
+            anyhow::bail!("line {number} must begin with three numbers: time, user and video");
+        };
+        events.push((time_s * 1_000, UserId(user), VideoId(video)));
+    }
+    ensure!(events.is_sorted_by_key(|it| it.0), "sort the log by time");
+    Ok(events)
+}
+
+impl Quality {
+    fn add(&mut self, page: impl Iterator<Item = VideoId>, hits: &BTreeSet<VideoId>) {
+        let gain = |rank: usize| 1.0 / (rank as f64 + 2.0).log2();
+        let ideal: f64 = (0..hits.len().min(PAGE)).map(gain).sum();
+        for (rank, video) in page.enumerate() {
+            self.2.insert(video);
+            if hits.contains(&video) {
+                self.0 += 1.0 / hits.len() as f64;
+                self.1 += gain(rank) / ideal;
+            }
+        }
+    }
+}
