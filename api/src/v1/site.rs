@@ -18,6 +18,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("moderation", level::COMMUNITY),
     ("privacy", level::COMMUNITY),
     ("replies", level::REPLIES),
+    ("search", 0),
     ("video_editing", level::VIDEO_EDITING),
 ];
 

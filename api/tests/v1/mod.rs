@@ -7,6 +7,7 @@ mod discovery;
 mod export;
 mod moderation;
 mod renditions;
+mod search;
 mod site;
 mod stories;
 mod visibility;
