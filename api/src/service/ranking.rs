@@ -4,36 +4,30 @@ use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::media::Status;
 use model::page::SKIPPED_MAX;
+use model::read::Read as _;
 use model::video::{self, VideoItem};
-use model::{feed, time, viewing};
-use storage::state::SharedView;
+use model::{feed, key, time, viewing};
 
 use crate::seam::{self, Random};
 use crate::service::app::App;
 use crate::service::session::Reader;
 
 /// A feed ends after this many videos, because its cursor lists them all.
-pub(crate) const SHOWN_MAX: usize = 500;
+pub(crate) const SHOWN_MAX: usize = 400;
 /// The slots for new videos draw from this many of the newest.
 const NEWEST: usize = 50;
 /// How many candidates are searched for one by another author.
 const LOOKAHEAD_MAX: usize = 100;
-/// A slot for followed users tries this many of them, and takes only a recent video.
+/// A slot for followed users tries a few of the latest follows, and takes only a recent video.
+const FOLLOWED_MAX: usize = 200;
 const FOLLOWED_TRIES: usize = 3;
 const FOLLOWED_AGE_MS_MAX: u64 = 7 * 86_400_000;
-
-/// What earlier pages have shown. Ranks change between pages, so a position would not identify that.
-#[derive(Debug)]
-pub(crate) struct Shown {
-    pub(crate) videos: Vec<VideoId>,
-    pub(crate) last_author: UserId,
-}
 
 type Ranked = (VideoItem, Reason);
 
 /// The videos of a feed in order, each once, before the visibility rule is applied.
 struct Candidates<'a, L> {
-    view: &'a SharedView,
+    reader: &'a Reader,
     random: &'a dyn Random,
     tuning: Tuning,
     position: u64,
@@ -44,23 +38,24 @@ struct Candidates<'a, L> {
     followed: Vec<UserId>,
 }
 
-/// Returns the next page and whether more may follow, and adds the page to `shown`. Unless `is_for_you`, the order is
-/// that of the trend.
+/// Returns the next page and whether more may follow, and adds the page to the videos shown so far.
+/// Unless `is_for_you`, the order is that of the trend.
 pub(crate) async fn page(
     app: &App,
     reader: &Reader,
     is_for_you: bool,
-    shown: &mut Shown,
+    (shown, last_author): &mut (Vec<VideoId>, UserId),
     limit: usize,
 ) -> Result<(Vec<Ranked>, bool), Fault> {
     let (view, mut viewer, mut followed) = (&reader.view, None, Vec::new());
-    let mut skip: VideoSet = shown.videos.iter().copied().collect();
+    let mut skip: VideoSet = shown.iter().copied().collect();
     if let Some(user) = reader.viewer().filter(|_| is_for_you) {
         let preferences = viewing::preferences(view, user)?;
         let recent = app.views.recent(user, preferences.generation);
         skip.extend(recent.iter().map(|it| &it.0).chain(&preferences.dismissed));
         if !preferences.is_unpersonalized {
-            followed = feed::followed(view, user)?;
+            let listed = view.list::<key::Following>(user, None).take(FOLLOWED_MAX);
+            followed = listed.map(|it| Ok(it?.1)).collect::<Result<_, Fault>>()?;
         }
         viewer = Some(Viewer {
             user,
@@ -68,45 +63,44 @@ pub(crate) async fn page(
             recent,
         });
     }
-    let rank = |index: &FeedIndex| (index.rank(viewer.as_ref(), &mut skip), index.tuning());
-    let (ranked, tuning) = match app.views.index.read(reader.position, rank).await {
-        Some(found) => found,
-        None => (Vec::new(), Tuning::read(view)?),
-    };
+    let rank = |index: &FeedIndex| index.rank(viewer.as_ref(), &mut skip);
+    let ranked = app.views.index.read(reader.position, rank).await;
     let head = app.newest_videos.covering(view)?;
-    let newest = head.ids(view)?.take(if is_for_you { NEWEST } else { 0 });
+    let time = feed::newest(view)?.unwrap_or_default();
+    let latest = || head.scan(view, time, None).map(|it| Ok(it?.1));
+    let newest = latest().take(if is_for_you { NEWEST } else { 0 });
     let mut candidates = Candidates {
-        view,
+        reader,
         random: &*app.parts.random,
-        tuning,
-        position: shown.videos.len() as u64,
+        tuning: Tuning::read(view)?,
+        position: shown.len() as u64,
         skip,
-        ranked: ranked.into_iter(),
-        latest: head.ids(view)?,
-        newest: newest.collect::<Result<_, _>>()?,
+        ranked: ranked.unwrap_or_default().into_iter(),
+        latest: latest(),
+        newest: newest.collect::<Result<_, Fault>>()?,
         followed,
     };
     let (mut page, mut pool) = (Vec::with_capacity(limit), Vec::<Ranked>::new());
     let (mut scanned, mut has_more) = (0, true);
     while page.len() < limit {
         let next = match is_for_you {
-            true => next_author(&pool, shown.last_author, !has_more),
+            true => next_author(&pool, *last_author, !has_more),
             false => (!pool.is_empty()).then_some(0),
         };
         if next.is_none() && has_more && pool.len() < LOOKAHEAD_MAX && scanned < SKIPPED_MAX {
             let count = (limit - page.len()).max(pool.len());
-            has_more = candidates.resolve(reader.viewer(), count, &mut pool)?;
+            has_more = candidates.resolve(count, &mut pool)?;
             scanned += count;
         } else if pool.is_empty() {
             break;
         } else {
             let (item, reason) = pool.remove(next.unwrap_or(0));
-            shown.last_author = item.author.id;
-            shown.videos.push(item.id);
+            *last_author = item.author.id;
+            shown.push(item.id);
             page.push((item, reason));
         }
     }
-    let is_full = page.len() == limit && shown.videos.len() < SHOWN_MAX;
+    let is_full = page.len() == limit && shown.len() < SHOWN_MAX;
     let has_more = is_full && (!pool.is_empty() || candidates.next()?.is_some());
     Ok((page, has_more))
 }
@@ -121,27 +115,20 @@ fn next_author(pool: &[Ranked], last: UserId, is_all: bool) -> Option<usize> {
 }
 
 impl<L: Iterator<Item = Result<VideoId, Fault>>> Candidates<'_, L> {
-    /// Appends those of the next `count` candidates that `viewer` may see. Returns whether there were that many.
-    fn resolve(
-        &mut self,
-        viewer: Option<UserId>,
-        count: usize,
-        pool: &mut Vec<Ranked>,
-    ) -> Result<bool, Fault> {
+    /// Appends those of the next `count` candidates that the viewer may see. Returns whether there were that many.
+    fn resolve(&mut self, count: usize, pool: &mut Vec<Ranked>) -> Result<bool, Fault> {
         let next = std::iter::from_fn(|| self.next().transpose()).take(count);
         let next = next.collect::<Result<Vec<_>, _>>()?;
-        for item in feed::visible(self.view, viewer, next.iter().map(|it| it.0), true)? {
-            let reason = next.iter().find(|it| it.0 == item.id).map(|it| it.1);
-            pool.extend(
-                reason
-                    .filter(|_| *item.status() == Status::Ready)
-                    .map(|it| (item, it)),
-            );
+        let ids = next.iter().map(|it| (0, it.0));
+        for item in feed::among(&self.reader.view, self.reader.viewer(), ids, count)? {
+            let is_it = |id| id == item.id && *item.status() == Status::Ready;
+            pool.extend(next.iter().find(|it| is_it(it.0)).map(|it| (item, it.1)));
         }
         Ok(next.len() == count)
     }
 
     fn next(&mut self) -> Result<Option<(VideoId, Reason)>, Fault> {
+        let view = &self.reader.view;
         self.position += 1;
         // With the default shares: the 5th of 10 videos is new, and the 3rd of 5 is by a followed user.
         let is_slot = |percent, offset| (self.position + offset) * percent % 100 < percent;
@@ -155,9 +142,9 @@ impl<L: Iterator<Item = Result<VideoId, Fault>>> Candidates<'_, L> {
         }
         for _ in 0..if is_followed { FOLLOWED_TRIES } else { 0 } {
             if let Some(author) = draw(self.random, &mut self.followed)
-                && let Some(video) = feed::previous_by(self.view, author, None)?
-                && let Some(record) = video::record(self.view, video)?
-                && record.published.0 + FOLLOWED_AGE_MS_MAX > time::last_stamp(self.view)?.0
+                && let Some(video) = feed::previous_by(view, author, None)?
+                && let Some(record) = video::record(view, video)?
+                && record.published.0 + FOLLOWED_AGE_MS_MAX > time::last_stamp(view)?.0
                 && self.skip.insert(video)
             {
                 return Ok(Some((video, Reason::Following)));

@@ -2,14 +2,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use index::feed::{FeedIndex, Tuning};
+use index::feed::FeedIndex;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
-use model::visibility::{self, Context, VideoRef};
 use model::{level, time};
 use parking_lot::Mutex;
-use raft::interface::{Consistency, Error};
+use raft::interface::{Consistency, Error, Reading};
 use storage::state::SharedView;
 use tokio::sync::Notify;
 
@@ -21,7 +20,11 @@ use crate::service::indexes::Followed;
 /// The most signals that wait for the next flush, in all and per user.
 const WAITING_MAX: usize = 4 * BATCH_MAX;
 const USER_WAITING_MAX: usize = 1_000;
+/// The most commands in one run of the counting job.
+const COUNTS_MAX: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+type Signals = Vec<(VideoId, Signal)>;
 
 /// The feed index of this node, and the signals that it does not have yet.
 pub(crate) struct Views {
@@ -54,62 +57,27 @@ impl Views {
         }
     }
 
-    /// Gathers the watch times, in milliseconds, of the videos that `user` may see. The others are ignored.
-    pub(crate) fn watched(
-        &self,
-        view: &SharedView,
-        user: UserId,
-        reports: &[(VideoRef, u64)],
-    ) -> Result<(), ApiError> {
-        let watched_ms_min = Tuning::watched_ms_min(view)?;
-        let mut signals = Vec::with_capacity(reports.len());
-        for &(video, watched_ms) in reports {
-            if let Some(record) = visibility::video(view, Some(user), video, Context::Interaction)?
-            {
-                let half_ms = record
-                    .media
-                    .map_or(u64::MAX, |it| it.original.duration_ms / 2);
-                let is_view = watched_ms >= watched_ms_min.min(half_ms);
-                signals.push((
-                    video.id,
-                    if is_view {
-                        Signal::Watched
-                    } else {
-                        Signal::Skipped
-                    },
-                ));
-            }
-        }
-        self.add(view, user, &signals)
-    }
-
     /// Returns the user's signals that the index may lack, oldest first.
-    pub(crate) fn recent(&self, user: UserId, generation: u16) -> Vec<(VideoId, Signal)> {
+    pub(crate) fn recent(&self, user: UserId, generation: u16) -> Signals {
         let buffer = self.buffer.lock();
         let groups = [&buffer.sent, &buffer.waiting].map(|it| it.get(&user));
-        let current = groups
-            .into_iter()
-            .flatten()
-            .filter(|it| it.generation == generation);
-        current.flat_map(|it| it.signals.iter().copied()).collect()
+        let groups = groups.into_iter().flatten();
+        let current = groups.filter(|it| it.generation == generation);
+        current.flat_map(|it| it.signals.clone()).collect()
     }
 
-    fn add(
+    pub(crate) fn add(
         &self,
         view: &SharedView,
         user: UserId,
-        new: &[(VideoId, Signal)],
+        new: Signals,
     ) -> Result<(), ApiError> {
         let generation = viewing::preferences(view, user)?.generation;
         let Buffer { waiting, size, .. } = &mut *self.buffer.lock();
         if *size >= WAITING_MAX {
             return Err(Code::Overloaded.into());
         }
-        let empty = Group {
-            user,
-            generation,
-            signals: Vec::new(),
-        };
+        let empty = Group::new(user, generation, Vec::new());
         let group = waiting.entry(user).or_insert_with(|| empty.clone());
         if group.generation != generation {
             *group = empty;
@@ -117,13 +85,13 @@ impl Views {
         if group.signals.len() >= USER_WAITING_MAX {
             return Err(Code::TooOften.into());
         }
-        for signal in new {
-            if !group.signals.contains(signal) {
-                group.signals.push(*signal);
-            }
-        }
         // An empty group needs memory too.
         *size += new.len().max(1);
+        for signal in new {
+            if !group.signals.contains(&signal) {
+                group.signals.push(signal);
+            }
+        }
         if *size >= BATCH_MAX {
             self.filled.notify_one();
         }
@@ -134,13 +102,12 @@ impl Views {
 impl Call {
     /// Lets a committed like count for trends and the user's taste. A failure does not affect the like.
     pub(crate) async fn rank_like(&self, user: UserId, video: VideoId) {
+        let (views, like) = (&self.app.views, vec![(video, Signal::Liked)]);
         let added = self.read_locally().await.and_then(|reader| {
-            if level::of(&reader.view)? < level::VIEWS {
-                return Ok(());
-            }
-            self.app
-                .views
-                .add(&reader.view, user, &[(video, Signal::Liked)])
+            let has_level = level::of(&reader.view)? >= level::VIEWS;
+            has_level
+                .then(|| views.add(&reader.view, user, like))
+                .transpose()
         });
         if let Err(error) = added {
             tracing::debug!(?error, "a like does not count for the feeds");
@@ -172,15 +139,15 @@ impl ViewRecorder {
         groups.retain(|it| !it.signals.is_empty());
         while !groups.is_empty() {
             let mut size = 0;
-            let fitting = groups.iter().take_while(|it| {
+            let fits = |it: &&Group| {
                 size += it.signals.len();
                 size <= BATCH_MAX
-            });
-            let count = fitting.count();
-            let groups = groups.drain(..count).collect();
-            replica
-                .propose(RecordViews { groups }.into(), TIMEOUT)
-                .await?;
+            };
+            let groups = groups
+                .drain(..groups.iter().take_while(fits).count())
+                .collect();
+            let batch = RecordViews { groups }.into();
+            replica.propose(batch, TIMEOUT).await?;
         }
         views.buffer.lock().is_unconfirmed = false;
         Ok(())
@@ -191,26 +158,21 @@ impl ViewRecorder {
         self.0.views.filled.notified().await;
     }
 
-    /// Adds stored views to the counts of their videos, if that is due. Returns whether more may be due.
+    /// Adds the stored views to the counts of their videos, as far as that is due.
     ///
     /// # Errors
     /// If the log is unavailable or the state cannot be read.
-    pub async fn count(&self) -> Result<bool, Error> {
-        let replica = self.0.parts.replica.for_node();
-        let reading = replica.read(Consistency::Local, TIMEOUT).await?;
-        let now = time::request_time(&reading.view).map_err(|Fault(why)| Error::Stopped { why })?;
-        let due = self
-            .0
-            .views
-            .index
-            .read(reading.position, |it| it.due_counts(now));
-        drop(reading.view);
-        let Some(Some(counts)) = due.await else {
-            return Ok(false);
-        };
-        let is_full = counts.views.len() >= BATCH_MAX;
-        // A rejection means that another leader has counted them.
-        replica.propose(counts.into(), TIMEOUT).await?;
-        Ok(is_full)
+    pub async fn count(&self) -> Result<(), Error> {
+        let (index, replica) = (&self.0.views.index, self.0.parts.replica.for_node());
+        for _ in 0..COUNTS_MAX {
+            let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
+            let now = time::request_time(&view).map_err(|Fault(why)| Error::Stopped { why })?;
+            let Some(Some(counts)) = index.read(position, |it| it.due_counts(now)).await else {
+                break;
+            };
+            // A rejection means that another leader has counted them.
+            replica.propose(counts.into(), TIMEOUT).await?;
+        }
+        Ok(())
     }
 }

@@ -3,10 +3,10 @@ use std::collections::BTreeMap;
 
 use axum::response::IntoResponse;
 use http::StatusCode;
-use index::feed::{FeedIndex, Reason};
+use index::feed::{FeedIndex, Reason, Tuning};
 use model::id::{UserId, VideoId};
 use model::page::Page;
-use model::viewing::{self, TuneFeed};
+use model::viewing::{self, Signal, TuneFeed};
 use model::visibility::{self, Context, VideoRef};
 use model::{feed, level};
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::service::ranking::{self, Shown};
+use crate::service::ranking;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, invalid_cursor};
 use crate::v1::scalar::{Id, parse_id};
@@ -57,18 +57,11 @@ pub(super) struct FeedReason {
     title: Option<String>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
 struct FeedPreferences {
     /// If `false`, the order of the for-you feed does not depend on what you watch, like or follow.
     personalized: bool,
-}
-
-/// An absent member stays unchanged.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct FeedPreferencesUpdate {
-    #[schema(nullable = false)]
-    personalized: Option<bool>,
 }
 
 /// Report watch times
@@ -86,22 +79,31 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         let message = format!("views has more than {REPORTS_MAX} items: send several requests");
         return Err(ApiError::invalid(Code::BodyMalformed, "views", message));
     }
-    let reports = views.iter().map(|it| {
-        let id = VideoId(parse_id("video_id", &it.video_id)?);
-        let link = it.key.as_deref().and_then(url::link);
-        Ok((VideoRef { id, link }, it.watched_ms))
-    });
-    let reports = reports.collect::<Result<Vec<_>, ApiError>>()?;
     call.require_level(level::VIEWS).await?;
-    if let Some(user) = reader.viewer() {
-        call.app.views.watched(&reader.view, user, &reports)?;
+    let Some(user) = reader.viewer() else {
+        return Ok(StatusCode::ACCEPTED.into_response());
+    };
+    let (view, mut signals) = (&reader.view, Vec::with_capacity(views.len()));
+    let least_ms = Tuning::read(view)?.watched_ms_min;
+    for report in views {
+        let id = VideoId(parse_id("video_id", &report.video_id)?);
+        let link = report.key.as_deref().and_then(url::link);
+        let video = VideoRef { id, link };
+        if let Some(record) = visibility::video(view, Some(user), video, Context::Interaction)? {
+            let half_ms = record.media.map(|it| it.original.duration_ms / 2);
+            signals.push(match half_ms.unwrap_or(u64::MAX).min(least_ms) {
+                needed_ms if report.watched_ms >= needed_ms => (id, Signal::Watched),
+                _ => (id, Signal::Skipped),
+            });
+        }
     }
+    call.app.views.add(view, user, signals)?;
     Ok(StatusCode::ACCEPTED.into_response())
 }
 
 /// List recommended videos
 ///
-/// Each video has a `reason`. The feed omits what you have seen, so it may be empty. It ends after about 500 videos.
+/// Each video has a `reason`. The feed omits what you have seen, so it may be empty. It ends after about 400 videos.
 #[utoipa::path(
     get, path = "/v1/feeds/for-you", tag = "feeds", params(Paging),
     responses((status = 200, description = "Best first", body = VideoPage))
@@ -112,7 +114,7 @@ pub(super) async fn for_you_feed(call: V1Call) -> HandlerResult {
 
 /// List trending videos
 ///
-/// The latest videos follow those with recent views. The feed ends after about 500 videos.
+/// The latest videos follow those with recent views. The feed ends after about 400 videos.
 #[utoipa::path(
     get, path = "/v1/feeds/trending", tag = "feeds", params(Paging),
     responses((status = 200, description = "Most watched recently first", body = VideoPage))
@@ -121,21 +123,13 @@ pub(super) async fn trending_feed(call: V1Call) -> HandlerResult {
     ranked_feed(&call, false).await
 }
 
-/// The cursor's sort key is the last author. Its payload is the differences between the sorted ids of all videos so far.
+/// Ranks change between pages, so the cursor lists the videos shown so far. Its sort key is the last author.
 async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
     let paging = Paging::of(call)?;
-    let steps: Vec<u64> = match paging.after {
-        Some(_) => postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?,
-        None => Vec::new(),
-    };
-    let videos = steps.into_iter().scan(0_u64, |id, step| {
-        *id = id.wrapping_add(step);
-        Some(VideoId(*id))
-    });
-    let mut shown = Shown {
-        videos: videos.take(ranking::SHOWN_MAX).collect(),
-        last_author: UserId(paging.after.unwrap_or(0)),
-    };
+    let mut shown = (Vec::new(), UserId(paging.after.unwrap_or(0)));
+    if paging.after.is_some() {
+        shown.0 = postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?;
+    }
     let reader = paging.read().await?;
     let page = ranking::page(&call.app, &reader, is_for_you, &mut shown, paging.limit);
     let (ranked, has_more) = page.await?;
@@ -162,14 +156,8 @@ async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
             title,
         });
     }
-    shown.videos.sort_unstable();
-    let steps = shown
-        .videos
-        .iter()
-        .scan(0, |last, id| Some(id.0 - std::mem::replace(last, id.0)));
-    let payload = postcard::to_stdvec(&steps.collect::<Vec<_>>()).expect("numbers can be encoded");
-    let next_cursor =
-        has_more.then(|| paging.encode(shown.last_author.0, reader.position.index, &payload));
+    let payload = postcard::to_stdvec(&shown.0).expect("numbers can be encoded");
+    let next_cursor = has_more.then(|| paging.encode(shown.1.0, reader.position.index, &payload));
     Ok(ok(&VideoPage { items, next_cursor }))
 }
 
@@ -182,12 +170,8 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let paging = Paging::of(&call)?;
     let reader = paging.catch_up(reader).await?;
-    let page = feed::following(
-        &reader.view,
-        caller.user,
-        paging.after.map(VideoId),
-        paging.limit,
-    )?;
+    let after = paging.after.map(VideoId);
+    let page = feed::following(&reader.view, caller.user, after, paging.limit)?;
     call.app.fetcher.warm(&page.items);
     video::respond(&call, &reader, &paging, page)
 }
@@ -212,12 +196,10 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
     });
     let mut listed = listed.await.ok_or(Code::Unavailable)?;
     let next = paging.trim(&mut listed).map(|it| it.0);
-    let items = feed::visible(
-        &reader.view,
-        reader.viewer(),
-        listed.iter().map(|it| it.1),
-        false,
-    )?;
+    let mut items = Vec::with_capacity(listed.len());
+    for (_, id) in listed {
+        items.extend(model::video::item(&reader.view, reader.viewer(), id)?);
+    }
     video::respond(&call, &reader, &paging, Page { items, next })
 }
 
@@ -270,14 +252,12 @@ pub(super) async fn get_feed_preferences(call: V1Call) -> HandlerResult {
 
 /// Change your feed preferences
 #[utoipa::path(
-    patch, path = "/v1/me/feed-preferences", tag = "feeds", request_body = FeedPreferencesUpdate,
+    patch, path = "/v1/me/feed-preferences", tag = "feeds", request_body = FeedPreferences,
     responses((status = 200, description = "The new preferences", body = FeedPreferences))
 )]
 pub(super) async fn update_feed_preferences(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let Some(personalized) = call.json::<FeedPreferencesUpdate>()?.personalized else {
-        return get_feed_preferences(call).await;
-    };
+    let FeedPreferences { personalized } = call.json()?;
     let operation = TuneFeed::Personalize(personalized);
     call.write(Some(caller.token), operation.into()).await?;
     Ok(ok(&FeedPreferences { personalized }))

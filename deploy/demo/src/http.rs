@@ -8,7 +8,7 @@ use harness::client::{ask_admin, upload};
 use reqwest::header::RETRY_AFTER;
 use reqwest::multipart::Part;
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::layout::{Layout, NODES};
 
@@ -127,26 +127,12 @@ impl Api {
         self.answer(path, request).await
     }
 
-    /// Reports that a user has watched `videos`.
-    pub(crate) async fn watch(
-        &self,
-        token: &str,
-        videos: impl Iterator<Item = &String>,
-    ) -> anyhow::Result<()> {
-        let views: Value = videos
-            .map(|id| json!({"video_id": id, "watched_ms": 4_000}))
-            .collect();
-        let (url, body) = (
-            self.url(self.next_node(), "/v1/views", &[])?,
-            json!({"views": views}),
-        );
-        let request = || {
-            self.client
-                .post(url.clone())
-                .bearer_auth(token)
-                .body(body.to_string())
-        };
-        self.answer("/v1/views", request).await.map(drop)
+    /// Posts a JSON body to `/v1` at the next node.
+    pub(crate) async fn submit(&self, path: &str, token: &str, body: &Value) -> anyhow::Result<()> {
+        let url = self.url(self.next_node(), path, &[])?;
+        let post = || self.client.post(url.clone()).bearer_auth(token);
+        let answer = self.answer(path, || post().body(body.to_string()));
+        answer.await.map(drop)
     }
 
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.

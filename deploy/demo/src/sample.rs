@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::http::{Answer, Api};
 use crate::layout::NODES;
@@ -26,11 +26,7 @@ const CLIPS: [(usize, &str, &str); 12] = [
     (5, "clip6.mp4", "Six: stripes on the move #shapes #colour"),
     (0, "clip7.mp4", "Seven goes for a walk #colour"),
     (3, "clip8.mp4", "Eight: time passes #calm"),
-    (
-        1,
-        "../app/clips/sea.mp4",
-        "Evening by the sea #travel #calm",
-    ),
+    (1, "../app/clips/sea.mp4", "By the sea #travel #calm"),
     (4, "../app/clips/dunes.mp4", "Dunes #travel"),
     (2, "../app/clips/lanterns.mp4", "元宵节的灯笼 #travel #旅行"),
     (5, "../app/clips/city.mp4", "City lights #travel"),
@@ -74,15 +70,8 @@ const LIKES: [(usize, usize); 18] = [
     (5, 6),
 ];
 
-/// The clips that each user has watched. mei has only begun with travel, and is recommended the rest of it.
-const VIEWS: [&[usize]; 6] = [
-    &[8],
-    &[8, 10, 11, 9],
-    &[2, 3, 4, 5],
-    &[9, 8, 10],
-    &[3, 5, 4],
-    &[0, 1, 6, 7],
-];
+/// The clips that the first users have watched. mei has only begun with travel, and is recommended the rest of it.
+const VIEWS: [&[usize]; 4] = [&[8], &[8, 10, 11, 9], &[2, 3, 4, 5], &[9, 8, 10, 0]];
 
 /// (user, clip, text).
 const COMMENTS: [(usize, usize, &str); 9] = [
@@ -173,8 +162,9 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
     }
     progress.begin("people watch", VIEWS.len());
     for (person, clips) in people.iter().zip(VIEWS) {
-        api.watch(&person.token, clips.iter().map(|&clip| &videos[clip]))
-            .await?;
+        let view = |&clip: &usize| json!({"video_id": videos[clip], "watched_ms": 4_000});
+        let body = json!({"views": Value::from_iter(clips.iter().map(view))});
+        api.submit("/v1/views", &person.token, &body).await?;
         progress.step();
     }
     Ok(())
@@ -192,12 +182,8 @@ pub(crate) async fn verify(api: &Api) -> anyhow::Result<()> {
         let videos = list(&feed, "video_list");
         // The data may be from an earlier version, and users may have changed it.
         let ids: Vec<_> = videos.iter().map(|video| number(video, "id")).collect();
-        let expected = first.get_or_insert_with(|| ids.clone());
-        ensure!(
-            !ids.is_empty() && ids == *expected,
-            "node{} shows the videos {ids:?}",
-            node + 1
-        );
+        let is_same = ids == *first.get_or_insert_with(|| ids.clone());
+        ensure!(is_same && !ids.is_empty(), "node{} shows {ids:?}", node + 1);
         for (kind, video) in ["play_url", "cover_url"].into_iter().zip(videos) {
             let url = video[kind].as_str().unwrap_or_default();
             ensure!(

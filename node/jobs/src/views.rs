@@ -4,18 +4,22 @@ use std::time::Duration;
 use anyhow::Result;
 use api::ViewRecorder;
 use async_trait::async_trait;
-use model::level;
 
 use crate::job::{Job, Progress, Spec};
 
 struct Record(ViewRecorder, Duration);
-struct Count(ViewRecorder, Duration);
 
 /// Returns both jobs. A node commits a batch every `interval`, and earlier if it is full.
 #[must_use]
 pub fn jobs(recorder: ViewRecorder, interval: Duration) -> [Box<dyn Job>; 2] {
-    let count = Count(recorder.clone(), 2 * interval);
-    [Box::new(Record(recorder, interval)), Box::new(count)]
+    let record = Box::new(Record(recorder.clone(), interval));
+    let count = Spec::leader("count-views")
+        .every(2 * interval)
+        .run(move || {
+            let recorder = recorder.clone();
+            async move { Ok(recorder.count().await?) }
+        });
+    [record, count]
 }
 
 #[async_trait]
@@ -38,23 +42,5 @@ impl Job for Record {
         if !matches!(tokio::time::timeout(2 * self.1, both).await, Ok(Ok(()))) {
             tracing::warn!("the latest views could not be stored before the shutdown");
         }
-    }
-}
-
-#[async_trait]
-impl Job for Count {
-    fn spec(&self) -> Spec {
-        Spec::leader("count-views")
-            .from_level(level::VIEWS)
-            .every(self.1)
-    }
-
-    async fn work(&mut self) -> Result<Progress> {
-        let has_more = self.0.count().await?;
-        Ok(if has_more {
-            Progress::More
-        } else {
-            Progress::Done
-        })
     }
 }

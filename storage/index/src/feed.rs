@@ -3,6 +3,7 @@
 //! The trend is an exact function of the stored batches, so it is the same on a node that has followed the log for
 //! weeks and on one that has just started. For that, its counters are integers from which an expired signal is
 //! subtracted, and a repeated signal replaces the earlier one.
+#![expect(clippy::cast_possible_truncation, reason = "all are below 2^32")]
 mod rank;
 mod tuning;
 
@@ -36,7 +37,7 @@ const COUNT_AT_ONCE_MAX: usize = 200;
 const COUNT_DELAY_MS: u64 = 60_000;
 
 /// The index behind the trending and for-you feeds.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct FeedIndex {
     tuning: Tuning,
     /// The id of the last batch, which is also the time at which trends are compared.
@@ -49,12 +50,15 @@ pub struct FeedIndex {
     /// The position of each video in `videos`.
     slots: HashMap<VideoId, u32>,
     videos: Vec<Video>,
-    free_slots: Vec<u32>,
+    free_slots: Vec<usize>,
     /// The first views in each batch after `counted`.
     uncounted: VecDeque<(Timestamp, Vec<VideoId>)>,
     /// The best trends, computed on demand after each change.
     trending: OnceLock<Vec<(f64, u32)>>,
 }
+
+/// The settings and the epoch, which determine the weight of a signal.
+type Scale = (Tuning, Timestamp);
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
@@ -74,7 +78,7 @@ struct Video {
 
 impl Index for FeedIndex {
     fn build(view: &impl View) -> Result<Self, Fault> {
-        let mut index = Self::new(Tuning::read(view)?);
+        let mut index = Self::default();
         index.update(view, &[Event::ViewsChanged])?;
         Ok(index)
     }
@@ -87,11 +91,9 @@ impl Index for FeedIndex {
         let progress = viewing::progress(view)?;
         self.rescale(Tuning::read(view)?, progress.last);
         self.counted = progress.counted;
-        if progress.last > self.last {
-            for entry in viewing::batches(view, self.last.max(progress.expired)) {
-                let (key, batch) = entry?;
-                self.add(key.id, &batch.groups);
-            }
+        for entry in viewing::batches(view, self.last.max(progress.expired)) {
+            let (key, batch) = entry?;
+            self.add(key.id, &batch.groups);
         }
         self.last = progress.last;
         self.expire(progress.expired);
@@ -102,36 +104,12 @@ impl Index for FeedIndex {
 }
 
 impl FeedIndex {
-    /// Returns an empty index.
-    #[must_use]
-    pub fn new(tuning: Tuning) -> Self {
-        let [last, expired, counted, epoch] = Default::default();
-        Self {
-            tuning,
-            last,
-            expired,
-            counted,
-            epoch,
-            users: HashMap::new(),
-            slots: HashMap::new(),
-            videos: Vec::new(),
-            free_slots: Vec::new(),
-            uncounted: VecDeque::new(),
-            trending: OnceLock::new(),
-        }
-    }
-
-    #[must_use]
-    pub fn tuning(&self) -> Tuning {
-        self.tuning
-    }
-
     /// Adds a batch, whose id must not be less than that of any earlier one.
     pub fn add(&mut self, batch: Timestamp, groups: &[Group]) {
         self.rescale(self.tuning, batch.max(self.epoch));
         (self.last, self.trending) = (batch, OnceLock::new());
-        let mut scale = Scale::new(self.tuning, self.epoch);
-        let strength = narrow(growth(batch, self.epoch, self.tuning.similar_half_life_s));
+        let scale = (self.tuning, self.epoch);
+        let strength = growth(batch, self.epoch, self.tuning.similar_half_life_s) as f32;
         let mut viewed = Vec::new();
         for group in groups {
             let mut entries = self.users.remove(&group.user).unwrap_or_default();
@@ -139,7 +117,7 @@ impl FeedIndex {
                 let (slot, generation) = (self.slot(video), group.generation);
                 let old = position(&entries, slot, signal).map(|at| entries.remove(at));
                 if let Some(old) = old {
-                    scale.count(&mut self.videos, old, u64::wrapping_sub);
+                    old.count(&mut self.videos, scale, u64::wrapping_sub);
                 } else if signal == Signal::Watched {
                     viewed.push(video);
                     let previous = entries.iter().rev().take(8 * LINKED);
@@ -154,7 +132,7 @@ impl FeedIndex {
                     generation,
                     signal,
                 };
-                scale.count(&mut self.videos, entry, u64::wrapping_add);
+                entry.count(&mut self.videos, scale, u64::wrapping_add);
                 entries.push(entry);
             }
             self.users.insert(group.user, entries);
@@ -170,11 +148,11 @@ impl FeedIndex {
             return;
         }
         (self.expired, self.trending) = (expired, OnceLock::new());
-        let mut scale = Scale::new(self.tuning, self.epoch);
+        let scale = (self.tuning, self.epoch);
         self.users.retain(|_, entries| {
             let count = entries.iter().take_while(|it| it.batch <= expired).count();
             for entry in entries.drain(..count) {
-                scale.count(&mut self.videos, entry, u64::wrapping_sub);
+                entry.count(&mut self.videos, scale, u64::wrapping_sub);
             }
             entries.shrink_to(2 * entries.len());
             !entries.is_empty()
@@ -207,7 +185,7 @@ impl FeedIndex {
     #[must_use]
     pub fn due_counts(&self, now: Timestamp) -> Option<CountViews> {
         let waiting: usize = self.uncounted.iter().map(|it| it.1.len()).sum();
-        let (after, mut until) = (self.counted, self.uncounted.front()?.0);
+        let mut until = self.uncounted.front()?.0;
         if waiting > COUNT_AT_ONCE_MAX && now.0 < until.0 + COUNT_DELAY_MS {
             return None;
         }
@@ -221,12 +199,8 @@ impl FeedIndex {
                 *views.entry(*video).or_default() += 1;
             }
         }
-        let views = views.into_iter().collect();
-        Some(CountViews {
-            after,
-            until,
-            views,
-        })
+        let (batches, views) = ((self.counted, until), views.into_iter().collect());
+        Some(CountViews { batches, views })
     }
 
     fn id(&self, slot: u32) -> VideoId {
@@ -236,43 +210,39 @@ impl FeedIndex {
     fn slot(&mut self, id: VideoId) -> u32 {
         *self.slots.entry(id).or_insert_with(|| {
             let (trend, links) = Default::default();
-            let slot = self
-                .free_slots
-                .pop()
-                .map_or(self.videos.len(), |it| it as usize);
+            let slot = self.free_slots.pop().unwrap_or(self.videos.len());
             match self.videos.get_mut(slot) {
                 Some(free) => free.id = id,
                 None => self.videos.push(Video { id, trend, links }),
             }
-            u32::try_from(slot).expect("the number of stored signals is bounded")
+            slot as u32
         })
     }
 
     /// If the settings or the epoch of `now` differ, recomputes the trends and frees the videos without signals.
     fn rescale(&mut self, tuning: Tuning, now: Timestamp) {
         let half_lives = tuning.half_lives_s.into_iter();
-        let period_ms =
-            half_lives.fold(tuning.similar_half_life_s, u64::min) * 1_000 * EPOCH_HALF_LIVES;
-        let epoch = Timestamp(now.0 - now.0 % period_ms);
+        let shortest_ms = 1_000 * half_lives.fold(tuning.similar_half_life_s, u64::min);
+        let epoch = Timestamp(now.0 - now.0 % (shortest_ms * EPOCH_HALF_LIVES));
         if (tuning, epoch) == (self.tuning, self.epoch) {
             return;
         }
-        let fading = narrow(growth(self.epoch, epoch, tuning.similar_half_life_s));
+        let fading = growth(self.epoch, epoch, tuning.similar_half_life_s).min(UNIT) as f32;
         (self.tuning, self.epoch, self.trending) = (tuning, epoch, OnceLock::new());
-        let (mut scale, mut is_used) = (Scale::new(tuning, epoch), vec![false; self.videos.len()]);
+        let (scale, mut is_used) = ((tuning, epoch), vec![false; self.videos.len()]);
         self.videos.iter_mut().for_each(|it| it.trend = [0; 3]);
         for entry in self.users.values().flatten() {
             is_used[entry.slot as usize] = true;
-            scale.count(&mut self.videos, *entry, u64::wrapping_add);
+            entry.count(&mut self.videos, scale, u64::wrapping_add);
         }
         self.slots.retain(|_, slot| is_used[*slot as usize]);
         self.free_slots.clear();
-        for (slot, video) in (0..).zip(&mut self.videos) {
+        for (slot, video) in self.videos.iter_mut().enumerate() {
             video.links.retain_mut(|(other, strength)| {
-                *strength = (*strength * fading).min(f32::MAX);
+                *strength *= fading;
                 is_used[*other as usize]
             });
-            if !is_used[slot as usize] {
+            if !is_used[slot] {
                 video.links = Vec::new();
                 self.free_slots.push(slot);
             }
@@ -292,35 +262,17 @@ impl Video {
     }
 }
 
-/// Converts signals to the integer weights of the trend. It caches the weights of the last batch.
-struct Scale {
-    tuning: Tuning,
-    epoch: Timestamp,
-    cached: Option<(Timestamp, [u64; 3])>,
-}
-
-impl Scale {
-    fn new(tuning: Tuning, epoch: Timestamp) -> Self {
-        let cached = None;
-        Self {
-            tuning,
-            epoch,
-            cached,
-        }
-    }
-
-    #[expect(clippy::cast_possible_truncation, reason = "weights are below 2^32")]
-    fn count(&mut self, videos: &mut [Video], entry: Entry, step: fn(u64, u64) -> u64) {
-        let factor = match entry.signal {
+impl Entry {
+    /// Adds this signal to the trend of its video, or subtracts it.
+    fn count(self, videos: &mut [Video], (tuning, epoch): Scale, step: fn(u64, u64) -> u64) {
+        let factor = match self.signal {
             Signal::Skipped => return,
             Signal::Watched => 1,
-            Signal::Liked => self.tuning.like_weight,
+            Signal::Liked => tuning.like_weight,
         };
-        let weight = |half_life_s| (UNIT * growth(entry.batch, self.epoch, half_life_s)) as u64;
-        self.cached.take_if(|it| it.0 != entry.batch);
-        let compute = || (entry.batch, self.tuning.half_lives_s.map(weight));
-        let (_, weights) = *self.cached.get_or_insert_with(compute);
-        for (counter, weight) in videos[entry.slot as usize].trend.iter_mut().zip(weights) {
+        let counters = videos[self.slot as usize].trend.iter_mut();
+        for (counter, half_life_s) in counters.zip(tuning.half_lives_s) {
+            let weight = (UNIT * growth(self.batch, epoch, half_life_s)) as u64;
             *counter = step(*counter, weight * factor);
         }
     }
@@ -334,12 +286,4 @@ fn position(entries: &[Entry], slot: u32, signal: Signal) -> Option<usize> {
 /// Returns the weight of a signal at `time`, relative to one at `epoch`.
 fn growth(time: Timestamp, epoch: Timestamp, half_life_s: u64) -> f64 {
     ((time.0 as f64 - epoch.0 as f64) / (1e3 * half_life_s as f64)).exp2()
-}
-
-#[expect(
-    clippy::cast_possible_truncation,
-    reason = "links need little precision"
-)]
-fn narrow(value: f64) -> f32 {
-    value.min(f32::MAX.into()) as f32
 }

@@ -1,13 +1,12 @@
 //! The global feed and the feed of followed users, newest first.
 use std::collections::BinaryHeap;
 
-use crate::adjacency::EDGES_MAX;
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, UserId, VideoId};
 use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::page::Page;
-use crate::read::{Read, decode};
+use crate::read::Read;
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 use crate::view::View;
@@ -90,18 +89,6 @@ pub fn following(
     video::page(view, Some(viewer), context, merged, limit)
 }
 
-/// Returns the users that `user` follows, at most the latest [`EDGES_MAX`].
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
-pub fn followed(view: &impl View, user: UserId) -> Result<Vec<UserId>, Fault> {
-    if let Some(list) = view.adjacency(&key::Following::prefix(user))? {
-        return list.values().map(decode::<key::Following>).collect();
-    }
-    let listed = view.list::<key::Following>(user, None).take(EDGES_MAX);
-    listed.map(|entry| Ok(entry?.1)).collect()
-}
-
 /// Returns the newest video of `author` that is older than `after`, whether or not it is hidden.
 ///
 /// # Errors
@@ -111,38 +98,11 @@ pub fn previous_by(
     author: UserId,
     after: Option<VideoId>,
 ) -> Result<Option<VideoId>, Fault> {
-    let after = after
-        .map(Newest)
-        .map(|video| key::PublishedBy { author, video });
-    let first = view.list(author, after.as_ref()).next().transpose()?;
-    Ok(first.map(|(key, ())| key.video.0))
-}
-
-/// Returns those of `videos` that are in `view` and that `viewer` may see, in the same order: in feeds if `is_feed`,
-/// and otherwise in lists.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
-pub fn visible(
-    view: &impl View,
-    viewer: Option<UserId>,
-    videos: impl Iterator<Item = VideoId>,
-    is_feed: bool,
-) -> Result<Vec<VideoItem>, Fault> {
-    let count = view.read(&key::Watermarks {})?.unwrap_or_default().videos;
-    let known = videos.filter(|it| it.0 >> crate::id::SLOT_BITS <= count);
-    let context = match is_feed {
-        true => Context::Feed(hidden_labels(view, viewer)?),
-        false => Context::List,
-    };
-    let page = video::page(
-        view,
-        viewer,
-        context,
-        known.map(|it| Ok((0, it))),
-        usize::MAX,
-    );
-    Ok(page?.items)
+    let key = |video| key::PublishedBy { author, video };
+    let first = view
+        .list(author, after.map(Newest).map(key).as_ref())
+        .next();
+    Ok(first.transpose()?.map(|(key, ())| key.video.0))
 }
 
 fn hidden_labels(view: &impl View, viewer: Option<UserId>) -> Result<Labels, Fault> {
@@ -219,21 +179,9 @@ impl Head {
         Ok(head)
     }
 
-    /// Returns the whole feed of a covered view, including videos that are hidden from some viewers.
-    ///
-    /// # Errors
-    /// [`Fault`] when the state cannot be read.
-    pub fn ids<'a, V: View>(
-        &'a self,
-        view: &'a V,
-    ) -> Result<impl Iterator<Item = Result<VideoId, Fault>> + 'a, Fault> {
-        let videos = self.scan(view, newest(view)?.unwrap_or_default(), None);
-        Ok(videos.map(|entry| entry.map(|(_, video)| video)))
-    }
-
-    /// Like [`scan`], for a covered view whose latest publish time is `newest`. It reads the view only
-    /// beyond the end of this head.
-    fn scan<'a>(
+    /// Lists the feed before `bound`, including hidden videos, for a covered view whose latest publish time is
+    /// `newest`. It reads the view only beyond the end of this head.
+    pub fn scan<'a>(
         &'a self,
         view: &'a impl View,
         newest: Timestamp,

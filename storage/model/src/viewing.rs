@@ -76,12 +76,11 @@ pub struct RecordViews {
     pub groups: Vec<Group>,
 }
 
-/// Adds the views of the batches after `after`, up to `until`. Rejected with `JobTaken` unless `after` is
+/// Adds the views of the batches after the first id, up to the second. Rejected with `JobTaken` unless the first is
 /// [`Progress::counted`], so that no batch is counted twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountViews {
-    pub after: Timestamp,
-    pub until: Timestamp,
+    pub batches: (Timestamp, Timestamp),
     pub views: Vec<(VideoId, u64)>,
 }
 
@@ -165,6 +164,17 @@ fn store(at: &mut Transaction<'_, impl View>, progress: Progress) {
     at.emit(Event::ViewsChanged);
 }
 
+impl Group {
+    #[must_use]
+    pub fn new(user: UserId, generation: u16, signals: Vec<(VideoId, Signal)>) -> Self {
+        Self {
+            user,
+            generation,
+            signals,
+        }
+    }
+}
+
 impl RecordViews {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let (mut progress, created, groups) = (progress(&at.db)?, at.stamp, self.groups);
@@ -179,20 +189,20 @@ impl RecordViews {
 
 impl CountViews {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut progress = progress(&at.db)?;
-        if self.after != progress.counted || !(self.after..=progress.last).contains(&self.until) {
+        let (mut progress, (after, until)) = (progress(&at.db)?, self.batches);
+        if after != progress.counted || !(after..=progress.last).contains(&until) {
             return Err(Rejection::JobTaken.into());
         }
 
         for (id, views) in self.views {
             if video::record(&at.db, id)?.is_some_and(|it| it.access.state != VideoState::Deleted) {
                 at.count_video(id, |counts| {
-                    counts.view_count = counts.view_count.saturating_add(views);
+                    counts.view_count += views;
                     Ok(())
                 })?;
             }
         }
-        progress.counted = self.until;
+        progress.counted = until;
         store(at, progress);
         Ok(Reply::Done)
     }

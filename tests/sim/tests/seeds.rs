@@ -87,7 +87,7 @@ fn fixed_seeds_pass() {
         "hardly any job finished"
     );
     assert!(total(&told, "deletions") > count, "hardly any deletions");
-    assert!(total(&told, "counted_views") > count, "hardly any views");
+    assert!(total(&told, "views") > count, "hardly any views");
     let machines = passed(&sim(&[
         "--seed",
         "1",

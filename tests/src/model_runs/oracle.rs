@@ -243,7 +243,7 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
-                .or_else(|| self.act_on_views(other, &actor, request_time))
+                .or_else(|| self.act_on_views(command, now, request_time))
                 .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
                 .or_else(|| self.act_on_site(command, now))
                 .or_else(|| self.act_on_deletion(other, &actor, now))

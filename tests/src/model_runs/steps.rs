@@ -107,7 +107,7 @@ impl Steps {
             self.privacy_operation(rng, oracle, me)
         } else if is_next(rng, level::VIEWS, 40) {
             let video = video(rng, oracle);
-            oracle.views_operation(rng, me, video)
+            oracle.views_operation(rng, video)
         } else if is_next(rng, level::COMMUNITY, 170) {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {

@@ -44,37 +44,24 @@ struct Match {
 
 impl FeedIndex {
     /// Returns up to 200 videos that are not in `skip`, the best first. Without a viewer, that is the trend.
-    /// It adds the videos that the viewer has seen or dismissed to `skip`.
+    /// It adds the videos that the viewer has seen to `skip`.
     pub fn rank(&self, viewer: Option<&Viewer>, skip: &mut VideoSet) -> Vec<(VideoId, Reason)> {
         let mut matches = viewer.map_or_else(HashMap::new, |viewer| self.taste(viewer, skip));
         matches.retain(|slot, _| !skip.contains(&self.id(*slot)));
-        let best = matches
-            .values()
-            .fold(0.0, |best, it| it.sum.abs().max(best));
-        let (base, factors) = (self.tuning.trend_percent as f64 / 100.0, self.factors());
+        let sums = matches.values().map(|it| it.sum.abs());
+        let (best, factors) = (sums.fold(0.0, f64::max), self.factors());
+        let base = self.tuning.trend_percent as f64 / 100.0;
         let mut scored = Vec::with_capacity(matches.len() + RANKED_MAX);
         for (&slot, found) in &matches {
-            let taste = found.sum / best;
             // The opposite of the taste is ranked low, but stays ahead of videos without any views.
-            let score = (taste + base).max(base / 100.0) * self.trend(slot, factors);
-            let similar = Reason::Similar(self.id(found.strongest.1));
-            let reason = if taste > 0.0 {
-                similar
-            } else {
-                Reason::Trending
-            };
-            scored.push((score, (self.id(slot), reason)));
+            let score = (found.sum / best + base).max(base / 100.0) * self.trend(slot, factors);
+            let similar = (found.sum > 0.0).then(|| Reason::Similar(self.id(found.strongest.1)));
+            scored.push((score, (self.id(slot), similar.unwrap_or(Reason::Trending))));
         }
-        let trending = self
-            .trending()
-            .iter()
-            .filter(|it| !matches.contains_key(&it.1));
+        let is_open = |slot| !matches.contains_key(&slot) && !skip.contains(&self.id(slot));
+        let trending = self.trending().iter().filter(|it| is_open(it.1));
         let trending = trending.map(|it| (base * it.0, (self.id(it.1), Reason::Trending)));
-        scored.extend(
-            trending
-                .filter(|it| !skip.contains(&it.1.0))
-                .take(RANKED_MAX),
-        );
+        scored.extend(trending.take(RANKED_MAX));
         keep_best(&mut scored, RANKED_MAX, |it| it.0);
         scored.into_iter().map(|it| it.1).collect()
     }
@@ -92,25 +79,20 @@ impl FeedIndex {
                 sources.push(video);
             }
         }
-        skip.extend(&preferences.dismissed);
         if preferences.is_unpersonalized {
             return HashMap::new();
         }
         let mut matches = HashMap::<u32, Match>::with_capacity(32 * sources.len());
         let weights = |first| std::iter::successors(Some(first), |it| Some(it * SOURCE_FADING));
         let dismissed = preferences.dismissed.iter().rev().take(SOURCES_MAX);
-        for (video, weight) in
-            (sources.iter().zip(weights(1.0))).chain(dismissed.zip(weights(-1.0)))
-        {
+        let liked = sources.iter().zip(weights(1.0));
+        for (video, weight) in liked.chain(dismissed.zip(weights(-1.0))) {
             let Some(&source) = self.slots.get(video) else {
                 continue;
             };
             let links = &self.videos[source as usize].links;
-            let length = links
-                .iter()
-                .map(|it| f64::from(it.1).powi(2))
-                .sum::<f64>()
-                .sqrt();
+            let squares = links.iter().map(|it| f64::from(it.1).powi(2));
+            let length = squares.sum::<f64>().sqrt();
             for &(slot, strength) in links.iter().filter(|it| it.1 > 0.0) {
                 let part = weight * f64::from(strength) / length;
                 let found = matches.entry(slot).or_default();

@@ -22,7 +22,7 @@ pub static SETTINGS: [SettingSpec; 9] = [
 ];
 
 /// The values of [`SETTINGS`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tuning {
     pub half_lives_s: [u64; 3],
     pub similar_half_life_s: u64,
@@ -30,6 +30,7 @@ pub struct Tuning {
     pub trend_percent: u64,
     pub new_percent: u64,
     pub following_percent: u64,
+    pub watched_ms_min: u64,
 }
 
 impl Tuning {
@@ -44,15 +45,8 @@ impl Tuning {
             trend_percent: value(5)?,
             new_percent: value(6)?,
             following_percent: value(7)?,
+            watched_ms_min: value(8)?,
         })
-    }
-
-    /// Returns the watch time that counts as a view.
-    ///
-    /// # Errors
-    /// [`Fault`] when the state cannot be read.
-    pub fn watched_ms_min(view: &impl View) -> Result<u64, Fault> {
-        Ok(site::limit(view, &SETTINGS[8])?.unwrap_or_default())
     }
 }
 

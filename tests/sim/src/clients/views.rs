@@ -7,35 +7,23 @@ use crate::doors::Heard;
 
 impl Client {
     pub(super) async fn view(&mut self, node: u64) {
-        let Some(video) = self.rng.pick(&self.stage.videos).copied() else {
+        let Some(id) = self.rng.pick(&self.stage.videos).map(u64::to_string) else {
             return;
         };
-        let request = |method, path, body| Request {
-            method,
-            path,
+        let mut request = Request {
+            method: "POST",
+            path: "/v1/views".to_owned(),
             token: Some(self.me.token.clone()),
-            body,
+            body: json!({"views": [{"video_id": id, "watched_ms": 9_000}]}).to_string(),
         };
-        let views = json!({"views": [{"video_id": video.to_string(), "watched_ms": 9_000}]});
-        self.send(
-            node,
-            &request("POST", "/v1/views".to_owned(), views.to_string()),
-        )
-        .await;
-        let read = request("GET", format!("/v1/videos/{video}"), String::new());
-        if let Heard::Answer(answer) = self.send(node, &read).await {
+        self.send(node, &request).await;
+        (request.method, request.path) = ("GET", format!("/v1/videos/{id}"));
+        if let Heard::Answer(answer) = self.send(node, &request).await {
             let video: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-            let (count, users) = (
-                video["view_count"].as_u64().unwrap_or(0),
-                self.stage.users.len() as u64,
-            );
-            self.lobby
-                .watch
-                .count(|it| it.counted_views += u64::from(count > 0));
-            let judged = (count <= users)
-                .then_some(())
-                .ok_or_else(|| format!("{users} users have {count} views"));
-            self.judge("a user counts once per video", judged);
+            let count = video["view_count"].as_u64().unwrap_or(0);
+            self.lobby.watch.count(|it| it.views = it.views.max(count));
+            let judged = (count <= self.stage.users.len() as u64).then_some(());
+            self.judge("a user counts once", judged.ok_or(format!("{count} views")));
         }
     }
 }

@@ -49,8 +49,8 @@ pub struct Coverage {
     pub settings: u64,
     /// Videos that got their renditions.
     pub transcodes: u64,
-    /// Reads of a video whose views were counted.
-    pub counted_views: u64,
+    /// The highest view count that was read.
+    pub views: u64,
     /// Acknowledged deletions of videos and accounts.
     pub deletions: u64,
     /// Nodes that were started on an older copy of their disk.

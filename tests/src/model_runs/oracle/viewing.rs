@@ -1,6 +1,6 @@
 //! The oracle's rules for views, and the choice of such commands. No history lasts long enough for a batch to expire.
 use harness::rng::Rng;
-use model::command::{Operation, Reply};
+use model::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
@@ -9,59 +9,43 @@ use model::viewing::{CountViews, Group, RecordViews, Signal, TuneFeed};
 use super::{Expected, Oracle};
 
 /// The ids of the last stored batch and of the last counted one.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Batches(Timestamp, Timestamp);
 
 impl Oracle {
     /// Returns `None` for other operations.
     pub(super) fn act_on_views(
         &mut self,
-        operation: &Operation,
-        actor: &Result<UserId, Rejection>,
+        command: &Command,
+        now: u64,
         time: u64,
     ) -> Option<Expected> {
-        let Batches(last, counted) = &mut self.batches;
-        match operation {
-            Operation::RecordViews(_) => last.0 = time.max(last.0 + 1),
-            Operation::CountViews(it)
-                if it.after == *counted && it.after <= it.until && it.until <= *last =>
-            {
-                *counted = it.until
+        let (actor, Batches(last, counted)) = (self.actor(command.actor, now), self.batches);
+        match &command.operation {
+            Operation::RecordViews(_) => self.batches.0.0 = time.max(last.0 + 1),
+            Operation::CountViews(it) => match it.batches {
+                (after, until) if after == counted && (after..=last).contains(&until) => {
+                    self.batches.1 = until;
+                }
+                _ => return Some(Err(Rejection::JobTaken)),
+            },
+            Operation::TuneFeed(TuneFeed::Dismiss(video)) => {
+                return Some(actor.and_then(|me| self.open(Some(me), *video).map(|_| Reply::Done)));
             }
-            Operation::CountViews(_) => return Some(Err(Rejection::JobTaken)),
-            Operation::TuneFeed(it) => {
-                return Some(actor.clone().and_then(|me| match it {
-                    TuneFeed::Dismiss(video) => self.open(Some(me), *video).map(|_| Reply::Done),
-                    _ => Ok(Reply::Done),
-                }));
-            }
+            Operation::TuneFeed(_) => return Some(actor.map(|_| Reply::Done)),
             _ => return None,
         }
         Some(Ok(Reply::Done))
     }
 
-    pub(in super::super) fn views_operation(
-        &self,
-        rng: &mut Rng,
-        user: UserId,
-        video: VideoId,
-    ) -> Operation {
+    pub(crate) fn views_operation(&self, rng: &mut Rng, video: VideoId) -> Operation {
         let Batches(last, counted) = self.batches;
         let [after, until] = [counted, last].map(|it| Timestamp(it.0 + rng.below(5) / 4));
-        let (generation, signals, views) = (0, vec![(video, Signal::Watched)], vec![(video, 1)]);
-        let groups = vec![Group {
-            user,
-            generation,
-            signals,
-        }];
+        let (batches, views) = ((after, until), vec![(video, 1)]);
+        let groups = vec![Group::new(UserId(1), 0, vec![(video, Signal::Watched)])];
         match rng.below(6) {
             0 | 1 => RecordViews { groups }.into(),
-            2 | 3 => CountViews {
-                after,
-                until,
-                views,
-            }
-            .into(),
+            2 | 3 => CountViews { batches, views }.into(),
             4 => TuneFeed::Dismiss(video).into(),
             _ => TuneFeed::ClearHistory.into(),
         }

@@ -357,7 +357,7 @@ impl Player {
                 let author = record.map_or(UserId(999), |it| it.author);
                 super::media::operation(word, args, video, author)
                     .or_else(|| crate::privacy::operation(word, args, self.user(name), video))
-                    .or_else(|| crate::viewing::operation(word, args, self.user(name), video))
+                    .or_else(|| crate::viewing::operation(word, args, video))
                     .or_else(|| super::moderation::operation(word, args, self.subject(args)))
                     .or_else(|| {
                         super::deletion::operation(word, args, self.user(name), video, author)

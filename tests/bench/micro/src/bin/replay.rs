@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
-use index::feed::{FeedIndex, Tuning, VideoSet, Viewer};
+use index::Index as _;
+use index::feed::{FeedIndex, VideoSet, Viewer};
 use model::id::{UserId, VideoId};
 use model::memory::Memory;
 use model::time::Timestamp;
@@ -23,18 +24,16 @@ struct Quality(f64, f64, BTreeSet<VideoId>);
 
 fn main() -> Result<()> {
     let (events, defaults) = (read()?, Memory::default());
-    let (mut index, retention_ms) = (
-        FeedIndex::new(Tuning::read(&defaults)?),
-        viewing::retention_ms(&defaults)?,
-    );
+    let mut index = FeedIndex::build(&defaults)?;
+    let retention_ms = viewing::retention_ms(&defaults)?;
     let end = events.last().context("the log is empty")?.0 + 1;
     let day = |time: u64| (end - time - 1) / DAY_MS;
     let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
     for &(time, user, video) in events.iter().filter(|it| day(it.0) < TEST_DAYS) {
         wanted.entry((day(time), user)).or_default().insert(video);
     }
-    let (mut had, mut known, mut catalogue) =
-        (BTreeMap::<_, VideoSet>::new(), VideoSet::new(), Vec::new());
+    let mut had = BTreeMap::<_, VideoSet>::new();
+    let (mut known, mut catalogue) = (VideoSet::new(), Vec::new());
     let (mut qualities, mut pages) = (<[Quality; 3]>::default(), 0.0);
     for (time, user, video) in events {
         let had = had.entry(user).or_default();
@@ -52,34 +51,22 @@ fn main() -> Result<()> {
             let methods = [Vec::new(), ranked(None), ranked(Some(&viewer))];
             for (ranked, quality) in methods.into_iter().zip(&mut qualities) {
                 let mut skip = had.clone();
-                let filled = ranked
-                    .into_iter()
-                    .map(|it| it.0)
-                    .chain(catalogue.iter().rev().copied());
+                let newest = catalogue.iter().rev().copied();
+                let filled = ranked.into_iter().map(|it| it.0).chain(newest);
                 quality.add(filled.filter(|it| skip.insert(*it)).take(PAGE), &hits);
             }
             pages += 1.0;
         }
         had.insert(video);
         catalogue.extend(known.insert(video).then_some(video));
-        let (generation, signals) = (0, vec![(video, Signal::Watched)]);
-        index.add(
-            Timestamp(time),
-            &[Group {
-                user,
-                generation,
-                signals,
-            }],
-        );
+        let group = Group::new(user, 0, vec![(video, Signal::Watched)]);
+        index.add(Timestamp(time), &[group]);
     }
     println!("{pages} pages\nmethod    recall@20  nDCG@20  coverage");
     for (name, Quality(recall, ndcg, shown)) in METHODS.into_iter().zip(qualities) {
         let coverage = 100.0 * shown.len() as f64 / catalogue.len() as f64;
-        println!(
-            "{name:9} {:9.3} {:8.3} {coverage:8.1}%",
-            recall / pages,
-            ndcg / pages
-        );
+        let (recall, ndcg) = (recall / pages, ndcg / pages);
+        println!("{name:9} {recall:9.3} {ndcg:8.3} {coverage:8.1}%");
     }
     Ok(())
 }
