@@ -43,6 +43,7 @@ use crate::service::live_options::{LiveOptions, ParsedOptions};
 use crate::service::logins::Logins;
 use crate::service::long_poll::LongPolls;
 use crate::service::password::Hasher;
+use crate::service::views::Views;
 use crate::traces::Traces;
 use crate::upload::picture::Pictures;
 use crate::upload::{UploadParts, Uploads};
@@ -162,6 +163,7 @@ pub(crate) struct AppState {
     pub(crate) bucket: BucketWatch,
     pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
+    pub(crate) views: Views,
     pub(crate) search: Followed<Search>,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
@@ -224,6 +226,7 @@ impl App {
             bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::new(fetcher.clone()),
+            views: Views::new(&parts),
             fetcher,
             search: Followed::start("search", parts.replica.subscribe(), parts.hashing.clone()),
             meters: Meters::default(),

@@ -127,6 +127,14 @@ impl Api {
         self.answer(path, request).await
     }
 
+    /// Posts a JSON body to `/v1` at the next node.
+    pub(crate) async fn submit(&self, path: &str, token: &str, body: &Value) -> anyhow::Result<()> {
+        let url = self.url(self.next_node(), path, &[])?;
+        let post = || self.client.post(url.clone()).bearer_auth(token);
+        let answer = self.answer(path, || post().body(body.to_string()));
+        answer.await.map(drop)
+    }
+
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.
     pub(crate) async fn is_there(&self, url: &str) -> anyhow::Result<bool> {
         let answer = self
@@ -174,6 +182,9 @@ impl Api {
             if is_put_off(&answer) {
                 tokio::time::sleep(retry_after(&answer)).await;
                 continue;
+            }
+            if status == StatusCode::ACCEPTED {
+                return Ok(Answer::Done(Value::Null));
             }
             let body = answer
                 .text()

@@ -101,6 +101,7 @@ pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 7] = [
     ("api", &["harness", "transport"]),
     // Test tiers and skipped tests.
     ("media", &["harness"]),
+    ("index", &["harness"]),
     ("router", &["harness"]),
     // Random histories.
     ("checkers", &["harness"]),
