@@ -32,7 +32,7 @@ pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
     let world = filler.world(0, 0)?;
     for number in 0..videos {
         // Half of the views are of popular videos.
-        let mut pick = |turn| [rng.index(videos), skewed(&mut rng, videos)][turn % 2];
+        let mut pick = |turn: usize| [rng.index(videos), skewed(&mut rng, videos)][turn % 2];
         let watched = (0..10).map(|turn| (world.videos[pick(turn)], Signal::Watched));
         let group = Group {
             user: world.users[number % users],
