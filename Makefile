@@ -81,8 +81,8 @@ bench-before: release-rocksdb ## compares CPU time per request with an older bui
 bench-micro: release-rocksdb ## runs the micro-benchmarks: apply, keys, feed, log, QUIC, word filter (ONLY=NAME)
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --features jemalloc --bench micro -- $(ONLY)
 
-bench-feed: release-rocksdb ## replays an interaction log through the feed index, and prints its quality (LOG=FILE.tsv or FILE.tsv.xz)
-	@$(RELEASE_ENV); xz -dcf $(LOG) | cargo run --release --locked -p micro --bin replay
+bench-feed: release-rocksdb ## replays an interaction log through the feed index, and prints its quality (LOG=FILE.tsv[.xz], SET="NAME=VALUE ...")
+	@$(RELEASE_ENV); xz -dcf $(LOG) | cargo run --release --locked -p micro --bin replay -- $(SET)
 
 compare: release-rocksdb ## compares instruction counts of a feed and a like with an older commit; needs valgrind (BEFORE=COMMIT)
 	@tests/ratchet/compare.sh $(BEFORE)

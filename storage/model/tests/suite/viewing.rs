@@ -53,7 +53,8 @@ pub(crate) fn records(out: &mut String) {
     let batch = viewing::batches(view, Timestamp(0)).next().unwrap();
     let preferences = viewing::preferences(&restored, user).unwrap();
     assert_eq!(preferences.generation, 1);
-    line(out, "ViewProgress", &viewing::progress(view).unwrap());
-    line(out, "Batch", &batch.unwrap().1);
-    line(out, "Preferences", &preferences);
+    let progress = viewing::progress(view).unwrap();
+    line(out, "crate::viewing::Progress", &progress);
+    line(out, "crate::viewing::Batch", &batch.unwrap().1);
+    line(out, "crate::viewing::Preferences", &preferences);
 }

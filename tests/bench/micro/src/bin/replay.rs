@@ -7,9 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
 use index::Index as _;
-use index::feed::{FeedIndex, VideoSet, Viewer};
+use index::feed::{FeedIndex, SETTINGS, VideoSet, Viewer};
 use model::id::{UserId, VideoId};
+use model::key::{self, Key as _};
 use model::memory::Memory;
+use model::record::{Record as _, Setting, Totals};
 use model::time::Timestamp;
 use model::viewing::{self, Group, Preferences, Signal};
 
@@ -23,9 +25,9 @@ const METHODS: [&str; 3] = ["newest", "trending", "for-you"];
 struct Quality(f64, f64, BTreeSet<VideoId>);
 
 fn main() -> Result<()> {
-    let (events, defaults) = (read()?, Memory::default());
-    let mut index = FeedIndex::build(&defaults)?;
-    let retention_ms = viewing::retention_ms(&defaults)?;
+    let (events, state) = (read()?, settings()?);
+    let mut index = FeedIndex::build(&state)?;
+    let retention_ms = viewing::retention_ms(&state)?;
     let end = events.last().context("the log is empty")?.0 + 1;
     let day = |time: u64| (end - time - 1) / DAY_MS;
     let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
@@ -69,6 +71,24 @@ fn main() -> Result<()> {
         println!("{name:9} {recall:9.3} {ndcg:8.3} {coverage:8.1}%");
     }
     Ok(())
+}
+
+/// Returns a state with the cluster settings that the arguments give as `NAME=VALUE`.
+fn settings() -> Result<Memory> {
+    let (mut state, mut totals) = (Memory::default(), Totals::default());
+    totals.level = model::level::LATEST;
+    state.commit([(key::Watermarks {}.encode(), Some(totals.encode()))].into());
+    for argument in std::env::args().skip(1) {
+        let (name, value) = argument.split_once('=').context("write NAME=VALUE")?;
+        let mut specs = SETTINGS.iter().chain(&model::setting::APPLIED);
+        let value = specs
+            .find(|it| it.name == name)
+            .and_then(|it| it.kind.check(value));
+        let value = value.with_context(|| format!("{argument} is not a valid setting"))?;
+        let (name, setting) = (name.to_owned(), Setting { value, revision: 1 });
+        state.commit([(key::Configured { name }.encode(), Some(setting.encode()))].into());
+    }
+    Ok(state)
 }
 
 fn read() -> Result<Vec<(u64, UserId, VideoId)>> {
