@@ -13,6 +13,7 @@ mod limits;
 mod mail;
 pub mod metric_table;
 mod options;
+pub mod push;
 pub mod seam;
 mod server;
 mod service;

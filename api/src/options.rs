@@ -22,6 +22,8 @@ pub struct Options {
     pub time_zone: String,
     /// Trusted proxies: their `X-Forwarded-*` headers are used. Addresses or networks (`10.0.0.0/8`).
     pub trusted_proxies: Vec<String>,
+    /// Origins of push services that may use plain HTTP or a private address, such as `http://10.0.0.7:8080`.
+    pub push_trusted_origins: Vec<String>,
     /// Redirects (HTTP 307) requests for the start page, videos and covers to a significantly
     /// closer node, if one is known.
     pub redirect_to_nearest: bool,
@@ -192,6 +194,7 @@ impl Default for Options {
             media_stale_s_max: 3_600,
             time_zone: "Asia/Shanghai".to_owned(),
             trusted_proxies: Vec::new(),
+            push_trusted_origins: Vec::new(),
             redirect_to_nearest: false,
             connections_max: 0,
             requests_max: 4_096,
@@ -346,6 +349,7 @@ mod tests {
         assert!(refused(r#"{"time_zone":"Mars/Olympus"}"#).contains("api.time_zone"));
         assert!(refused(r#"{"public_url":"yin.example"}"#).contains("api.public_url"));
         assert!(refused(r#"{"trusted_proxies":["10.0.0.0/33"]}"#).contains("trusted_proxies"));
+        assert!(refused(r#"{"push_trusted_origins":["http://a/"]}"#).contains("not an origin"));
         assert!(refused(r#"{"requests_max":0}"#).contains("api.requests_max"));
         assert!(refused(r#"{"password":{"memory_kib":1}}"#).contains("api.password"));
         assert!(refused(r#"{"colour":"red"}"#).contains("colour"));

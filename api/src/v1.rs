@@ -16,6 +16,7 @@ mod openapi;
 mod paging;
 mod privacy;
 pub(crate) mod problem;
+mod push;
 mod report;
 mod scalar;
 mod session;
@@ -25,7 +26,7 @@ mod user;
 mod video;
 
 use std::net::IpAddr;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use http::Method;
 use utoipa_axum::routes;
@@ -48,6 +49,7 @@ pub(crate) struct V1State {
     first_pages: feed::FirstPages,
     /// Exports that are being sent.
     downloads: Pool<IpAddr>,
+    push_key: OnceLock<String>,
     reporters: SlowLimit<LimitKey>,
     census: moderation::LatestCensus,
 }
@@ -78,6 +80,8 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Login,  Public,   routes!(session::create_session)),
     endpoint(Read,   Required, routes!(session::list_sessions)),
     endpoint(Write,  Required, routes!(session::delete_session)),
+    endpoint(Write,  Required, routes!(push::subscribe_to_push)),
+    endpoint(Write,  Required, routes!(push::unsubscribe_from_push)),
     endpoint(Read,   Optional, routes!(user::find_users)),
     endpoint(Read,   Optional, routes!(user::get_user)),
     endpoint(Read,   Optional, routes!(user::list_followers)),
@@ -140,6 +144,7 @@ pub(crate) fn state(app: App) -> V1 {
         app,
         first_pages: feed::FirstPages::default(),
         downloads: Pool::new(export::DOWNLOADS_MAX),
+        push_key: OnceLock::new(),
         reporters: SlowLimit::new(REPORTS, report::RATE),
         census: moderation::LatestCensus::default(),
     })

@@ -50,6 +50,14 @@ def call(url, method="GET", headers=None, **parameters):
         return json.load(answer)
 
 
+def v1(url, login, method, path, body=None, headers=None):
+    """Sends a request to `/v1`, anonymously if `login` is None. Returns the JSON of the response, if it has any."""
+    headers = (headers or {}) | ({"Authorization": f"Bearer {login['token']}"} if login else {})
+    request = urllib.request.Request(f"{url}/v1{path}", body and json.dumps(body).encode(), headers, method=method)
+    with urllib.request.urlopen(request, timeout=PATIENCE_S) as response:
+        return json.loads(response.read() or "null")
+
+
 def register(url, name):
     """Registers a user, and returns `user_id` and `token`."""
     login = call(f"{url}/douyin/user/register/", "POST", username=name, password="password")
@@ -125,10 +133,10 @@ class Cluster:
     def log(self, node):
         return (self.work / f"node{node}.log").read_text()
 
-    def kill(self, node):
-        """`kill -9`, and waits until the process is gone."""
+    def kill(self, node, how=signal.SIGKILL):
+        """Sends a signal, and waits until the process is gone."""
         process = self.processes.pop(f"node{node}")
-        process.send_signal(signal.SIGKILL)
+        process.send_signal(how)
         process.wait()
 
     def stop(self):

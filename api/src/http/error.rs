@@ -52,6 +52,7 @@ codes! {
     1010 WordRefused           200 400 "a text contains a word that is not allowed";
     1011 CursorInvalid         200 400 "the cursor does not belong to this list: start again without it";
     1020 ValueUnknown          200 400 "a parameter has none of its allowed values";
+    1089 PushSubscriptionInvalid 200 400 "the endpoint or the keys of the push subscription are not valid";
     2001 TokenMissing          200 401 "authentication is required: log in and send the token";
     2002 TokenInvalid          200 401 "the token is not valid: log in again";
     2003 CredentialsWrong      200 401 "wrong user name or password";

@@ -106,6 +106,17 @@ impl Options {
             name: "limits.per_route",
             why,
         })?;
+        for text in &self.push_trusted_origins {
+            let origin = url::Url::parse(text).map(|it| it.origin().ascii_serialization());
+            if origin.as_ref() != Ok(text) {
+                return Err(InvalidSetting {
+                    name: "push_trusted_origins",
+                    why: format!(
+                        "{text} is not an origin: write it like http://host:8080, without a path or default port"
+                    ),
+                });
+            }
+        }
         if self.words.names == WordAction::Mask {
             return Err(InvalidSetting {
                 name: "words.names",

@@ -9,13 +9,14 @@ use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 
 /// The features that depend on the cluster's feature level.
-const FEATURES: [(&str, u32); 8] = [
+const FEATURES: &[(&str, u32)] = &[
     ("accounts", level::ACCOUNTS),
     ("conversations", level::UNREAD_COUNTS),
     ("deletion", level::COMMUNITY),
     ("email", level::ACCOUNTS),
     ("moderation", level::COMMUNITY),
     ("privacy", level::COMMUNITY),
+    ("push", level::NOTIFICATIONS),
     ("replies", level::REPLIES),
     ("video_editing", level::VIDEO_EDITING),
 ];
@@ -39,6 +40,10 @@ struct Site {
     /// Known values: `open`, `invite`, `closed`.
     registration: String,
     quotas: Quotas,
+    /// The `applicationServerKey` for push subscriptions, in base64url. Absent without the feature `push`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    push_public_key: Option<String>,
     /// The maximum size of a video file.
     max_upload_bytes: u64,
     /// The maximum duration of a video. Absent if there is no limit.
@@ -47,7 +52,7 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `email`, `moderation`, `privacy`, `replies`,
+    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `email`, `moderation`, `privacy`, `push`, `replies`,
     /// `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
@@ -120,6 +125,9 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             comments_per_day: site::limit(&view, &site::COMMENTS)?,
             conversations_per_day: site::limit(&view, &site::CONVERSATIONS)?,
         },
+        push_public_key: (level >= level::NOTIFICATIONS)
+            .then(|| super::push::public_key(&call, &view))
+            .transpose()?,
         max_upload_bytes: call.app.options().upload.bytes_max,
         max_duration_ms: (level >= level::RENDITIONS && duration_s > 0)
             .then(|| duration_s.saturating_mul(1_000)),

@@ -39,6 +39,7 @@ impl Operation {
             .map(
                 |name| match self.schema["properties"][name]["type"].as_str() {
                     Some("integer") => (name, json!(0)),
+                    _ if name == "keys" => (name, json!({})),
                     _ => (name, json!("plausible text")),
                 },
             )
@@ -105,7 +106,7 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
         let name = parameter["name"].as_str().unwrap();
         let mut values = vec!["%ff"];
         // Names and keys are free text, and session ids are not numbers.
-        if !["name", "key"].contains(&name) && !route.contains("/sessions/") {
+        if !["name", "key", "endpoint"].contains(&name) && !route.contains("/sessions/") {
             values.extend([
                 "-1",
                 "1.5",

@@ -144,6 +144,10 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     anna.call(&format!("PUT {other}/like")).await.is(204);
     let comment = post(&anna, &format!("{other}/comments"), "\"nice\" 好").await;
     post(&friend, &format!("{own}/comments"), "not anna's").await;
+    let keys =
+        json!({"p256dh": guest.get("/site").await["push_public_key"], "auth": "A".repeat(22)});
+    let device = json!({"endpoint": "https://a.example/", "keys": keys});
+    anna.send("POST /me/push-subscriptions", device).await;
     relate([&anna, &friend, &pest, &shy]).await;
     anna.send(&format!("PATCH {own}"), json!({"audience": "private"}))
         .await
@@ -174,6 +178,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let expires = &anna.get("/me/sessions").await["items"][0]["expires_at"];
     for (path, pointer, expected) in [
         ("sessions.json", "/expires_at", json!([expires])),
+        ("push.json", "/endpoint", json!(["https://a.example/"])),
         (
             "likes.json",
             "/video_id",

@@ -5,6 +5,7 @@ mod cursors;
 mod deletion;
 mod export;
 mod moderation;
+mod push;
 mod renditions;
 mod site;
 mod stories;

@@ -21,7 +21,14 @@ const WITHIN: Duration = Duration::from_secs(10);
 /// How many messages of a conversation are listed.
 const MESSAGES: u64 = 10;
 /// Values that are not shown: hashes of passwords and codes, email addresses, and secret keys.
-const SECRET: &[&str] = &["AccountOf", "Founded", "Invited", "RecoveryOf", "WebhookOf"];
+const SECRET: &[&str] = &[
+    "AccountOf",
+    "Founded",
+    "Invited",
+    "PushOf",
+    "RecoveryOf",
+    "WebhookOf",
+];
 
 /// What to show.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -11,6 +11,7 @@ pub(crate) mod node;
 pub(crate) mod operator_ports;
 pub(crate) mod peers;
 pub(crate) mod prepare;
+mod push;
 pub(crate) mod run_count;
 pub(crate) mod services;
 pub(crate) mod signals;

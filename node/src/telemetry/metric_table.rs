@@ -40,6 +40,7 @@ fn describe() {
     describe_cluster();
     describe_media();
     describe_webhooks();
+    describe_push();
     describe_machine();
     counter!("yin_leader_moves_total").absolute(0);
     counter!("yin_backup_failures_total").absolute(0);
@@ -192,6 +193,17 @@ fn describe_webhooks() {
         for result in ["ok", "failed"] {
             counter!("yin_webhook_requests_total", "hook" => hook, "result" => result).absolute(0);
         }
+    }
+}
+
+fn describe_push() {
+    describe_counter!(
+        "yin_push_messages_total",
+        Unit::Count,
+        "Web Push messages of this node, by result (ok, failed, or gone for a dead subscription)"
+    );
+    for result in ["ok", "failed", "gone"] {
+        counter!("yin_push_messages_total", "result" => result).absolute(0);
     }
 }
 

@@ -134,6 +134,7 @@ fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         // An import would overflow the queues.
         if !matches!(reply, Reply::Imported { .. }) {
             outbox::follow_events(at)?;
+            crate::push::follow_events(at)?;
         }
     }
     Ok(reply)

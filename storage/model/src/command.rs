@@ -169,6 +169,9 @@ commands! {
     // Notifications.
 
     // Web Push.
+    push::SubscribePush since NOTIFICATIONS,
+    push::UnsubscribePush since NOTIFICATIONS,
+    push::SettlePushes since NOTIFICATIONS,
 
     // Resumable uploads.
 }

@@ -29,6 +29,7 @@ use crate::moderation::{FileHash, Progress};
 use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
 use crate::purge::{Part, Pending};
+use crate::push::{PushBounds, PushEntry, Subscriptions};
 use crate::quota::DailyUse;
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
@@ -406,6 +407,12 @@ keys! {
     // Notifications.
 
     // Web Push.
+    /// A user's push subscriptions; absent: none.
+    0xb8 PushOf { user: UserId } => Subscriptions;
+    /// The bounds of the push queue.
+    0xb9 PushQueue {} => PushBounds;
+    /// A message or notification that is pushed if it stays unread, oldest first.
+    0xba QueuedPush { number: u64 } => PushEntry;
 
     // Resumable uploads.
 }

@@ -40,6 +40,7 @@ pub mod page;
 pub mod privacy;
 pub mod profile;
 pub mod purge;
+pub mod push;
 pub mod quota;
 pub mod read;
 pub mod record;

@@ -25,6 +25,7 @@ use crate::moderation::action::{Action, Appeal};
 use crate::moderation::report::{Case, Report};
 use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
+use crate::push::{PushBounds, PushEntry, Subscriptions};
 use crate::quota::DailyUse;
 use crate::registration::Invitation;
 use crate::replaced::Holds;
@@ -104,6 +105,9 @@ records! {
     BackupStatus, Timeline, Token, Traffic, UserCounts, VideoCounts,
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
     Barrier,
+
+    // Web Push.
+    PushBounds, PushEntry, Subscriptions,
 
     // Deletion.
     crate::purge::Pending,

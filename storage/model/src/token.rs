@@ -180,7 +180,7 @@ pub(crate) fn grant(
     Ok(count + 1)
 }
 
-/// Removes one session. The caller counts it.
+/// Removes one session and its push subscriptions. The caller counts it.
 pub(crate) fn remove(
     at: &mut Transaction<'_, impl View>,
     token: TokenHash,
@@ -197,5 +197,5 @@ pub(crate) fn remove(
     if at.db.read_once(&key::SessionStart { token })?.is_some() {
         at.db.delete(&key::SessionStart { token });
     }
-    Ok(())
+    crate::push::remove(at, user, |session, _| session == token)
 }

@@ -11,6 +11,7 @@ mod imports;
 mod media;
 mod moderation;
 mod privacy;
+mod push;
 mod sessions;
 mod site;
 mod threads;
@@ -78,6 +79,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     threads::recount(&mut audit)?;
     sessions::recount(&mut audit)?;
     accounts::recount(&mut audit)?;
+    push::recount(&mut audit)?;
     media::recount(&mut audit)?;
     privacy::recount(&mut audit)?;
     moderation::recount(&mut audit)?;

@@ -111,6 +111,8 @@ def before_call(_context, case, _kwargs):
         # Not a takedown, which would bar the clip.
         "kind": lambda: "reset_bio",
         "queue": lambda: rng.choice(["reports", "review", "appeals"]),
+        "endpoint": lambda: "https://push.invalid/",
+        "keys": lambda: {"p256dh": owner.call("GET", "/site")["push_public_key"], "auth": "A" * 22},
         "role": lambda: "user",
     }
     # Few random combinations of the optional members name one target.

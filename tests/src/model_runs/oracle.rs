@@ -6,6 +6,7 @@ mod deletion;
 mod media;
 mod moderation;
 mod privacy;
+mod push;
 mod site;
 mod social;
 
@@ -240,6 +241,7 @@ impl Oracle {
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
+                .or_else(|| push::act(other, &actor))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
                 .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
                 .or_else(|| self.act_on_site(command, now))

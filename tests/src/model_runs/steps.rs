@@ -4,6 +4,7 @@ mod deletion;
 mod media;
 mod moderation;
 mod privacy;
+mod push;
 mod site;
 
 use harness::rng::Rng;
@@ -109,6 +110,8 @@ impl Steps {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {
             self.site_operation(rng, oracle)
+        } else if is_next(rng, level::NOTIFICATIONS, 40) {
+            push::operation(rng, me)
         } else if is_next(rng, level::ACCOUNTS, 350) {
             self.level_7_operation(rng, oracle, me)
         } else if is_next(rng, level::RENDITIONS, 350) {

@@ -50,6 +50,7 @@ mod paging;
 mod playing;
 mod pprof;
 mod publish;
+mod push;
 mod readiness;
 mod renditions;
 mod replacing;

@@ -37,6 +37,11 @@ pub(super) type Document = (Value, Vec<(String, BlobRef)>);
 /// The files that are JSON arrays.
 pub(super) const LISTS: &[(&str, List)] = &[
     ("sessions.json", sessions),
+    ("push.json", |view, user, _| {
+        let all = model::push::subscriptions(view, user)?.into_iter();
+        let items = all.map(|it| json!({"endpoint": it.endpoint})).collect();
+        Ok(Page { items, next: None })
+    }),
     ("likes.json", |view, user, from| {
         page::<key::FavoriteBy, _>(view, user, from, |_, video| {
             Ok(Some(json!({"video_id": Id(video.0)})))

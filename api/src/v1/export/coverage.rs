@@ -7,6 +7,7 @@ const EXPORTED: &[(&str, &str)] = &[
     ("account.json", "UserById RecoveryOf StoredBy UsedToday"),
     ("avatar.jpg", "AvatarOf"),
     ("sessions.json", "SessionOf SessionStart"),
+    ("push.json", "PushOf"),
     ("likes.json", "FavoriteBy"),
     ("comments.json", "CommentOn CommentBy"),
     ("following.json", "Following"),
@@ -30,6 +31,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
         ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd"),
     ("a secret", "AccountOf"),
+    ("ids of exported data that await a push", "PushQueue QueuedPush"),
     ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox"),
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
     ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \

@@ -27,6 +27,7 @@ use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
 use crate::serve::leadership::PlaceLeader;
 use crate::serve::media_cache;
 use crate::serve::membership_jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
+use crate::serve::push::Push;
 use crate::serve::webhooks::Deliver;
 use crate::telemetry::traffic::report::{self, ReportTraffic};
 
@@ -157,6 +158,7 @@ impl RunningNode {
         jobs.push(Box::new(Backfill { replica: replica() }));
         let settings = &self.services.settings;
         jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
+        jobs.push(Push::job(replica(), settings.clone()));
         jobs.push(community::metrics_job(replica()));
         jobs.extend(self.cache.clone().map(|it| media_cache::job(it, replica())));
         let moved = self.tasks.moved.clone();

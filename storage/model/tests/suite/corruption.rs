@@ -36,6 +36,7 @@ fn world() -> World {
     crate::site::prepare(&mut world);
     let names = ["alice", "bob", "carol"];
     let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
+    world.run("alice", crate::push::subscribe("e"));
     let mut videos = Vec::new();
     for name in names {
         videos.push(world.publish(name, &format!("{name}-1")));
@@ -240,6 +241,7 @@ const OPTIONAL: &[&str] = &[
     "InForce",
     "Invited",
     "LegalHold",
+    "PushOf",
     "RecoveryOf",
     "ServiceAccount",
     "SessionStart",
@@ -320,6 +322,7 @@ fn every_changed_number_is_found() {
         "KeyedReply",
         "Job",
         "Pending",
+        "PushEntry",
         "QueuedEvent",
     ];
     for (key, value) in memory.pairs() {

@@ -16,6 +16,7 @@ mod moderation;
 mod names;
 mod overlay;
 mod privacy;
+mod push;
 mod refounding;
 mod samples;
 mod scripts;

@@ -185,6 +185,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::erasure::report());
     operations.extend(crate::moderation::operations());
     operations.extend(crate::site::operations());
+    operations.extend(crate::push::operations());
     operations
 }
 

@@ -1,0 +1,148 @@
+//! What the Web Push routes share with the job that sends the messages: the rule for endpoints, and the cluster's
+//! VAPID key (RFC 8292).
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::LazyLock;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model::cluster::Identity;
+use p256::elliptic_curve::sec1::ToSec1Point as _;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
+use url::{Host, Url};
+
+use crate::http::address::Networks;
+use crate::service::signing::SigningKey;
+
+/// Maximum length of an endpoint. Those of the browsers have 200 to 600 bytes.
+pub(crate) const ENDPOINT_BYTES_MAX: usize = 2_048;
+
+/// From IANA's registries of special-purpose addresses. The last three leave only `2000::/3` of IPv6.
+const NOT_PUBLIC: &str = "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.0.0/24 \
+    192.0.2.0/24 192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 198.51.100.0/24 203.0.113.0/24 224.0.0.0/3 \
+    2001::/23 2001:db8::/32 2002::/16 3fff::/20 ::/3 4000::/2 8000::/1";
+
+/// The URL to which a subscription's messages are sent.
+#[derive(Debug)]
+pub struct Endpoint {
+    pub url: Url,
+    /// Whether the operator has listed its origin. If not, the sender must check the addresses of its host name
+    /// with [`is_public`].
+    pub is_trusted: bool,
+}
+
+/// The key with which the cluster identifies itself to push services. Subscriptions are bound to it.
+pub struct VapidKey(EcdsaKeyPair);
+
+impl Endpoint {
+    /// Parses a URL from a user. `trusted_origins` is the setting `api.push_trusted_origins`.
+    ///
+    /// # Errors
+    /// The requirement that the URL does not meet.
+    pub fn parse(text: &str, trusted_origins: &[String]) -> Result<Self, &'static str> {
+        if text.len() > ENDPOINT_BYTES_MAX {
+            return Err("must have at most 2048 bytes");
+        }
+        let url = Url::parse(text).map_err(|_| "must be a URL")?;
+        if !url.username().is_empty() || url.password().is_some() {
+            return Err("must not contain a user name or password");
+        }
+        let is_trusted = trusted_origins.contains(&url.origin().ascii_serialization());
+        let may_be_public = match url.host() {
+            Some(Host::Domain(name)) => name.trim_end_matches('.').contains('.'),
+            Some(Host::Ipv4(address)) => is_public(address.into()),
+            Some(Host::Ipv6(address)) => is_public(address.into()),
+            None => false,
+        };
+        if is_trusted || (url.scheme() == "https" && may_be_public) {
+            return Ok(Self { url, is_trusted });
+        }
+        Err(
+            "must be a public HTTPS URL, unless the operator has listed its origin in api.push_trusted_origins",
+        )
+    }
+}
+
+/// Returns whether `address` belongs to a host on the Internet.
+#[must_use]
+pub fn is_public(address: IpAddr) -> bool {
+    static NETWORKS: LazyLock<Networks> = LazyLock::new(|| {
+        let networks: Vec<_> = NOT_PUBLIC.split(' ').map(str::to_owned).collect();
+        Networks::parse(&networks).expect("the table is valid")
+    });
+    // In an IPv6-only network, NAT64 maps each IPv4 address into 64:ff9b::/96.
+    if let IpAddr::V6(address) = address
+        && let [0, 0x64, 0xff, 0x9b, 0, 0, 0, 0, 0, 0, 0, 0, a, b, c, d] = address.octets()
+    {
+        return !NETWORKS.contains(Ipv4Addr::new(a, b, c, d).into());
+    }
+    !NETWORKS.contains(address)
+}
+
+impl VapidKey {
+    /// Derives the key from the part of the cluster's identity that a restore keeps. This takes a scalar
+    /// multiplication, so keep the result.
+    #[must_use]
+    pub fn of(identity: &Identity) -> Self {
+        let source = SigningKey::derive(identity, "web push");
+        // One value in 2^32 is not a valid scalar.
+        let secret = (0..=u8::MAX)
+            .find_map(|attempt| p256::SecretKey::from_slice(source.tag(&[attempt]).as_ref()).ok())
+            .expect("one of 256 hashes is a scalar");
+        let pair = EcdsaKeyPair::from_private_key_and_public_key(
+            &ECDSA_P256_SHA256_FIXED_SIGNING,
+            &secret.to_bytes(),
+            secret.public_key().to_sec1_point(false).as_bytes(),
+            &SystemRandom::new(),
+        );
+        Self(pair.expect("the public key belongs to the secret"))
+    }
+
+    /// Returns the `applicationServerKey` for browsers, in base64url.
+    #[must_use]
+    pub fn public_key(&self) -> String {
+        URL_SAFE_NO_PAD.encode(self.0.public_key())
+    }
+
+    /// Returns the `Authorization` header for the push service at `origin`. `expires_s` is a Unix time, at most 24
+    /// hours ahead.
+    ///
+    /// # Errors
+    /// If the system's random source fails.
+    pub fn authorization(
+        &self,
+        origin: &str,
+        contact: &str,
+        expires_s: i64,
+    ) -> Result<String, ring::error::Unspecified> {
+        let claims = serde_json::json!({"aud": origin, "exp": expires_s, "sub": contact});
+        let parts = [r#"{"typ":"JWT","alg":"ES256"}"#, &claims.to_string()];
+        let signed = parts.map(|it| URL_SAFE_NO_PAD.encode(it)).join(".");
+        let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes())?;
+        let (signature, key) = (URL_SAFE_NO_PAD.encode(signature), self.public_key());
+        Ok(format!("vapid t={signed}.{signature}, k={key}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_endpoint_is_public_https_or_trusted() {
+        let trusted = ["http://10.0.0.7:81".to_owned()];
+        let parse = |url: &str| super::Endpoint::parse(url, &trusted).map(|it| it.is_trusted);
+        assert_eq!(parse("http://10.0.0.7:81/up?a=1"), Ok(true));
+        let public = "fcm.googleapis.com 172.32.0.1:8443 [2606:4700::1] [64:ff9b::808:808]";
+        for host in public.split(' ') {
+            assert_eq!(parse(&format!("https://{host}/a")), Ok(false), "{host}");
+            assert!(parse(&format!("http://{host}/a")).is_err(), "{host}");
+        }
+        let others = "localhost localhost. 127.1 0x7f000001 0.0.0.0 10.0.0.7:81 172.31.0.1 192.168.0.1 100.64.0.1 \
+            169.254.169.254 255.255.255.255 [::1] [::] [::ffff:10.0.0.1] [64:ff9b::a00:1] [2002:a00:1::] [fd00::1] \
+            [fe80::1] [ff02::1] name@example.org";
+        for host in others.split(' ') {
+            assert!(parse(&format!("https://{host}/a")).is_err(), "{host}");
+        }
+        assert!(parse("http://10.0.0.7:82/").is_err());
+        assert!(parse(&format!("https://example.org/{}", "a".repeat(2_048))).is_err());
+    }
+}

@@ -1,0 +1,256 @@
+//! Sends push messages (RFC 8030) to URLs that users chose.
+//!
+//! Each user and each push service has its own concurrency limit, so that a slow one does not delay the others.
+use std::collections::HashMap;
+use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use api::push::{Endpoint, VapidKey, is_public};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use metrics::counter;
+use model::id::UserId;
+use model::push::Subscription;
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
+use reqwest::{Client, ClientBuilder, RequestBuilder, redirect};
+use ring::hmac;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use super::Payload;
+use super::encryption::encrypt;
+
+/// Concurrent requests per user, per push service, and in total.
+const REQUESTS_MAX: [usize; 3] = [4, 32, 256];
+/// Maximum number of unfinished messages per user. Further ones are dropped.
+const USER_BACKLOG_MAX: usize = 100;
+/// Concurrent DNS lookups. Each occupies a thread, even after its request has timed out.
+const LOOKUPS_MAX: usize = 64;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delays before the retries, in seconds, unless `Retry-After` asks for more.
+const RETRY_DELAYS_S: [u64; 2] = [2, 8];
+/// The time for one message, including its retries and the waits for its turn.
+const DEADLINE: Duration = Duration::from_secs(30);
+/// How long a push service keeps a message for a device that is offline, in seconds.
+const TTL_S: u32 = 24 * 3_600;
+/// Maximum number of cached `Authorization` headers.
+const TOKENS_MAX: usize = 1_000;
+
+pub(super) struct Sender {
+    key: VapidKey,
+    trusted_origins: Vec<String>,
+    trusted: Client,
+    /// Connects only to public addresses.
+    guarded: Client,
+    users: HashMap<UserId, Arc<Semaphore>>,
+    services: HashMap<String, Arc<Semaphore>>,
+    total: Arc<Semaphore>,
+    /// By origin, contact and expiry time. Apple asks for at most one new token per hour.
+    tokens: HashMap<(String, String, i64), String>,
+}
+
+/// Resolves names to their public addresses. The connection uses this very result, so a second lookup cannot
+/// redirect it.
+struct PublicResolver(Arc<Semaphore>);
+
+impl Sender {
+    pub(super) fn new(key: VapidKey, trusted_origins: Vec<String>) -> Result<Self> {
+        let resolver = PublicResolver(Arc::new(Semaphore::new(LOOKUPS_MAX)));
+        Ok(Self {
+            key,
+            trusted_origins,
+            trusted: client().build()?,
+            // A proxy would resolve the name itself.
+            guarded: client().no_proxy().dns_resolver(resolver).build()?,
+            users: HashMap::new(),
+            services: HashMap::new(),
+            total: Arc::new(Semaphore::new(REQUESTS_MAX[2])),
+            tokens: HashMap::new(),
+        })
+    }
+
+    pub(super) fn forget_idle(&mut self) {
+        self.users.retain(|_, it| Arc::strong_count(it) > 1);
+        self.services.retain(|_, it| Arc::strong_count(it) > 1);
+        if self.tokens.len() > TOKENS_MAX {
+            self.tokens.clear();
+        }
+    }
+
+    /// Returns the task that sends one message. The task returns the user and the endpoint if the subscription is dead.
+    pub(super) fn send(
+        &mut self,
+        user: UserId,
+        device: Subscription,
+        payload: &Payload,
+    ) -> impl Future<Output = Option<(UserId, String)>> + use<> {
+        let prepared = self.prepare(user, &device, payload);
+        async move {
+            let sent = async {
+                let (request, limits) = prepared?;
+                let sent = timeout(DEADLINE, post(request, &limits)).await;
+                sent.context("the push service is too slow")?
+            };
+            let result = match sent.await {
+                Ok(true) => "ok",
+                Ok(false) => "gone",
+                Err(error) => {
+                    let error = format!("{error:#}");
+                    tracing::info!(%user, error, "a push message was not delivered");
+                    "failed"
+                }
+            };
+            counter!("yin_push_messages_total", "result" => result).increment(1);
+            (result == "gone").then_some((user, device.endpoint))
+        }
+    }
+
+    fn prepare(
+        &mut self,
+        user: UserId,
+        device: &Subscription,
+        payload: &Payload,
+    ) -> Result<(RequestBuilder, [Arc<Semaphore>; 3])> {
+        // Again, because this node may trust other origins than the one that accepted the subscription.
+        let endpoint = Endpoint::parse(&device.endpoint, &self.trusted_origins);
+        let Endpoint { url, is_trusted } = endpoint.map_err(|why| anyhow!("the endpoint {why}"))?;
+        let origin = url.origin().ascii_serialization();
+        let limit = |index: usize| Arc::new(Semaphore::new(REQUESTS_MAX[index]));
+        let own = self.users.entry(user).or_insert_with(|| limit(0));
+        if Arc::strong_count(own) > USER_BACKLOG_MAX {
+            bail!("too many messages for this user are waiting");
+        }
+        let service = self.services.entry(origin.clone());
+        let limits = [&*own, service.or_insert_with(|| limit(1)), &self.total].map(Arc::clone);
+
+        let expires_s = (jiff::Timestamp::now().as_second() / 3_600 + 12) * 3_600;
+        let token = self
+            .tokens
+            .entry((origin.clone(), device.site.clone(), expires_s));
+        let token = token.or_default();
+        if token.is_empty() {
+            let signed = self.key.authorization(&origin, &device.site, expires_s);
+            *token = signed.map_err(|_| anyhow!("signing failed"))?;
+        }
+        // The service replaces an undelivered message with the same topic. It must not learn the ids in the tag.
+        let topic = hmac::Key::new(hmac::HMAC_SHA256, &device.auth_secret);
+        let topic = hmac::sign(&topic, payload.tag.as_bytes());
+        let body = encrypt(device, &serde_json::to_vec(payload)?);
+        let client = if is_trusted {
+            &self.trusted
+        } else {
+            &self.guarded
+        };
+        let request = client
+            .post(url)
+            .header(AUTHORIZATION, token.as_str())
+            .header(CONTENT_ENCODING, "aes128gcm")
+            .header(CONTENT_TYPE, "application/octet-stream")
+            .header("ttl", TTL_S)
+            .header("topic", URL_SAFE_NO_PAD.encode(&topic.as_ref()[..24]))
+            .header(
+                "urgency",
+                if payload.kind == "message" {
+                    "high"
+                } else {
+                    "normal"
+                },
+            )
+            .body(body.map_err(|_| anyhow!("encryption failed"))?);
+        Ok((request, limits))
+    }
+}
+
+fn client() -> ClientBuilder {
+    let builder = Client::builder().redirect(redirect::Policy::none());
+    let builder = builder.pool_idle_timeout(Duration::from_secs(15));
+    builder.user_agent("yin").timeout(REQUEST_TIMEOUT)
+}
+
+/// Sends a request, with retries. Returns whether the subscription still exists.
+async fn post(request: RequestBuilder, limits: &[Arc<Semaphore>]) -> Result<bool> {
+    let mut delays = RETRY_DELAYS_S.into_iter();
+    loop {
+        let mut permits = Vec::new();
+        for limit in limits {
+            permits.push(limit.acquire().await?);
+        }
+        let attempt = request.try_clone().context("the request is not valid")?;
+        // The error names only the host, because the path of an endpoint is a secret.
+        let (error, asked_s) = match attempt.send().await {
+            Ok(response) => {
+                let host = response.url().host_str().unwrap_or_default();
+                let error = anyhow!("{host} responded with {}", response.status());
+                let asked = response.headers().get(RETRY_AFTER);
+                match response.status().as_u16() {
+                    200..300 => return Ok(true),
+                    404 | 410 => return Ok(false),
+                    429 | 500.. => (error, asked.and_then(|it| it.to_str().ok()?.parse().ok())),
+                    _ => return Err(error),
+                }
+            }
+            Err(error) => {
+                let host = error.url().and_then(|it| it.host_str().map(str::to_owned));
+                (
+                    anyhow!(error.without_url()).context(host.unwrap_or_default()),
+                    None,
+                )
+            }
+        };
+        drop(permits);
+        match delays
+            .next()
+            .map(|delay_s| delay_s.max(asked_s.unwrap_or(0)))
+        {
+            Some(delay_s) if delay_s < DEADLINE.as_secs() => {
+                sleep(Duration::from_secs(delay_s)).await;
+            }
+            _ => return Err(error),
+        }
+    }
+}
+
+impl Resolve for PublicResolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let lookups = self.0.clone();
+        Box::pin(async move {
+            let permit = lookups.acquire_owned().await?;
+            let all = tokio::task::spawn_blocking(move || {
+                let _permit = permit;
+                (name.as_str(), 0).to_socket_addrs()
+            });
+            let public: Vec<SocketAddr> = all.await??.filter(|it| is_public(it.ip())).collect();
+            if public.is_empty() {
+                return Err("the name has no public address".into());
+            }
+            Ok(Box::new(public.into_iter()) as Addrs)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[tokio::test]
+    async fn a_name_with_a_private_address_is_not_contacted() {
+        harness::client::provide_tls();
+        let identity = model::cluster::Identity {
+            cluster_id: String::new(),
+            epoch: 1,
+            position_key: [2; 32],
+            ca_certificate: Vec::new(),
+            sealed_ca_key: Vec::new(),
+        };
+        let key = super::VapidKey::of(&identity);
+        // All subscriptions would stop working if the derivation changed. The value is from OpenSSL.
+        assert_eq!(&key.public_key()[..24], "BFyv6qjvvuYfCxFxBJaAmdcj");
+        let client = super::Sender::new(key, Vec::new()).unwrap().guarded;
+        let error = client.post("https://localhost:1").send().await.unwrap_err();
+        assert!(
+            format!("{error:?}").contains("no public address"),
+            "{error:?}"
+        );
+    }
+}

@@ -1,0 +1,136 @@
+//! Web Push: its samples, script syntax, bounds, and the rule for unread messages.
+use model::block::{SetBlock, SetMute};
+use model::command::{Operation, Reply};
+use model::conversation::MarkRead;
+use model::id::{MessageId, UserId};
+use model::key::{self, Key as _};
+use model::level;
+use model::message::SendMessage;
+use model::push::{
+    self, PushBounds, PushEntry, QUEUED_MAX, SETTLED_MAX, SUBSCRIPTIONS_MAX, SettlePushes, Subject,
+    SubscribePush, Subscription, Subscriptions, UnsubscribePush,
+};
+use model::record::Record as _;
+
+use crate::formats::line;
+use crate::scripts::line::Args;
+use crate::world::{World, token};
+
+/// One of each, in the order of variants.
+pub(crate) fn operations() -> Vec<Operation> {
+    let (endpoint, gone) = ("e".to_owned(), vec![(UserId(1025), "e".to_owned())]);
+    let settle = SettlePushes { until: 300, gone }.into();
+    vec![subscribe("e"), UnsubscribePush { endpoint }.into(), settle]
+}
+
+pub(crate) fn records(out: &mut String) {
+    let all = Subscriptions(vec![(token("a"), subscription("e"))]);
+    line(out, "Subscriptions", &all);
+    line(out, "PushBounds", &PushBounds { first: 1, next: 9 });
+    let (user, from, id) = (UserId(1025), UserId(2049), MessageId(300));
+    let subject = Subject::Message { from, id };
+    line(out, "PushEntry", &PushEntry { user, subject });
+}
+
+/// Parses a line of a script. `user` is the one that the first word names.
+pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operation> {
+    let endpoint = args.option("endpoint").map(str::to_owned);
+    Some(match word {
+        "subscribe_push" => subscribe(&endpoint?),
+        "unsubscribe_push" => endpoint
+            .map(|endpoint| UnsubscribePush { endpoint })?
+            .into(),
+        "settle_pushes" => SettlePushes {
+            until: args.number("until")?,
+            gone: Vec::from_iter(endpoint.map(|it| (user, it))),
+        }
+        .into(),
+        _ => return None,
+    })
+}
+
+pub(crate) fn subscribe(endpoint: &str) -> Operation {
+    let subscription = subscription(endpoint);
+    SubscribePush { subscription }.into()
+}
+
+#[test]
+fn subscriptions_and_the_queue_are_bounded() {
+    let (mut world, alice, _) = two_users();
+    for number in 0..=SUBSCRIPTIONS_MAX {
+        world.run("alice", subscribe(&number.to_string()));
+    }
+    let kept = push::subscriptions(&world.memory, alice).unwrap();
+    assert_eq!((kept.len(), &*kept[0].endpoint), (SUBSCRIPTIONS_MAX, "1"));
+
+    world.run("bob", message(alice, "oldest"));
+    let (first, next) = (0, QUEUED_MAX);
+    let full = Some(PushBounds { first, next }.encode());
+    let changes = [(key::PushQueue {}.encode(), full)];
+    world.memory.commit(changes.into());
+    world.run("bob", message(alice, "newest"));
+    let numbers = push::queued(&world.memory, 0).map(|it| it.unwrap().0);
+    assert_eq!(Vec::from_iter(numbers), [QUEUED_MAX]);
+    let (until, gone) = (u64::MAX, Vec::new());
+    world.run("", SettlePushes { until, gone }.into());
+    assert_eq!(push::bounds(&world.memory).unwrap().first, 1 + SETTLED_MAX);
+
+    // The sessions have expired, but are not swept yet.
+    world.now += 365 * 24 * 3_600_000;
+    world.register("carol");
+    assert_eq!(push::subscriptions(&world.memory, alice).unwrap(), []);
+}
+
+#[test]
+fn a_message_is_pushed_only_while_it_is_unread_and_wanted() {
+    let (mut world, alice, user) = two_users();
+    let Reply::Sent { message: id, .. } = world.run("bob", message(alice, "first")) else {
+        panic!("the message was rejected");
+    };
+    let (peer, up_to) = (user, None);
+    let steps: [(_, Operation, _); 9] = [
+        ("bob", message(alice, "second"), Some("second")),
+        ("alice", SetMute { user, is_on: true }.into(), None),
+        (
+            "alice",
+            SetMute { user, is_on: false }.into(),
+            Some("second"),
+        ),
+        ("alice", SetBlock { user, is_on: true }.into(), None),
+        (
+            "alice",
+            SetBlock { user, is_on: false }.into(),
+            Some("second"),
+        ),
+        ("alice", message(user, "a reply"), None),
+        ("bob", message(alice, "third"), Some("third")),
+        ("alice", MarkRead { peer, up_to }.into(), None),
+        ("bob", message(alice, "this one has its own entry"), None),
+    ];
+    for (step, (actor, operation, expected)) in steps.into_iter().enumerate() {
+        world.run(actor, operation);
+        let pushed = push::unread_message(&world.memory, alice, user, id).unwrap();
+        assert_eq!(pushed.map(|it| it.1.text).as_deref(), expected, "{step}");
+    }
+}
+
+fn two_users() -> (World, UserId, UserId) {
+    let mut world = World::at(1_000);
+    world.run("", level::raise(level::LATEST));
+    let (alice, bob) = (world.register("alice"), world.register("bob"));
+    (world, alice, bob)
+}
+
+fn message(to: UserId, text: &str) -> Operation {
+    let text = text.to_owned();
+    SendMessage { to, text }.into()
+}
+
+fn subscription(endpoint: &str) -> Subscription {
+    Subscription {
+        endpoint: endpoint.to_owned(),
+        public_key: vec![4],
+        auth_secret: [1; 16],
+        site: "s".to_owned(),
+    }
+}

@@ -1,0 +1,23 @@
+//! Chooses commands about Web Push.
+use harness::rng::Rng;
+use model::command::Operation;
+use model::id::UserId;
+use model::push::{SettlePushes, SubscribePush, Subscription, UnsubscribePush};
+
+pub(super) fn operation(rng: &mut Rng, me: UserId) -> Operation {
+    let endpoint = rng.below(3).to_string();
+    match rng.below(5) {
+        0 => UnsubscribePush { endpoint }.into(),
+        1 => {
+            let (until, gone) = (rng.below(10), vec![(me, endpoint)]);
+            SettlePushes { until, gone }.into()
+        }
+        _ => {
+            let subscription = Subscription {
+                endpoint,
+                ..Subscription::default()
+            };
+            SubscribePush { subscription }.into()
+        }
+    }
+}
