@@ -244,6 +244,11 @@ impl Target {
         .await
     }
 
+    /// Returns a request for the event stream, without a timeout.
+    pub(crate) fn events(&self, node: usize) -> reqwest::RequestBuilder {
+        self.http.get(format!("{}/v1/events", self.url(node)))
+    }
+
     /// Counts a request as stuck once it takes long.
     async fn watched<T>(&self, node: usize, request: impl Future<Output = T>) -> T {
         tokio::pin!(request);
