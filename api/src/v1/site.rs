@@ -15,6 +15,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("deletion", level::COMMUNITY),
     ("email", level::ACCOUNTS),
     ("moderation", level::COMMUNITY),
+    ("notifications", level::NOTIFICATIONS),
     ("privacy", level::COMMUNITY),
     ("push", level::NOTIFICATIONS),
     ("replies", level::REPLIES),
@@ -52,7 +53,7 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `email`, `moderation`, `privacy`, `push`, `replies`,
+    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `email`, `moderation`, `notifications`, `privacy`, `push`, `replies`,
     /// `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,

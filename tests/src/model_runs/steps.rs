@@ -110,6 +110,9 @@ impl Steps {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {
             self.site_operation(rng, oracle)
+        } else if is_next(rng, level::NOTIFICATIONS, 50) {
+            let (to, video) = (user(rng, oracle), video(rng, oracle));
+            super::notifications::operation(rng, to, video)
         } else if is_next(rng, level::NOTIFICATIONS, 40) {
             push::operation(rng, me)
         } else if is_next(rng, level::ACCOUNTS, 350) {
