@@ -5,7 +5,6 @@ use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use model::cluster::Identity;
 use p256::elliptic_curve::sec1::ToSec1Point as _;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
@@ -57,9 +56,7 @@ impl Endpoint {
         if is_trusted || (url.scheme() == "https" && may_be_public) {
             return Ok(Self { url, is_trusted });
         }
-        Err(
-            "must be a public HTTPS URL, unless the operator has listed its origin in api.push_trusted_origins",
-        )
+        Err("must be a public HTTPS URL, or belong to the operator's api.push_trusted_origins")
     }
 }
 
@@ -80,15 +77,14 @@ pub fn is_public(address: IpAddr) -> bool {
 }
 
 impl VapidKey {
-    /// Derives the key from the part of the cluster's identity that a restore keeps. This takes a scalar
-    /// multiplication, so keep the result.
+    /// Derives the key from the secret in the cluster's identity, which a restore keeps. This is slow.
     #[must_use]
-    pub fn of(identity: &Identity) -> Self {
-        let source = SigningKey::derive(identity, "web push");
+    pub fn of(position_key: &[u8; 32]) -> Self {
+        let source = SigningKey::derive(position_key, "web push");
         // One value in 2^32 is not a valid scalar.
-        let secret = (0..=u8::MAX)
-            .find_map(|attempt| p256::SecretKey::from_slice(source.tag(&[attempt]).as_ref()).ok())
-            .expect("one of 256 hashes is a scalar");
+        let mut hashes = (0..=u8::MAX).map(|attempt| ring::hmac::sign(&source.0, &[attempt]));
+        let secret = hashes.find_map(|it| p256::SecretKey::from_slice(it.as_ref()).ok());
+        let secret = secret.expect("one of 256 hashes is a scalar");
         let pair = EcdsaKeyPair::from_private_key_and_public_key(
             &ECDSA_P256_SHA256_FIXED_SIGNING,
             &secret.to_bytes(),

@@ -245,8 +245,9 @@ impl Target {
     }
 
     /// Returns a request for the event stream, without a timeout.
-    pub(crate) fn events(&self, node: usize) -> reqwest::RequestBuilder {
-        self.http.get(format!("{}/v1/events", self.url(node)))
+    pub(crate) fn events(&self, node: usize, token: &str) -> reqwest::RequestBuilder {
+        let url = format!("{}/v1/events", self.url(node));
+        self.http.get(url).bearer_auth(token)
     }
 
     /// Counts a request as stuck once it takes long.

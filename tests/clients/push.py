@@ -1,86 +1,132 @@
 #!/usr/bin/env python3
-"""Receives push messages from a node, and reads them with independent implementations: http_ece decrypts them, and
-PyJWT verifies their VAPID token.
+"""Acts as a push service for three nodes, whose leader is killed before it can push. Independent implementations read
+the messages: http_ece decrypts them, and PyJWT verifies their VAPID token.
 
-    tests/clients/push.py --yin PATH
+    tests/clients/push.py --yin PATH [--without-libraries]
 
 The libraries are installed in a temporary directory."""
 import argparse
 import base64
+import collections
 import http.server
 import json
 import os
-import queue
 import subprocess
 import sys
 import tempfile
 import threading
 import time
 
-from cluster import PATIENCE_S, Cluster, register, until, v1
+from cluster import Cluster, register, until, v1
 
-received = queue.Queue()
+Request = collections.namedtuple("Request", "time headers body")
+received = collections.defaultdict(list)
+AUTH = os.urandom(16)
 
 
 class PushService(http.server.BaseHTTPRequestHandler):
+    """Its response depends on the path."""
+
     def do_POST(self):
-        received.put((time.monotonic(), self.headers, self.rfile.read(int(self.headers["Content-Length"]))))
-        self.send_response(201)
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        received[self.path].append(Request(time.monotonic(), self.headers, body))
+        if self.path == "/slow":
+            # Until the node gives up.
+            self.rfile.read()
+            return
+        is_busy = self.path == "/busy" and len(received["/busy"]) == 1
+        self.send_response(503 if is_busy else {"/gone": 410, "/moved": 307}.get(self.path, 201))
+        self.send_header("Location", "/redirected")
         self.end_headers()
 
     def log_message(self, *_):
         pass
 
 
-def check(url, origin):
+def story(cluster, origin, device_key):
+    """Returns the id of the user whose message and follow were pushed to /ok."""
+    url = cluster.urls[0]
+    ann, reader, away = (register(url, name) for name in ["ann", "reader", "away"])
+    # Standard base64 with padding is accepted, too.
+    keys = {"p256dh": device_key, "auth": base64.b64encode(AUTH).decode()}
+    for user, paths in [(reader, "/read"), (away, "/slow /gone /moved /busy /removed /ok")]:
+        for path in paths.split():
+            subscription = {"endpoint": origin + path, "expirationTime": None, "keys": keys}
+            v1(url, user, "POST", "/me/push-subscriptions", subscription)
+    v1(url, away, "DELETE", f"/me/push-subscriptions?endpoint={origin}/removed")
+
+    def leader(nodes):
+        return until("a leader", lambda: [node for node in nodes if cluster.status(node)["role"] == "leader"])[0]
+
+    old, began = leader(range(3)), time.monotonic()
+    for user, text in [(reader, "hello"), (away, "first"), (away, "你好 " + "😀" * 300)]:
+        v1(url, ann, "POST", f"/conversations/{user['user_id']}/messages", {"text": text})
+    v1(url, ann, "PUT", f"/users/{reader['user_id']}/follow")
+    v1(url, reader, "PUT", f"/conversations/{ann['user_id']}/read")
+    v1(url, reader, "PUT", "/notifications/read")
+    cluster.kill(old)
+    new = leader({0, 1, 2} - {old})
+    until("a retry", lambda: len(received["/busy"]) == 2)
+    counts = {path: len(requests) for path, requests in received.items() if path != "/slow"}
+    assert counts == {"/ok": 1, "/gone": 1, "/moved": 1, "/busy": 2}, counts
+    assert received["/ok"][0].time - began >= 10, "pushed too early"
+    assert all(received["/ok"][0].time < it.time for it in received["/slow"][1:]), "/slow delayed /ok"
+
+    until("a follow", lambda: v1(cluster.urls[new], ann, "PUT", f"/users/{away['user_id']}/follow") is None)
+    until("its push", lambda: len(received["/ok"]) == len(received["/moved"]) == 2)
+    assert len(received["/gone"]) == 1, "the dead subscription was kept"
+    # The queue keeps an entry until /slow has failed, too.
+    until("an empty queue", lambda: "number" not in cluster.ask("show", new, "QueuedPush"))
+    assert json.loads(cluster.ask("verify", new, "--output", "json"))["difference_count"] == 0
+    print(f"push: the next leader pushed after {received['/ok'][0].time - began:.1f} s; requests by path: {counts}")
+    return ann["user_id"]
+
+
+def with_libraries(cluster, origin, site_key):
     import http_ece
     import jwt
     from cryptography.hazmat.primitives.asymmetric import ec
     from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-    site_key = until("the feature level", lambda: v1(url, None, "GET", "/site").get("push_public_key"))
+    device = ec.generate_private_key(ec.SECP256R1())
+    point = device.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+    ann = story(cluster, origin, base64.urlsafe_b64encode(point).decode())
     signer = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), base64.urlsafe_b64decode(site_key + "="))
-    ann, bob = register(url, "ann"), register(url, "bob")
-    device, auth = ec.generate_private_key(ec.SECP256R1()), os.urandom(16)
-    keys = {"p256dh": device.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint), "auth": auth}
-    keys = {name: base64.urlsafe_b64encode(value).decode() for name, value in keys.items()}
-    v1(url, bob, "POST", "/me/push-subscriptions", {"endpoint": f"{origin}/device", "keys": keys})
-    began = time.monotonic()
-    v1(url, ann, "POST", f"/conversations/{bob['user_id']}/messages", {"text": "你好 " + "😀" * 300})
-    v1(url, ann, "PUT", f"/users/{bob['user_id']}/follow")
-    payloads = {}
-    for _ in range(2):
-        arrived, headers, body = received.get(timeout=PATIENCE_S)
-        assert arrived - began >= 10, f"pushed after {arrived - began} s"
+    payloads = []
+    for _, headers, body in received["/ok"]:
         assert (headers["Content-Encoding"], headers["TTL"], len(headers["Topic"])) == ("aes128gcm", "86400", 32), headers
         token, key = headers["Authorization"].removeprefix("vapid t=").split(", k=")
         claims = jwt.decode(token, signer, ["ES256"], audience=origin)
         assert key == site_key and claims["sub"].startswith("https://") and claims["exp"] < time.time() + 86_400, claims
-        payload = json.loads(http_ece.decrypt(body, private_key=device, auth_secret=auth, version="aes128gcm"))
-        print(f"push: after {arrived - began:.1f} s: {payload | {'text': payload.get('text', '')[:4]}}", flush=True)
-        del payload["tag"]
-        payloads[payload.pop("kind")] = payload
-    assert payloads == {
-        "message": {"actor_name": "ann", "text": "你好 " + "😀" * 197, "url": f"/#/messages/{ann['user_id']}"},
-        "follow": {"actor_name": "ann", "actor_count": 1, "url": "/#/inbox"},
-    }, payloads
-    print("push: passed")
+        payloads.append(json.loads(http_ece.decrypt(body, private_key=device, auth_secret=AUTH, version="aes128gcm")))
+    assert payloads[0].pop("tag") != payloads[1].pop("tag")
+    assert payloads == [
+        {"kind": "message", "actor_name": "ann", "text": "你好 " + "😀" * 197, "url": f"/#/messages/{ann}"},
+        {"kind": "follow", "actor_name": "ann", "actor_count": 1, "url": "/#/inbox"},
+    ], payloads
+    print("push: http_ece decrypted a message and a notification, and PyJWT verified their tokens")
 
 
 def main():
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("--yin", default="yin", help="the binary")
-    yin = arguments.parse_args().yin
+    arguments.add_argument("--without-libraries", action="store_true", help="installs and decrypts nothing")
+    chosen = arguments.parse_args()
     service = http.server.ThreadingHTTPServer(("127.0.0.1", 0), PushService)
     threading.Thread(target=service.serve_forever, daemon=True).start()
     origin = f"http://127.0.0.1:{service.server_port}"
-    with tempfile.TemporaryDirectory() as work:
+    config = f'api.push_trusted_origins = ["{origin}"]\n'
+    with tempfile.TemporaryDirectory() as work, Cluster(chosen.yin, work, 3, config) as cluster:
+        site_key = until("the feature level", lambda: v1(cluster.urls[0], None, "GET", "/site").get("push_public_key"))
+        if chosen.without_libraries:
+            # Any point on the curve will do.
+            story(cluster, origin, site_key)
+            return
         subprocess.run([sys.executable, "-m", "venv", f"{work}/venv"], check=True)
-        subprocess.run([f"{work}/venv/bin/pip", "install", "--quiet", "--target", f"{work}/python",
-                        "http_ece==1.2.1", "PyJWT==2.10.1"], check=True, timeout=900)
+        subprocess.run([f"{work}/venv/bin/pip", "install", "--quiet", "--disable-pip-version-check", "--target",
+                        f"{work}/python", "http_ece==1.2.1", "PyJWT==2.10.1"], check=True, timeout=900)
         sys.path.insert(0, f"{work}/python")
-        with Cluster(yin, work, 1, f'api.push_trusted_origins = ["{origin}"]\n') as cluster:
-            check(cluster.urls[0], origin)
+        with_libraries(cluster, origin, site_key)
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ pub async fn exclusive() -> Exclusive {
 }
 
 /// Waits until another cluster may run.
-pub(crate) async fn cluster_slot() -> SemaphorePermit<'static> {
+pub async fn cluster_slot() -> SemaphorePermit<'static> {
     CLUSTERS.acquire().await.expect("it is never closed")
 }
 

@@ -9,29 +9,24 @@ use crate::http::error::{ApiError, Code};
 
 /// An HMAC-SHA-256 key for one purpose.
 #[derive(Clone)]
-pub(crate) struct SigningKey(hmac::Key);
+pub(crate) struct SigningKey(pub(crate) hmac::Key);
 
 impl SigningKey {
     /// Derives the key from the cluster's identity. A signature is not valid for another `purpose`.
     pub(crate) fn of(view: &impl View, purpose: &str) -> Result<Self, ApiError> {
         let identity = cluster::identity(view)?.ok_or(Code::Unavailable)?;
-        Ok(Self::derive(&identity, purpose))
+        Ok(Self::derive(&identity.position_key, purpose))
     }
 
-    pub(crate) fn derive(identity: &cluster::Identity, purpose: &str) -> Self {
-        let master = hmac::Key::new(hmac::HMAC_SHA256, &identity.position_key);
+    pub(crate) fn derive(secret: &[u8; 32], purpose: &str) -> Self {
+        let master = hmac::Key::new(hmac::HMAC_SHA256, secret);
         let derived = hmac::sign(&master, format!("signing key for {purpose}").as_bytes());
         Self(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref()))
     }
 
     /// Returns the signature of `message`: 43 characters that need no escaping in a URL.
     pub(crate) fn sign(&self, message: &[u8]) -> String {
-        URL_SAFE_NO_PAD.encode(self.tag(message))
-    }
-
-    /// Returns the same as 32 bytes.
-    pub(crate) fn tag(&self, message: &[u8]) -> hmac::Tag {
-        hmac::sign(&self.0, message)
+        URL_SAFE_NO_PAD.encode(hmac::sign(&self.0, message))
     }
 
     /// Returns whether `signature` belongs to `message`, in constant time.

@@ -53,15 +53,11 @@ pub(super) async fn subscribe_to_push(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let NewPushSubscription { endpoint, keys, .. } = call.json()?;
     let is_point = |it: &Vec<u8>| it.len() == 65 && p256::PublicKey::from_sec1_bytes(it).is_ok();
-    let Some(public_key) = decode(&keys.p256dh).filter(is_point) else {
-        return Err(invalid(
-            "keys",
-            "must have p256dh: an uncompressed P-256 point in base64url",
-        ));
-    };
-    let Some(auth_secret) = decode(&keys.auth).and_then(|it| it.try_into().ok()) else {
-        return Err(invalid("keys", "must have auth: 16 bytes in base64url"));
-    };
+    let public_key = decode(&keys.p256dh).filter(is_point);
+    let auth_secret = decode(&keys.auth).and_then(|it| it.try_into().ok());
+    let why = "must have p256dh (an uncompressed P-256 point) and auth (16 bytes), in base64url";
+    let keys = public_key.zip(auth_secret);
+    let (public_key, auth_secret) = keys.ok_or_else(|| invalid("keys", why))?;
     Endpoint::parse(&endpoint, &call.app.options().push_trusted_origins)
         .map_err(|why| invalid("endpoint", why))?;
     // Push services require HTTPS here, and a node behind a proxy may not know the scheme.
@@ -91,17 +87,15 @@ pub(super) async fn unsubscribe_from_push(call: V1Call) -> HandlerResult {
         return Err(invalid("endpoint", "is too long"));
     }
     let endpoint = endpoint.to_owned();
-    call.write_and_respond(caller, UnsubscribePush { endpoint })
-        .await
+    let operation = UnsubscribePush { endpoint };
+    call.write_and_respond(caller, operation).await
 }
 
 /// Returns the cluster's VAPID public key.
 pub(super) fn public_key(call: &V1Call, view: &SharedView) -> Result<String, ApiError> {
-    if let Some(key) = call.api.push_key.get() {
-        return Ok(key.clone());
-    }
-    let key = VapidKey::of(&model::cluster::identity(view)?.ok_or(Code::Unavailable)?).public_key();
-    Ok(call.api.push_key.get_or_init(|| key).clone())
+    let secret = model::cluster::identity(view)?.ok_or(Code::Unavailable)?;
+    let derive = || VapidKey::of(&secret.position_key).public_key();
+    Ok(call.api.push_key.get_or_init(derive).clone())
 }
 
 /// Also accepts padding and the standard alphabet, which clients that encode the keys themselves often use.
@@ -111,9 +105,6 @@ fn decode(text: &str) -> Option<Vec<u8>> {
 }
 
 fn invalid(field: &str, why: &str) -> ApiError {
-    ApiError::invalid(
-        Code::PushSubscriptionInvalid,
-        field,
-        format!("{field} {why}"),
-    )
+    let message = format!("{field} {why}");
+    ApiError::invalid(Code::PushSubscriptionInvalid, field, message)
 }

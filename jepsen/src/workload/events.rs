@@ -4,7 +4,6 @@
 //! backlog, and resume elsewhere. The history records everything that a listener has received so far as one read of
 //! the recipient's log, so [`checkers::ordered_log`] finds gaps, duplicates and reordering.
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -15,21 +14,18 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::target::{Request, Target};
+use crate::target::Request;
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client};
 use crate::workload::stage::{Rotation, Stage, TRIES, User};
 
 /// The number of messages after which the next recipient is used.
 const MESSAGES_MAX: u64 = 200;
-/// The longest connection during the run, in milliseconds.
-const LISTEN_MS_MAX: u64 = 800;
 /// The timeout of a connection that must reach a certain event.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 struct Events {
     stage: Stage,
-    attempts: AtomicUsize,
     inboxes: Rotation<Arc<Inbox>>,
 }
 
@@ -41,23 +37,14 @@ struct Inbox {
 
 #[derive(Clone, Default)]
 struct Listener {
-    last_id: Option<String>,
+    last_id: String,
     texts: Vec<String>,
-}
-
-/// When a listener hangs up.
-#[derive(Clone, Copy)]
-enum Until {
-    Events(u64),
-    /// At the second ping, which follows only when the node has nothing else to send.
-    Idle,
 }
 
 pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let made: Arc<dyn Workload> = Arc::new(Events {
             stage: stage.clone(),
-            attempts: AtomicUsize::new(1),
             inboxes: Rotation::new(inbox(stage, 0).await?, MESSAGES_MAX),
         });
         Ok(made)
@@ -65,24 +52,17 @@ pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
 }
 
 /// Registers a recipient, and gives its listeners a position before the first message.
-async fn inbox(stage: &Stage, number: usize) -> Result<Arc<Inbox>> {
+async fn inbox(stage: &Stage, number: u64) -> Result<Arc<Inbox>> {
     let user = stage.user(&format!("events-{number}")).await?;
-    let (target, mut first) = (&stage.target, Listener::default());
-    let mut result = Ok(());
-    for node in (0..target.node_count()).cycle().skip(number).take(TRIES) {
-        let connected = first.follow(target, node, &user, Until::Events(1));
-        result = timeout(PATIENCE, connected)
-            .await
-            .context("no event")
-            .flatten();
-        if result.is_ok() {
-            break;
+    let (nodes, mut first) = (0..stage.target.node_count(), Listener::default());
+    for node in nodes.clone().cycle().take(TRIES) {
+        let connected = first.follow(stage.target.events(node, &user.token), Some(1));
+        if matches!(timeout(PATIENCE, connected).await, Ok(Ok(()))) {
+            let listeners = nodes.map(|_| Mutex::new(first.clone())).collect();
+            return Ok(Arc::new(Inbox { user, listeners }));
         }
     }
-    result?;
-    let listeners = (0..target.node_count()).map(|_| Mutex::new(first.clone()));
-    let listeners = listeners.collect();
-    Ok(Arc::new(Inbox { user, listeners }))
+    bail!("no node opened an event stream")
 }
 
 #[async_trait]
@@ -92,11 +72,11 @@ impl Workload for Events {
         if client.rng.below(4) == 0 {
             let inbox = self.inboxes.any(&mut client.rng);
             let listener = client.rng.index(inbox.listeners.len());
-            let until = Until::Events(1 + client.rng.below(30));
-            inbox.listen(client, listener, until).await;
+            let count = Some(1 + client.rng.below(30));
+            inbox.listen(client, listener, count).await;
             return;
         }
-        let make = |_| inbox(&self.stage, self.attempts.fetch_add(1, Ordering::Relaxed));
+        let make = |number| inbox(&self.stage, number);
         let key = self.inboxes.take(make).await.user.id.clone();
         let text = client.unique(&self.stage.run);
         let sender = self.stage.any_user(&mut client.rng);
@@ -116,7 +96,7 @@ impl Workload for Events {
         let reads = self.inboxes.all().into_iter().map(|inbox| {
             let mut client = client.fork();
             client.node = node;
-            async move { inbox.listen(&mut client, node, Until::Idle).await }
+            async move { inbox.listen(&mut client, node, None).await }
         });
         join_all(reads).await.into_iter().all(|is_read| is_read)
     }
@@ -124,16 +104,13 @@ impl Workload for Events {
 
 impl Inbox {
     /// Connects one listener to the client's node, unless it is connected already. Returns whether that succeeded.
-    async fn listen(&self, client: &mut Client, number: usize, until: Until) -> bool {
+    async fn listen(&self, client: &mut Client, number: usize, count: Option<u64>) -> bool {
         let Ok(mut listener) = self.listeners[number].try_lock() else {
             return false;
         };
-        let (level, limit) = match until {
-            Until::Idle => (Level::Fresh, PATIENCE),
-            Until::Events(_) => (
-                Level::Local,
-                Duration::from_millis(1 + client.rng.below(LISTEN_MS_MAX)),
-            ),
+        let (level, limit) = match count {
+            None => (Level::Fresh, PATIENCE),
+            Some(_) => (Level::Local, Duration::from_millis(client.rng.below(800))),
         };
         let action = |texts| Action::SessionRead {
             session: format!("listener {number}"),
@@ -143,12 +120,9 @@ impl Inbox {
         };
         client.invoke(action(None));
         let before = listener.texts.len();
-        let followed = listener.follow(&client.target, client.node, &self.user, until);
-        match timeout(limit, followed)
-            .await
-            .context("timed out")
-            .flatten()
-        {
+        let request = client.target.events(client.node, &self.user.token);
+        let followed = timeout(limit, listener.follow(request, count)).await;
+        match followed.context("timed out").flatten() {
             Err(error) if level == Level::Fresh || listener.texts.len() == before => {
                 client.end(Kind::Fail, action(None), Some(format!("{error:#}")));
                 return false;
@@ -160,18 +134,9 @@ impl Inbox {
 }
 
 impl Listener {
-    /// Reads the stream like a client that follows the manual. Cancel safe.
-    async fn follow(
-        &mut self,
-        target: &Target,
-        node: usize,
-        user: &User,
-        until: Until,
-    ) -> Result<()> {
-        let mut request = target.events(node).bearer_auth(&user.token);
-        if let Some(id) = &self.last_id {
-            request = request.header("last-event-id", id);
-        }
+    /// Reads `count` events. `None`: until the second ping, before which the node has sent everything. Cancel safe.
+    async fn follow(&mut self, request: reqwest::RequestBuilder, count: Option<u64>) -> Result<()> {
+        let request = request.header("last-event-id", &self.last_id);
         let mut response = request.send().await?.error_for_status()?;
         let (mut buffer, mut events, mut pings) = (String::new(), 0, 0);
         while let Some(chunk) = response.chunk().await? {
@@ -180,27 +145,15 @@ impl Listener {
             while let Some(end) = buffer.find("\n\n") {
                 let event: String = buffer.drain(..end + 2).collect();
                 let field = |name| event.lines().find_map(|line| line.strip_prefix(name));
-                let data: Value =
-                    serde_json::from_str(field("data:").context("an event has no data")?)?;
-                self.last_id = Some(
-                    field("id:")
-                        .context("an event has no id")?
-                        .trim()
-                        .to_owned(),
-                );
-                let text = data["message"]["text"].as_str().unwrap_or_default();
-                match data["kind"].as_str() {
-                    Some("message") => self.texts.push(text.to_owned()),
-                    // No position of this run is too old, so the checker rejects this text as never sent.
-                    Some("reset") => self.texts.push("the event `reset`".to_owned()),
-                    Some("ping") => pings += 1,
-                    _ => {}
-                }
-                events += 1;
-                match until {
-                    Until::Events(count) if events == count => return Ok(()),
-                    Until::Idle if pings == 2 => return Ok(()),
-                    _ => {}
+                let data: Value = serde_json::from_str(field("data: ").context("no data")?)?;
+                self.last_id = field("id: ").context("no id")?.to_owned();
+                let text = data["message"]["text"].as_str();
+                // No id of this run is too old, so the checker must reject a reset, as a text that nobody sent.
+                let text = text.or(data["kind"].as_str().filter(|it| *it == "reset"));
+                self.texts.extend(text.map(str::to_owned));
+                (events, pings) = (events + 1, pings + u64::from(data["kind"] == "ping"));
+                if count.map_or(pings == 2, |count| events == count) {
+                    return Ok(());
                 }
             }
         }

@@ -15,7 +15,7 @@ use jobs::{Job, Progress, Spec};
 use model::id::UserId;
 use model::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
 use model::user::Profile;
-use model::{cluster, level};
+use model::{cluster, level, notification};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use serde::Serialize;
@@ -137,7 +137,7 @@ impl Push {
             none => {
                 let identity = cluster::identity(view)?.context("the cluster has no identity")?;
                 let trusted = self.settings.used().api.push_trusted_origins.clone();
-                none.insert(Sender::new(VapidKey::of(&identity), trusted)?)
+                none.insert(Sender::new(VapidKey::of(&identity.position_key), trusted)?)
             }
         };
         sender.forget_idle();
@@ -183,6 +183,19 @@ fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<
                 tag: format!("conversation-{from}"),
             })
         }
-        Subject::Notification { .. } => None,
+        Subject::Notification { id } => {
+            let unread = notification::get(view, user, id)?.filter(|it| !it.is_read);
+            unread.map(|it| {
+                let (comment, title) = (it.comment.map(|it| it.text), it.video.map(|it| it.title));
+                Payload {
+                    kind: it.kind.name(),
+                    actor_name: it.actor.as_ref().map(name),
+                    actor_count: Some(it.actor_count),
+                    text: cut(&comment.or(title).unwrap_or_default()),
+                    url: "/#/inbox".to_owned(),
+                    tag: format!("notification-{id}"),
+                }
+            })
+        }
     })
 }

@@ -141,6 +141,8 @@ pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), F
             Event::MessagePosted { message, from, to } => {
                 (to, Subject::Message { from, id: message })
             }
+            // An unread group that grows is not pushed again.
+            Event::Notified { user, id, is_new } if is_new => (user, Subject::Notification { id }),
             _ => continue,
         };
         if !at.db.has(&key::PushOf { user })? {

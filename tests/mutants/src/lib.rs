@@ -47,6 +47,7 @@ pub const ALL: &[&str] = &[
     "job-unfenced",
     "restricted-media-served",
     "purge-keeps-count",
+    "resume-skips-event",
 ];
 
 /// Returns whether this mutant is switched on in this process.

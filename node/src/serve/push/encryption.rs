@@ -41,14 +41,8 @@ fn seal(
     // 2 marks the last record, and 65 is the length of the key.
     let mut record = [text, &[2]].concat();
     key.seal_in_place_append_tag(nonce, Aad::empty(), &mut record)?;
-    Ok([
-        &salt[..],
-        &RECORD_BYTES.to_be_bytes(),
-        &[65],
-        own_key,
-        &record,
-    ]
-    .concat())
+    let size = RECORD_BYTES.to_be_bytes();
+    Ok([&salt[..], &size, &[65], own_key, &record].concat())
 }
 
 /// Returns the first 32 bytes of HKDF-SHA-256.
@@ -79,14 +73,9 @@ mod tests {
             auth_secret: auth.try_into().unwrap(),
             ..Subscription::default()
         };
-        let (salt, text) = (
-            body[..16].try_into().unwrap(),
-            b"When I grow up, I want to be a watermelon",
-        );
-        assert_eq!(
-            seal(&device, &shared, &body[21..86], salt, text).unwrap(),
-            body
-        );
+        let text = b"When I grow up, I want to be a watermelon";
+        let (salt, own_key) = (body[..16].try_into().unwrap(), &body[21..86]);
+        assert_eq!(seal(&device, &shared, own_key, salt, text).unwrap(), body);
         assert_eq!(encrypt(&device, &[0; TEXT_BYTES_MAX]).unwrap().len(), 4_096);
         assert!(encrypt(&device, &[0; TEXT_BYTES_MAX + 1]).is_err());
     }

@@ -14,7 +14,7 @@ use metrics::counter;
 use model::id::UserId;
 use model::push::Subscription;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
+use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
 use reqwest::{Client, ClientBuilder, RequestBuilder, redirect};
 use ring::hmac;
 use tokio::sync::Semaphore;
@@ -30,7 +30,7 @@ const USER_BACKLOG_MAX: usize = 100;
 /// Concurrent DNS lookups. Each occupies a thread, even after its request has timed out.
 const LOOKUPS_MAX: usize = 64;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delays before the retries, in seconds, unless `Retry-After` asks for more.
+/// The delays before the retries, in seconds.
 const RETRY_DELAYS_S: [u64; 2] = [2, 8];
 /// The time for one message, including its retries and the waits for its turn.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -98,8 +98,8 @@ impl Sender {
                 Ok(true) => "ok",
                 Ok(false) => "gone",
                 Err(error) => {
-                    let error = format!("{error:#}");
-                    tracing::info!(%user, error, "a push message was not delivered");
+                    let (error, host) = (format!("{error:#}"), device.endpoint.split('/').nth(2));
+                    tracing::info!(%user, host, error, "a push message was not delivered");
                     "failed"
                 }
             };
@@ -127,10 +127,8 @@ impl Sender {
         let limits = [&*own, service.or_insert_with(|| limit(1)), &self.total].map(Arc::clone);
 
         let expires_s = (jiff::Timestamp::now().as_second() / 3_600 + 12) * 3_600;
-        let token = self
-            .tokens
-            .entry((origin.clone(), device.site.clone(), expires_s));
-        let token = token.or_default();
+        let claims = (origin.clone(), device.site.clone(), expires_s);
+        let token = self.tokens.entry(claims).or_default();
         if token.is_empty() {
             let signed = self.key.authorization(&origin, &device.site, expires_s);
             *token = signed.map_err(|_| anyhow!("signing failed"))?;
@@ -139,26 +137,16 @@ impl Sender {
         let topic = hmac::Key::new(hmac::HMAC_SHA256, &device.auth_secret);
         let topic = hmac::sign(&topic, payload.tag.as_bytes());
         let body = encrypt(device, &serde_json::to_vec(payload)?);
-        let client = if is_trusted {
-            &self.trusted
-        } else {
-            &self.guarded
-        };
-        let request = client
+        let is_urgent = payload.kind == "message";
+        let trusted = is_trusted.then_some(&self.trusted);
+        let request = (trusted.unwrap_or(&self.guarded))
             .post(url)
             .header(AUTHORIZATION, token.as_str())
             .header(CONTENT_ENCODING, "aes128gcm")
             .header(CONTENT_TYPE, "application/octet-stream")
             .header("ttl", TTL_S)
             .header("topic", URL_SAFE_NO_PAD.encode(&topic.as_ref()[..24]))
-            .header(
-                "urgency",
-                if payload.kind == "message" {
-                    "high"
-                } else {
-                    "normal"
-                },
-            )
+            .header("urgency", if is_urgent { "high" } else { "normal" })
             .body(body.map_err(|_| anyhow!("encryption failed"))?);
         Ok((request, limits))
     }
@@ -179,37 +167,19 @@ async fn post(request: RequestBuilder, limits: &[Arc<Semaphore>]) -> Result<bool
             permits.push(limit.acquire().await?);
         }
         let attempt = request.try_clone().context("the request is not valid")?;
-        // The error names only the host, because the path of an endpoint is a secret.
-        let (error, asked_s) = match attempt.send().await {
-            Ok(response) => {
-                let host = response.url().host_str().unwrap_or_default();
-                let error = anyhow!("{host} responded with {}", response.status());
-                let asked = response.headers().get(RETRY_AFTER);
-                match response.status().as_u16() {
-                    200..300 => return Ok(true),
-                    404 | 410 => return Ok(false),
-                    429 | 500.. => (error, asked.and_then(|it| it.to_str().ok()?.parse().ok())),
-                    _ => return Err(error),
-                }
-            }
-            Err(error) => {
-                let host = error.url().and_then(|it| it.host_str().map(str::to_owned));
-                (
-                    anyhow!(error.without_url()).context(host.unwrap_or_default()),
-                    None,
-                )
-            }
-        };
+        let response = attempt.send().await;
         drop(permits);
-        match delays
-            .next()
-            .map(|delay_s| delay_s.max(asked_s.unwrap_or(0)))
-        {
-            Some(delay_s) if delay_s < DEADLINE.as_secs() => {
-                sleep(Duration::from_secs(delay_s)).await;
-            }
-            _ => return Err(error),
-        }
+        // The path of an endpoint is a secret.
+        let response = response.map_err(reqwest::Error::without_url);
+        let error = match response.map(|it| it.status().as_u16()) {
+            Ok(200..300) => return Ok(true),
+            Ok(404 | 410) => return Ok(false),
+            Ok(status @ 500..) => anyhow!("the push service failed with status {status}"),
+            // This includes 429: a retry would add to the load.
+            Ok(status) => bail!("the push service rejected it with status {status}"),
+            Err(error) => error.into(),
+        };
+        sleep(Duration::from_secs(delays.next().ok_or(error)?)).await;
     }
 }
 
@@ -236,21 +206,10 @@ mod tests {
     #[tokio::test]
     async fn a_name_with_a_private_address_is_not_contacted() {
         harness::client::provide_tls();
-        let identity = model::cluster::Identity {
-            cluster_id: String::new(),
-            epoch: 1,
-            position_key: [2; 32],
-            ca_certificate: Vec::new(),
-            sealed_ca_key: Vec::new(),
-        };
-        let key = super::VapidKey::of(&identity);
+        let sender = super::Sender::new(super::VapidKey::of(&[2; 32]), Vec::new()).unwrap();
+        let response = sender.guarded.post("https://localhost:1").send().await;
+        assert!(format!("{response:?}").contains("no public address"));
         // All subscriptions would stop working if the derivation changed. The value is from OpenSSL.
-        assert_eq!(&key.public_key()[..24], "BFyv6qjvvuYfCxFxBJaAmdcj");
-        let client = super::Sender::new(key, Vec::new()).unwrap().guarded;
-        let error = client.post("https://localhost:1").send().await.unwrap_err();
-        assert!(
-            format!("{error:?}").contains("no public address"),
-            "{error:?}"
-        );
+        assert_eq!(&sender.key.public_key()[..24], "BFyv6qjvvuYfCxFxBJaAmdcj");
     }
 }

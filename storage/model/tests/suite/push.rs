@@ -37,9 +37,9 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
     let endpoint = args.option("endpoint").map(str::to_owned);
     Some(match word {
         "subscribe_push" => subscribe(&endpoint?),
-        "unsubscribe_push" => endpoint
-            .map(|endpoint| UnsubscribePush { endpoint })?
-            .into(),
+        "unsubscribe_push" => {
+            Operation::from(endpoint.map(|endpoint| UnsubscribePush { endpoint })?)
+        }
         "settle_pushes" => SettlePushes {
             until: args.number("until")?,
             gone: Vec::from_iter(endpoint.map(|it| (user, it))),
@@ -88,20 +88,14 @@ fn a_message_is_pushed_only_while_it_is_unread_and_wanted() {
         panic!("the message was rejected");
     };
     let (peer, up_to) = (user, None);
-    let steps: [(_, Operation, _); 9] = [
+    let mute = |is_on| SetMute { user, is_on }.into();
+    let block = |is_on| SetBlock { user, is_on }.into();
+    let steps = [
         ("bob", message(alice, "second"), Some("second")),
-        ("alice", SetMute { user, is_on: true }.into(), None),
-        (
-            "alice",
-            SetMute { user, is_on: false }.into(),
-            Some("second"),
-        ),
-        ("alice", SetBlock { user, is_on: true }.into(), None),
-        (
-            "alice",
-            SetBlock { user, is_on: false }.into(),
-            Some("second"),
-        ),
+        ("alice", mute(true), None),
+        ("alice", mute(false), Some("second")),
+        ("alice", block(true), None),
+        ("alice", block(false), Some("second")),
         ("alice", message(user, "a reply"), None),
         ("bob", message(alice, "third"), Some("third")),
         ("alice", MarkRead { peer, up_to }.into(), None),

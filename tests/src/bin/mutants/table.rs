@@ -121,6 +121,7 @@ pub(crate) const ASSIGNED: &[Assigned] = &[
     by(Finder::Sim, "restricted-media-served"),
     // This proves that the simulator purges videos that have likes, and recounts afterwards.
     by(Finder::Sim, "purge-keeps-count"),
+    by(Finder::Chaos("partition-one"), "resume-skips-event"),
 ];
 
 #[cfg(test)]
