@@ -98,7 +98,7 @@ class Cluster:
 
     def ask(self, command, node, *flags):
         """Runs a command of `yin` with the data of a node. Returns what it prints."""
-        command = [self.yin, command, "--data", self.work / f"node{node}", *flags]
+        command = [self.yin, *command.split(), "--data", self.work / f"node{node}", *flags]
         done = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
         # 3: it was answered, with a warning.
         assert done.returncode in [0, 3], f"{command}: {done.stdout}{done.stderr}"

@@ -86,9 +86,9 @@ def check(cluster, clients, ann, bob):
     sent = []
 
     def send(what):
-        for number in range(5):
+        for _ in range(5):
             # Some parsers take U+2028 for the end of a line.
-            body, key = {"text": f"{what} {number} 好\u2028."}, {"Idempotency-Key": str(len(sent))}
+            body, key = {"text": f"{what} {len(sent)} 好\u2028."}, {"Idempotency-Key": str(len(sent))}
             path = f"/conversations/{bob['user_id']}/messages"
             sent.append(until("a message", lambda: v1(cluster.urls[0], ann, "POST", path, body, key))["text"])
 

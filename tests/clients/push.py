@@ -76,7 +76,7 @@ def story(cluster, origin, device_key):
     until("its push", lambda: len(received["/ok"]) == len(received["/moved"]) == 2)
     assert len(received["/gone"]) == 1, "the dead subscription was kept"
     # The queue keeps an entry until /slow has failed, too.
-    until("an empty queue", lambda: "number" not in cluster.ask("show", new, "QueuedPush"))
+    until("an empty queue", lambda: "no such record" in cluster.ask("show key", new, "QueuedPush"))
     assert json.loads(cluster.ask("verify", new, "--output", "json"))["difference_count"] == 0
     print(f"push: the next leader pushed after {received['/ok'][0].time - began:.1f} s; requests by path: {counts}")
     return ann["user_id"]
