@@ -244,6 +244,12 @@ impl Target {
         .await
     }
 
+    /// Returns a request for the event stream, without a timeout.
+    pub(crate) fn events(&self, node: usize, token: &str) -> reqwest::RequestBuilder {
+        let url = format!("{}/v1/events", self.url(node));
+        self.http.get(url).bearer_auth(token)
+    }
+
     /// Counts a request as stuck once it takes long.
     async fn watched<T>(&self, node: usize, request: impl Future<Output = T>) -> T {
         tokio::pin!(request);

@@ -170,8 +170,14 @@ commands! {
     viewing::TuneFeed since VIEWS,
 
     // Notifications.
+    notification::ReadNotifications since NOTIFICATIONS,
+    notification::SetNotifications since NOTIFICATIONS,
+    message::SendVideo since NOTIFICATIONS,
 
     // Web Push.
+    push::SubscribePush since NOTIFICATIONS,
+    push::UnsubscribePush since NOTIFICATIONS,
+    push::SettlePushes since NOTIFICATIONS,
 
     // Resumable uploads.
 }

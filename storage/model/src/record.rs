@@ -25,6 +25,7 @@ use crate::moderation::action::{Action, Appeal};
 use crate::moderation::report::{Case, Report};
 use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
+use crate::push::{PushBounds, PushEntry, Subscriptions};
 use crate::quota::DailyUse;
 use crate::registration::Invitation;
 use crate::replaced::Holds;
@@ -32,7 +33,7 @@ use crate::time::Timestamp;
 use crate::timeline::Timeline;
 use crate::traffic::Traffic;
 use crate::video::BlobRef;
-use crate::visibility::{Access, Standing};
+use crate::visibility::{Access, Standing, VideoRef};
 
 /// A value as it is stored.
 pub trait Record: Serialize + DeserializeOwned {
@@ -100,7 +101,7 @@ macro_rules! records {
 
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
-    Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Message, Renewal, Setting,
+    Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Renewal, Setting,
     BackupStatus, Timeline, Token, Traffic, UserCounts,
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
     Barrier,
@@ -108,8 +109,14 @@ records! {
     // Views and feeds.
     crate::viewing::Batch, crate::viewing::Preferences, crate::viewing::Progress,
 
+    // Web Push.
+    PushBounds, PushEntry, Subscriptions,
+
     // Deletion.
     crate::purge::Pending,
+
+    // Notifications.
+    crate::notification::Notification, crate::notification::Summary,
 
     // Erasure.
     ErasureProgress, JournalEntry,
@@ -156,6 +163,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+extended_record!(Message: video);
 extended_record!(Comment: reply_to, reply_count);
 extended_record!(SettingChange: author, reason);
 extended_record!(VideoCounts: view_count);
@@ -172,7 +180,7 @@ pub struct Totals {
     pub comments: u64,
     pub messages: u64,
     pub nodes: u64,
-    /// Counts follows and likes, and so orders them in all lists.
+    /// Counts follows, likes and notifications, and so orders them in all lists.
     pub sequence: u64,
     /// Counts changes of settings.
     pub revision: u64,
@@ -415,6 +423,8 @@ pub struct Message {
     pub from: UserId,
     pub text: String,
     pub created: Timestamp,
+    /// A shared video. This field came with version 2.
+    pub video: Option<VideoRef>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -36,6 +36,7 @@ fn world() -> World {
     crate::site::prepare(&mut world);
     let names = ["alice", "bob", "carol"];
     let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
+    world.run("alice", crate::push::subscribe("e"));
     let mut videos = Vec::new();
     for name in names {
         videos.push(world.publish(name, &format!("{name}-1")));
@@ -55,6 +56,7 @@ fn world() -> World {
             world.run(name, Operation::AddComment(AddComment { video, text }));
         }
     }
+    world.run("bob", model::notification::ReadNotifications { up_to: None }.into());
     take_back_and_do_again(&mut world, videos[0], users[0]);
     world.run("", Operation::ReportTraffic(report_traffic()));
     let again = Idempotent {
@@ -242,6 +244,7 @@ const OPTIONAL: &[&str] = &[
     "InForce",
     "Invited",
     "LegalHold",
+    "PushOf",
     "RecoveryOf",
     "ServiceAccount",
     "SessionStart",
@@ -323,6 +326,7 @@ fn every_changed_number_is_found() {
         "KeyedReply",
         "Job",
         "Pending",
+        "PushEntry",
         "QueuedEvent",
     ];
     for (key, value) in memory.pairs() {

@@ -110,6 +110,8 @@ fn records_are_encoded_as_ever() {
     line(&mut out, "JournalEntry", &entry);
     crate::moderation::records(&mut out);
     crate::site::records(&mut out);
+    crate::notifications::records(&mut out);
+    crate::push::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -360,6 +362,7 @@ fn things(out: &mut String) {
         from: UserId(1025),
         text: "m".to_owned(),
         created: Timestamp(9),
+        video: None,
     };
     line(out, "Message", &message);
 }

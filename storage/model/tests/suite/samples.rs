@@ -186,6 +186,8 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::moderation::operations());
     operations.extend(crate::site::operations());
     operations.extend(crate::viewing::operations());
+    operations.extend(crate::notifications::operations());
+    operations.extend(crate::push::operations());
     operations
 }
 
