@@ -125,9 +125,10 @@ foreign-s3: build ## tests the error messages for common bucket misconfiguration
 stores: build ## tests five third-party S3 servers; needs Go, Java with Maven, and Node.js (ONLY=)
 	@tests/stores/run.sh $(ONLY)
 
-clients: build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, and nginx, HAProxy and Caddy
+clients: build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, tus clients, and nginx, HAProxy and Caddy
 	@$(ENV); source tests/scripts/seed.sh; tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
+	@$(ENV); tests/clients/tus.py --yin "$${YIN_RELEASE:-$$CARGO_TARGET_DIR/debug/yin}"
 	@$(ENV); tests/clients/proxies.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 
 sim: build ## runs the deterministic cluster simulator (SEEDS=300, FROM=, PROFILE=, SECS=)

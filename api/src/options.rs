@@ -118,6 +118,8 @@ pub struct UploadOptions {
     pub bucket_wait_ms: u64,
     /// An unreferenced blob is deleted when it is older than this.
     pub orphan_age_s: u64,
+    /// A resumable upload expires this long after its creation.
+    pub resumable_lifetime_s: u64,
 }
 
 /// A rate limit: a burst of `burst` requests, then `per_second` sustained. `per_second = 0` means no limit.
@@ -248,6 +250,7 @@ impl Default for UploadOptions {
             cover_wait_ms: 10_000,
             bucket_wait_ms: 12_000,
             orphan_age_s: 24 * 3_600,
+            resumable_lifetime_s: 24 * 3_600,
         }
     }
 }

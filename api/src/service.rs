@@ -23,6 +23,7 @@ pub(crate) mod password;
 pub(crate) mod precheck;
 pub mod processing;
 pub(crate) mod profile;
+pub(crate) mod resumable;
 pub(crate) mod role;
 pub(crate) mod session;
 pub(crate) mod signing;

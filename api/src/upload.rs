@@ -3,6 +3,7 @@
 pub(crate) mod blob_key;
 pub(crate) mod body;
 pub(crate) mod picture;
+pub(crate) mod pieces;
 pub(crate) mod spool;
 pub mod sweeper;
 pub(crate) mod video;

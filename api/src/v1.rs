@@ -16,11 +16,13 @@ mod openapi;
 mod paging;
 mod privacy;
 pub(crate) mod problem;
+mod publish;
 mod report;
 mod scalar;
 mod session;
 mod site;
 mod source;
+pub(crate) mod upload;
 mod user;
 mod video;
 
@@ -95,7 +97,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required, routes!(privacy::accept_follow_request)),
     endpoint(Write,  Required, routes!(privacy::decline_follow_request)),
     endpoint(Write,  Required, routes!(privacy::remove_follower)),
-    endpoint(Upload, Required, routes!(video::upload_video)),
+    endpoint(Upload, Required, routes!(publish::upload_video)),
     endpoint(Read,   Optional, routes!(video::get_video)),
     endpoint(Write,  Required, routes!(video::update_video)),
     endpoint(Write,  Required, routes!(video::delete_video)),
@@ -132,7 +134,8 @@ pub(crate) fn routes() -> Vec<Row<V1>> {
         row(File, Method::GET, "/v1/docs", docs::serve),
         row(File, Method::GET, "/v1/exports/{id}", export::download),
     ];
-    ENDPOINTS.iter().map(Endpoint::row).chain(files).collect()
+    let endpoints = ENDPOINTS.iter().map(Endpoint::row);
+    endpoints.chain(upload::routes()).chain(files).collect()
 }
 
 pub(crate) fn state(app: App) -> V1 {

@@ -100,6 +100,11 @@ codes! {
     3060 StorageQuota          200 403 "this video would exceed your storage quota: delete videos or upload a smaller one";
     3061 DailyQuota            200 429 "you have reached a daily quota: retry after 00:00 UTC";
     3062 RepeatedComment       200 429 "identical comments count as spam: write another text, or retry after 00:00 UTC";
+    3093 UploadNotFound        200 404 "no such upload, or it has expired or was published: start a new one";
+    3094 UploadOffset          200 409 "Upload-Offset is not the upload's offset: get it with HEAD, and continue there";
+    3095 UploadLength          200 413 "the length of an upload cannot be changed or exceeded: start a new one";
+    3096 UploadIncomplete      200 409 "the upload is incomplete: send its length and its remaining bytes first";
+    3097 TooManyUploads        200 403 "you have too many unfinished uploads: finish or delete one, or wait until they expire";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
@@ -107,6 +112,9 @@ codes! {
     4005 TooSlow               408 408 "the request body arrived too slowly";
     4006 RangeUnsatisfiable    416 416 "the requested range is outside the file";
     4007 FileNotFound          404 404 "no such file";
+    4093 TusVersion            412 412 "this tus version is not supported: send `Tus-Resumable: 1.0.0`";
+    4094 UploadContentType     415 415 "the body must have the type application/offset+octet-stream";
+    4095 UploadInterrupted     423 423 "the request broke off, or another one continued the upload: get the offset with HEAD, and continue there";
     5001 Unavailable           503 503 "the cluster is temporarily unavailable: retry shortly";
     5002 OutcomeUnknown        503 503 "the outcome of the write is unknown: check it before you retry";
     5003 Stopped               503 503 "this node has stopped after a failure: use another node";
@@ -258,6 +266,10 @@ impl From<Rejection> for ApiError {
             Rejection::FriendsOnly => Code::FriendsOnly,
             Rejection::PasswordChanged => Code::PasswordChanged,
             Rejection::BlobRetired => Code::BlobRetired,
+            Rejection::UploadNotFound => Code::UploadNotFound,
+            Rejection::UploadOffset { .. } => Code::UploadOffset,
+            Rejection::UploadLength => Code::UploadLength,
+            Rejection::TooManyUploads => Code::TooManyUploads,
             Rejection::RequestExpired => Code::RequestExpired,
             Rejection::KeyReused => Code::IdempotencyKeyReused,
             Rejection::InvalidCode => Code::InvalidCode,

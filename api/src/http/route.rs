@@ -55,6 +55,8 @@ pub(crate) enum Tag {
     Media,
     /// The web app's page, which any node can serve. Its other files must come from the same node as the page.
     Page,
+    /// Belongs to the tus protocol.
+    Tus,
 }
 
 /// A row of a route table: a route and its handler, which has the state `S`.
@@ -103,6 +105,11 @@ impl Route {
     /// Returns whether the response must begin within `request_timeout_ms`.
     pub(crate) fn has_timeout(&self) -> bool {
         !matches!(self.class, Upload | Health)
+    }
+
+    /// Returns whether a request is about an existing resumable upload.
+    pub(crate) fn is_resumption(&self) -> bool {
+        self.is(Tag::Tus) && self.path.ends_with('}')
     }
 
     /// Returns whether a client may be redirected to another node.

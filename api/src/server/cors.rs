@@ -13,7 +13,9 @@ const ANY_ORIGIN: HeaderValue = HeaderValue::from_static("*");
 /// The response headers that scripts may read.
 const EXPOSED: HeaderValue = HeaderValue::from_static(
     "x-yin-session,x-yin-nearest,x-yin-node,x-yin-outcome,x-request-id,x-yin-staleness-ms,retry-after,\
-     ratelimit-policy,ratelimit,etag,accept-ranges,content-range,content-length,content-type",
+     ratelimit-policy,ratelimit,etag,accept-ranges,content-range,content-length,content-type,location,\
+     tus-resumable,tus-version,tus-extension,tus-max-size,upload-offset,upload-length,upload-defer-length,\
+     upload-metadata,upload-expires",
 );
 
 /// Responds to a preflight, in which a browser asks whether a page may send a request. Returns `None` for other

@@ -197,6 +197,9 @@ impl RequestInfo {
         cors::allow_any_origin(headers);
         headers.insert(REQUEST_ID_HEADER, self.id.clone());
         headers.insert(NODE_HEADER, app.node_header.clone());
+        if self.route.is_some_and(|route| route.is(Tag::Tus)) {
+            v1::upload::describe_server(app, headers);
+        }
         if let Some(nearest) = &self.nearest {
             headers.insert(hint::NEAREST_HEADER, nearest.clone());
         }

@@ -47,6 +47,7 @@ const FILES: &[(&str, &[u8])] = web_files![
     "pages/video_menu.js"
     "style/base.css" "style/community.css" "style/feed.css" "style/pages.css"
     "texts/community.js" "texts/moderation.js"
+    "lib/tus.js" "texts/upload.js"
     "ui/codes.js" "ui/composer.js" "ui/cover.js" "ui/dialog.js" "ui/follow_button.js" "ui/form.js"
     "ui/html.js" "ui/icon.js" "ui/invitation.js" "ui/later.js" "ui/lists.js" "ui/menu.js"
     "ui/modal.js" "ui/navigation.js" "ui/notice.js" "ui/person.js" "ui/share.js" "ui/subpage.js"

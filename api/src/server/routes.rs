@@ -80,7 +80,7 @@ pub(crate) fn render_error(is_v1: bool, route: Option<&Route>, response: &mut Re
     if let Some(error) = response.extensions_mut().remove::<ApiError>() {
         response.headers_mut().remove(CONTENT_LENGTH);
         if is_v1 {
-            v1::problem::render(&error, response);
+            v1::problem::render(&error, route, response);
         } else {
             douyin::render_error(&error, route, response);
         }

@@ -84,6 +84,8 @@ fn scope_per_address(route: &Route) -> Option<LimitScope> {
         RouteClass::Write => Some(LimitScope::WritePerAddress),
         RouteClass::Login if route.is(Tag::Registration) => Some(LimitScope::RegisterPerAddress),
         RouteClass::Login => Some(LimitScope::LoginPerAddress),
+        // One upload takes many of these requests.
+        RouteClass::Upload if route.is_resumption() => Some(LimitScope::WritePerAddress),
         RouteClass::Upload => Some(LimitScope::UploadPerAddress),
         RouteClass::File | RouteClass::Health => None,
     }

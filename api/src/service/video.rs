@@ -1,5 +1,6 @@
 //! Publishing a video: receives a multipart form, stores the video, and writes the command.
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use axum::extract::Request;
@@ -10,6 +11,7 @@ use model::id::UserId;
 use model::level;
 use model::media::PublishVideo;
 use model::privacy::{ShareVideo, Sharing, WithLink};
+use model::upload::PublishUpload;
 use model::video::{self, Publish};
 use model::visibility::{Audience, Labels};
 use raft::interface::Written;
@@ -28,9 +30,11 @@ use crate::seam;
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::processing::properties;
+use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
 use crate::service::text::check_line;
-use crate::upload::body::{MinimumSpeed, UploadBody, UploadBodyError};
+use crate::upload::body::{UploadBody, UploadBodyError};
+use crate::upload::pieces::Pieces;
 use crate::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 
 const TITLE_CHARACTERS_MAX: usize = 100;
@@ -93,18 +97,14 @@ pub(crate) async fn publish<F: UploadForm>(
     let (head, body) = request.into_parts();
     let options = app.options().upload.clone();
     let bytes_max = options.bytes_max.saturating_add(FORM_BYTES_MAX);
-    let minimum_speed = MinimumSpeed {
-        silence_max: Duration::from_millis(options.stall_ms),
-        bytes_per_second_min: options.bytes_per_second_min,
-    };
-    let drain = app.drain.clone();
-    let body = UploadBody::new(&head.headers, body, bytes_max, minimum_speed, drain);
+    let body = UploadBody::of(&head.headers, body, bytes_max, &options, &app.drain);
     let mut upload = Upload {
         form: begin(&head)?,
         caller: None,
         bytes_min: declared(&head.headers).map_or(1, |it| it.saturating_sub(FORM_BYTES_MAX).max(1)),
         user_slot: None,
         video: None,
+        resumable: None,
     };
     if declared(&head.headers).is_some_and(|size| size > bytes_max) {
         return Err(too_large(options.bytes_max));
@@ -124,6 +124,59 @@ pub(crate) async fn publish<F: UploadForm>(
     time::timeout(Duration::from_millis(options.timeout_ms), received)
         .await
         .unwrap_or_else(|_| Err(Code::TooSlow.into()))?;
+    complete(app, upload, slot, head.extensions.get()).await
+}
+
+/// Publishes the complete resumable upload `id`. If it was published before, the reply names that video.
+pub(crate) async fn publish_resumable<F: UploadForm>(
+    form: F,
+    id: u64,
+    connection: Option<&ConnectionInfo>,
+) -> Result<(F, Caller, Written), ApiError> {
+    let (call, app) = (form.call(), form.call().app.clone());
+    let caller = call.authenticate().await?;
+    call.limit_user(LimitScope::UploadPerUser, caller)?;
+    let state = match Resumable::find(call, caller, id).await {
+        Ok(found) => found.state,
+        Err(error) => {
+            let written = earlier_reply(call, caller, id).await?.ok_or(error)?;
+            return Ok((form, caller, written));
+        }
+    };
+    // The upload's bytes are already counted.
+    call.precheck_upload(caller, 0).await?;
+    let user_slot = Some(app.uploads.enter_as(caller.user).await?);
+    let slot = app.uploads.enter(call.origin.client).await?;
+    let upload = Upload {
+        form,
+        caller: Some(caller),
+        bytes_min: 0,
+        user_slot,
+        video: None,
+        resumable: Some((id, state)),
+    };
+    complete(&app, upload, slot, connection).await
+}
+
+/// Returns the reply of the request that has published the upload `id`, if any.
+async fn earlier_reply(call: &Call, caller: Caller, id: u64) -> Result<Option<Written>, ApiError> {
+    let reader = call.read_behind_barrier().await?;
+    let found = model::upload::get(&reader.view, caller.user, id, call.now(&reader.view)?)?;
+    let published = found.and_then(|it| it.published);
+    Ok(published.map(|(video, published)| Written {
+        reply: Reply::Published { video, published },
+        position: reader.position,
+        answered_after: Duration::ZERO,
+    }))
+}
+
+/// Stores and publishes a video that has arrived.
+async fn complete<F: UploadForm>(
+    app: &App,
+    mut upload: Upload<F>,
+    slot: Share<IpAddr>,
+    connection: Option<&ConnectionInfo>,
+) -> Result<(F, Caller, Written), ApiError> {
     // In a separate task, so that a client that disconnects leaves either a video or nothing.
     let finished = tokio::spawn(async move {
         let written = upload.finish().await;
@@ -133,7 +186,7 @@ pub(crate) async fn publish<F: UploadForm>(
     let finished = tokio::select! {
         biased;
         finished = finished => finished,
-        never = report_work(app, head.extensions.get()) => match never {},
+        never = report_work(app, connection) => match never {},
     };
     finished.unwrap_or_else(|error| {
         tracing::error!(%error, "an upload task was aborted");
@@ -162,6 +215,8 @@ struct Upload<F> {
     bytes_min: u64,
     user_slot: Option<Share<UserId>>,
     video: Option<ReceivedVideo>,
+    /// The resumable upload that has the video, and its id.
+    resumable: Option<(u64, model::upload::Upload)>,
 }
 
 impl<F: UploadForm> Upload<F> {
@@ -218,12 +273,22 @@ impl<F: UploadForm> Upload<F> {
 
     async fn finish(&mut self) -> Result<(Caller, Written), ApiError> {
         let (caller, title) = self.check()?;
-        let video = self
-            .video
-            .take()
-            .ok_or_else(|| ApiError::missing(F::FILE))?;
         let call = self.form.call();
         let (mut sharing, labels) = self.form.choices()?;
+        let upload = self.resumable.as_ref().map(|(id, _)| *id);
+        let video = match self.resumable.take() {
+            Some((id, state)) => match Resumable::new(call, caller, id, state).assemble().await {
+                Ok(video) => video,
+                // A concurrent request may have published the upload, and deleted its pieces.
+                Err(error) => {
+                    return Ok((caller, earlier_reply(call, caller, id).await?.ok_or(error)?));
+                }
+            },
+            None => self
+                .video
+                .take()
+                .ok_or_else(|| ApiError::missing(F::FILE))?,
+        };
         if sharing.audience.is_some_and(|it| it != Audience::Public)
             || sharing.comments_off == Some(true)
             || labels != Labels::default()
@@ -258,29 +323,24 @@ impl<F: UploadForm> Upload<F> {
             needs_cover: stored.needs_cover,
         };
         sharing.link = new_link(&call.app);
-        let operation = match level {
-            level::COMMUNITY.. => ShareVideo {
-                video,
-                sharing,
-                labels,
-            }
-            .into(),
-            level::RENDITIONS.. => video.into(),
-            _ => video.publish.into(),
+        let video = ShareVideo {
+            video,
+            sharing,
+            labels,
         };
-        let written = call.write(Some(caller.token), operation).await;
-        let is_unused = match &written {
-            // If this check fails, the sweeper decides later.
-            Ok(written) => is_repeat(call, written, &stored).await == Ok(true),
-            // After an unknown outcome, a video may refer to the blobs.
-            Err(_) => call.write_status() != WriteStatus::Unknown,
+        let operation = match (upload, level) {
+            (Some(upload), _) => PublishUpload { upload, video }.into(),
+            (_, level::COMMUNITY..) => video.into(),
+            (_, level::RENDITIONS..) => video.video.into(),
+            _ => video.video.publish.into(),
         };
-        if is_unused {
-            stored.remove(&call.app.uploads).await;
-        } else if let Ok(Reply::Published { video, .. }) = written.as_ref().map(|it| &it.reply) {
-            call.app.fetcher.keep_upload(*video, &stored).await;
+        let written = write(call, caller, operation, stored).await?;
+        if let Some(id) = upload {
+            Pieces::of(&call.app.uploads, caller.user, id)
+                .remove_all()
+                .await;
         }
-        Ok((caller, written?))
+        Ok((caller, written))
     }
 
     fn check(&self) -> Result<(Caller, String), ApiError> {
@@ -290,15 +350,36 @@ impl<F: UploadForm> Upload<F> {
     }
 }
 
-/// Returns whether the reply names an earlier video with the same idempotency key. If so, no video will ever refer
-/// to the blobs that this request stored.
+/// Writes the command that publishes `stored`, and deletes the blobs if no video refers to them.
+async fn write(
+    call: &Call,
+    caller: Caller,
+    operation: Operation,
+    stored: StoredVideo,
+) -> Result<Written, ApiError> {
+    let may_repeat =
+        call.idempotency_key.is_some() || matches!(operation, Operation::PublishUpload(_));
+    let written = call.write(Some(caller.token), operation).await;
+    let is_unused = match &written {
+        // If this check fails, the sweeper decides later.
+        Ok(written) => may_repeat && is_repeat(call, written, &stored).await == Ok(true),
+        // After an unknown outcome, a video may refer to the blobs.
+        Err(_) => call.write_status() != WriteStatus::Unknown,
+    };
+    if is_unused {
+        stored.remove(&call.app.uploads).await;
+    } else if let Ok(Reply::Published { video, .. }) = written.as_ref().map(|it| &it.reply) {
+        call.app.fetcher.keep_upload(*video, &stored).await;
+    }
+    written
+}
+
+/// Returns whether the reply names an earlier video with the same idempotency key or upload. If so, no video will
+/// ever refer to the blobs that this request stored.
 async fn is_repeat(call: &Call, written: &Written, stored: &StoredVideo) -> Result<bool, ApiError> {
     let Reply::Published { video, .. } = written.reply else {
         return Ok(false);
     };
-    if call.idempotency_key.is_none() {
-        return Ok(false);
-    }
     let reader = call.read_after(written).await?;
     let named = video::blobs(&reader.view, video)?;
     Ok(named.is_some_and(|(video, _)| video.key != stored.video.key))

@@ -4,6 +4,7 @@
 //! 3f0c…9a/v/20231231/kZx…Q.mp4      a video: the cluster's id, the day of the upload, a secret
 //! 3f0c…9a/c/20231231/8Yd…A.jpg      a cover
 //! 3f0c…9a/m/5be1…07                 a mark: see sweeper::marks
+//! 3f0c…9a/u/1025/7731…4/9c…e2        a piece of a resumable upload: see pieces
 //! v/20231231/kZx…Q.mp4              a video of a build before feature level 1, of any cluster
 //! ```
 //!
@@ -20,6 +21,7 @@ pub(crate) enum BlobKind {
     Video,
     Cover,
     Mark,
+    Piece,
 }
 
 /// The folders without a cluster's id, which builds before feature level 1 used.
@@ -31,6 +33,7 @@ pub(crate) fn folder(cluster: &str, kind: BlobKind) -> String {
         BlobKind::Video => 'v',
         BlobKind::Cover => 'c',
         BlobKind::Mark => 'm',
+        BlobKind::Piece => 'u',
     };
     format!("{cluster}/{kind}/")
 }

@@ -10,6 +10,7 @@ use http::HeaderMap;
 use tokio::time::{Instant, Sleep, sleep};
 
 use crate::http::body::{Drain, is_waiting};
+use crate::options::UploadOptions;
 
 /// Why the body cannot be read on.
 #[derive(Debug, PartialEq, Eq)]
@@ -25,10 +26,10 @@ pub(crate) enum UploadBodyError {
 
 /// How slow a sender may be.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct MinimumSpeed {
-    pub(crate) silence_max: Duration,
+struct MinimumSpeed {
+    silence_max: Duration,
     /// The average over a minute.
-    pub(crate) bytes_per_second_min: u64,
+    bytes_per_second_min: u64,
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -48,7 +49,22 @@ pub(crate) struct UploadBody {
 }
 
 impl UploadBody {
-    pub(crate) fn new(
+    /// Returns a body with the minimum speed that `options` require.
+    pub(crate) fn of(
+        headers: &HeaderMap,
+        body: Body,
+        bytes_max: u64,
+        options: &UploadOptions,
+        drain: &Drain,
+    ) -> Self {
+        let minimum_speed = MinimumSpeed {
+            silence_max: Duration::from_millis(options.stall_ms),
+            bytes_per_second_min: options.bytes_per_second_min,
+        };
+        Self::new(headers, body, bytes_max, minimum_speed, drain.clone())
+    }
+
+    fn new(
         headers: &HeaderMap,
         body: Body,
         bytes_max: u64,

@@ -12,13 +12,14 @@ mod marks;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, TryStreamExt};
 use model::command::{Operation, Reply, RequestId};
 use model::erasure::{self, Place, ReportErasure, Schedule};
 use model::read::Read as _;
 use model::sweep::RetireBlob;
 use model::time::{self, Timestamp};
-use model::{bucket, key, level, replaced};
+use model::{bucket, key, level, replaced, upload};
 use raft::interface::{self, Consistency, Proposal, Reading};
 use raft::replica::Replica;
 use storage::blob::{self, Blobs};
@@ -27,6 +28,7 @@ use storage::state::SharedView;
 pub use self::audit::BlobAudit;
 use crate::seam::{self, Random};
 use crate::upload::blob_key::{self, BlobKind, OLD_FOLDERS};
+use crate::upload::pieces;
 
 /// The time limit of one read or write of the replica.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -95,8 +97,34 @@ impl Sweeper {
                 }
             }
         }
+        let mut pieces = self.ended_pieces();
+        while let Some(key) = pieces.try_next().await? {
+            self.blobs.delete(&key).await?;
+            swept.deleted += 1;
+        }
         self.report_erasure().await?;
         Ok(swept)
+    }
+
+    /// Lists the pieces of resumable uploads that have ended or expired. No command can refer to them again.
+    fn ended_pieces(&self) -> BoxStream<'_, Result<String, Error>> {
+        let keys = self
+            .blobs
+            .list(&blob_key::folder(&self.cluster, BlobKind::Piece));
+        let if_ended = move |(key, _): (String, u64)| async move {
+            let Some((user, id)) = pieces::owner(&key) else {
+                return Ok(None);
+            };
+            // This node may not have applied the upload's creation yet.
+            for consistency in [Consistency::Local, Consistency::Linearizable] {
+                let view = self.read(consistency).await?.view;
+                if upload::unfinished(&view, user, id, time::log_time(&view)?)?.is_some() {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(key))
+        };
+        keys.map_err(Error::from).try_filter_map(if_ended).boxed()
     }
 
     /// Records up to when replaced blobs are deleted, after a complete sweep.

@@ -1,6 +1,6 @@
 //! Stores an uploaded video: it is received into the spool directory, cleaned, and only then copied to the bucket.
 //!
-//! The bytes that the client sent never reach the bucket, because they may contain private metadata. The `Publish`
+//! The bytes that the client sent are never published, because they may contain private metadata. The `Publish`
 //! command is proposed only when video and cover are durable in the bucket, so metadata never refers to missing
 //! objects. If the bucket fails during the copy, the copy is retried, so a restart of the bucket loses no upload.
 use std::net::IpAddr;
@@ -293,7 +293,6 @@ pub(crate) async fn put(
     cover: &Cover,
     bucket_wait: Duration,
 ) -> Result<BlobRef, ApiError> {
-    let parts = &uploads.parts;
     let key = key(uploads, blob_key::BlobKind::Cover, cover.extension);
     let blob = BlobRef {
         bytes: cover.bytes.len() as u64,
@@ -301,18 +300,30 @@ pub(crate) async fn put(
         content_type: cover.content_type.to_owned(),
         key,
     };
+    let bytes = cover.bytes.clone();
+    put_bytes(uploads, &blob.key, cover.content_type, bytes, bucket_wait).await?;
+    Ok(blob)
+}
+
+/// Stores a small blob, or leaves nothing in the bucket. While that is unavailable, retries for `bucket_wait`.
+pub(super) async fn put_bytes(
+    uploads: &Uploads,
+    key: &str,
+    content_type: &str,
+    bytes: Bytes,
+    bucket_wait: Duration,
+) -> Result<(), ApiError> {
+    let blobs = &*uploads.parts.blobs;
     let until = Instant::now() + bucket_wait;
     loop {
-        let bytes = cover.bytes.clone();
-        let put = parts.blobs.put(&blob.key, cover.content_type, bytes).await;
-        match put {
-            Ok(()) => return Ok(blob),
+        match blobs.put(key, content_type, bytes.clone()).await {
+            Ok(()) => return Ok(()),
             Err(blob::Error::Unavailable { .. }) if Instant::now() < until => {
                 time::sleep(RETRY_EVERY).await;
             }
             Err(error) => {
                 // It may have arrived despite the error.
-                remove(&*parts.blobs, &blob.key).await;
+                remove(blobs, key).await;
                 return Err(error.into());
             }
         }
@@ -320,7 +331,7 @@ pub(crate) async fn put(
 }
 
 /// What cannot be deleted now is swept later.
-async fn remove(blobs: &dyn Blobs, key: &str) {
+pub(super) async fn remove(blobs: &dyn Blobs, key: &str) {
     if let Err(error) = blobs.delete(key).await
         && is_new_cause("blobs that are not needed")
     {

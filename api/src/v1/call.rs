@@ -29,7 +29,7 @@ use crate::v1::scalar::parse_id;
 const QUOTED_CHARACTERS_MAX: usize = 200;
 
 pub(super) struct V1Call {
-    shared: Call,
+    pub(super) shared: Call,
     pub(super) api: V1,
     /// The path parameters. `None` if one is not UTF-8.
     pub(super) path: Option<RawPathParams>,

@@ -6,6 +6,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::http::error::{ApiError, Code};
+use crate::http::route::Route;
+use crate::v1::upload;
 
 pub(super) const CONTENT_TYPE: &str = "application/problem+json";
 
@@ -55,8 +57,8 @@ fn implied_field(code: Code) -> Option<&'static str> {
 }
 
 /// Sets the status and body of an error response.
-pub(crate) fn render(error: &ApiError, response: &mut Response) {
-    let status = error.code.status();
+pub(crate) fn render(error: &ApiError, route: Option<&Route>, response: &mut Response) {
+    let status = upload::status(route, error.code);
     let field = error.field.as_deref().or(implied_field(error.code));
     let invalid = field.map(|field| FieldError {
         field: field.to_owned(),

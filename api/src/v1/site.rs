@@ -9,7 +9,7 @@ use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 
 /// The features that depend on the cluster's feature level.
-const FEATURES: [(&str, u32); 8] = [
+const FEATURES: [(&str, u32); 9] = [
     ("accounts", level::ACCOUNTS),
     ("conversations", level::UNREAD_COUNTS),
     ("deletion", level::COMMUNITY),
@@ -17,6 +17,7 @@ const FEATURES: [(&str, u32); 8] = [
     ("moderation", level::COMMUNITY),
     ("privacy", level::COMMUNITY),
     ("replies", level::REPLIES),
+    ("resumable_uploads", level::RESUMABLE_UPLOADS),
     ("video_editing", level::VIDEO_EDITING),
 ];
 
@@ -48,7 +49,7 @@ struct Site {
     /// The minimum number of characters in a new password.
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `conversations`, `deletion`, `email`, `moderation`, `privacy`, `replies`,
-    /// `transcoding`, `video_editing`.
+    /// `resumable_uploads`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }
@@ -56,7 +57,7 @@ struct Site {
 /// The limits per user. An absent member means no limit. Days begin at 00:00 UTC.
 #[derive(Serialize, ToSchema)]
 struct Quotas {
-    /// The total size of the user's uploaded videos.
+    /// The total size of the user's uploaded videos and unfinished uploads.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     stored_bytes: Option<u64>,
@@ -85,9 +86,11 @@ struct Usage {
 #[utoipa::path(get, path = "/v1/me/usage", tag = "site", responses((status = 200, description = "The usage", body = Usage)))]
 pub(super) async fn get_usage(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
-    let counts = quota::today(&reader.view, caller.user, call.now(&reader.view)?)?.counts;
+    let now = call.now(&reader.view)?;
+    let counts = quota::today(&reader.view, caller.user, now)?.counts;
+    let reserved = model::upload::reserved_bytes(&reader.view, caller.user, now)?;
     Ok(ok(&Usage {
-        stored_bytes: quota::stored_bytes(&reader.view, caller.user)?,
+        stored_bytes: quota::stored_bytes(&reader.view, caller.user)? + reserved,
         uploads_per_day: counts[Daily::Uploads as usize],
         comments_per_day: counts[Daily::Comments as usize],
         conversations_per_day: counts[Daily::Conversations as usize],

@@ -1,11 +1,6 @@
 //! Videos and likes.
-use std::collections::BTreeMap;
-
-use axum::extract::{Request, State};
 use axum::response::IntoResponse;
-use bytes::Bytes;
 use http::StatusCode;
-use model::command::Reply;
 use model::deletion::DeleteVideo;
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
@@ -21,16 +16,14 @@ use utoipa::ToSchema;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::part::PartHead;
 use crate::service::call::Call;
 use crate::service::media_access::MediaUrls;
 use crate::service::session::{Caller, Reader};
-use crate::service::video::{UploadForm, checked_title, new_link, publish, with_link};
-use crate::v1::V1;
-use crate::v1::call::{Link, V1Call, created, not_utf8, ok};
+use crate::service::video::{checked_title, new_link, with_link};
+use crate::v1::call::{Link, V1Call, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::privacy::AUDIENCES;
-use crate::v1::scalar::{Id, Names, Time};
+use crate::v1::scalar::{Id, Time};
 use crate::v1::source::{Source, sources};
 use crate::v1::user::{User, follows_viewer};
 
@@ -90,30 +83,6 @@ pub(super) struct Video {
 }
 
 page!(VideoPage of Video);
-
-/// A video to publish. The fields may be in any order.
-#[derive(ToSchema)]
-#[expect(
-    dead_code,
-    reason = "only describes the form, which is parsed as a stream"
-)]
-struct NewVideo {
-    /// MP4, MOV or WebM, of at most the site's `max_upload_bytes` and `max_duration_ms`.
-    #[schema(format = Binary)]
-    file: String,
-    /// One line.
-    #[schema(min_length = 1, max_length = 100)]
-    title: String,
-    /// Default: your `default_audience`. This and the following fields require the feature `privacy`.
-    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
-    audience: Option<String>,
-    #[schema(nullable = false)]
-    comments_enabled: Option<bool>,
-    #[schema(nullable = false)]
-    sensitive: Option<bool>,
-    #[schema(nullable = false)]
-    ai_generated: Option<bool>,
-}
 
 /// Changes to a video. An absent member stays unchanged.
 #[derive(Deserialize, ToSchema)]
@@ -216,7 +185,7 @@ impl Video {
     }
 
     /// Reads the video `id` after the caller has written it.
-    async fn written(
+    pub(super) async fn written(
         call: &Call,
         caller: Caller,
         written: &Written,
@@ -255,83 +224,6 @@ pub(super) fn respond(
         .map(|(item, mark)| Video::new(call, &urls, item, mark))
         .collect();
     Ok(ok(&VideoPage { items, next_cursor }))
-}
-
-struct Form {
-    call: Call,
-    texts: BTreeMap<String, Bytes>,
-}
-
-impl Form {
-    fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
-        let text = self.texts.get(name).map(|bytes| str::from_utf8(bytes));
-        text.transpose().map_err(|_| not_utf8(name))
-    }
-
-    fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
-        let text = self.text(name)?.map(str::to_ascii_lowercase);
-        Names(&[("true", true), ("false", false)]).parse(name, text.as_deref())
-    }
-}
-
-impl UploadForm for Form {
-    const FILE: &'static str = "file";
-    const TEXTS: &'static [&'static str] = &["title"];
-    const OPTIONAL: &'static [&'static str] =
-        &["audience", "comments_enabled", "sensitive", "ai_generated"];
-
-    fn call(&self) -> &Call {
-        &self.call
-    }
-
-    fn add(&mut self, head: PartHead, value: Bytes) {
-        let value = head.encoding.decode(value);
-        self.texts.insert(head.name, value);
-    }
-
-    fn title(&self) -> Result<&str, ApiError> {
-        self.text("title")?
-            .ok_or_else(|| ApiError::missing("title"))
-    }
-
-    fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
-        let sharing = Sharing {
-            audience: AUDIENCES.parse("audience", self.text("audience")?)?,
-            comments_off: self.flag("comments_enabled")?.map(|is_on| !is_on),
-            link: 0,
-        };
-        let labels = Labels {
-            is_sensitive: self.flag("sensitive")? == Some(true),
-            is_ai_generated: self.flag("ai_generated")? == Some(true),
-        };
-        Ok((sharing, labels))
-    }
-}
-
-/// Upload and publish a video
-#[utoipa::path(
-    post, path = "/v1/videos", tag = "videos",
-    request_body(content = NewVideo, content_type = "multipart/form-data"),
-    responses((status = 201, description = "The new video", body = Video))
-)]
-pub(super) async fn upload_video(State(api): State<V1>, request: Request) -> HandlerResult {
-    let published = publish(&api.app, request, |head| {
-        let call = Call::of_head(&api.app, head)?;
-        if call.credential.is_missing() {
-            return Err(Code::TokenMissing.into());
-        }
-        Ok(Form {
-            call,
-            texts: BTreeMap::new(),
-        })
-    });
-    let (Form { call, .. }, caller, written) = published.await?;
-    let Reply::Published { video, .. } = written.reply else {
-        return Err(call.unexpected(&written.reply));
-    };
-    Ok(created(
-        &Video::written(&call, caller, &written, video).await?,
-    ))
 }
 
 /// Get a video

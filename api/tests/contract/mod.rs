@@ -20,6 +20,6 @@ mod ready;
 mod relation;
 mod serve;
 mod session;
-mod sweep;
+pub(crate) mod sweep;
 mod user;
 mod words;

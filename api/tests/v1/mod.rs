@@ -8,6 +8,7 @@ mod moderation;
 mod renditions;
 mod site;
 mod stories;
+mod uploads;
 mod visibility;
 
 use model::level;

@@ -1,126 +1,191 @@
-// The current upload. It continues while other pages are open, and restarts on another node if one fails.
-import { account, asUser, withToken } from "./account.js";
+// The current upload. It begins when a file is chosen, continues while other pages are open, and resumes after a
+// reload when the same file is chosen again.
+import { account, asUser } from "./account.js";
 import { newKey } from "./keys.js";
 import { keepVideo } from "./records.js";
-import { Failure, askNodes, checked } from "./server.js";
+import { has, site } from "./site.js";
 import { Store, keep, readKept } from "./store.js";
 import { t } from "./texts.js";
+import { UPLOAD_NOT_FOUND, abandon, ask, fingerprintOf, persistently, transfer } from "./tus.js";
 import { say } from "../ui/notice.js";
 
-/** When no byte leaves for this time, the node counts as lost. */
-const STALL_MS = 20_000;
-/** The same for the answer, after the last byte. */
+/** How long a node may take to check and store a video, before another one is asked. */
 const CHECK_MS = 60_000;
 
 /** The id of the person that the upload belongs to, also while they are logged out. */
 let owner = account.value?.id;
 
 /**
- * `file`, `title`, `progress` from 0 to 1, `failure`, and `step`: `"editing"`, `"sending"`, `"checking"` when
- * the last byte is sent, or `"done"` when the cluster has accepted the `video`. `access` has the audience, comment
- * and label fields that the user has changed.
+ * `file`, `title`, `failure`, and `step`: `"editing"`, `"sending"` once the user has posted, `"checking"` when the last
+ * byte is sent too, or `"done"` when the cluster has accepted the `video`. `access` has the audience, comment and label
+ * fields that the user has changed. `sent` counts bytes, `isMoving` says that more are being sent, and `isWaiting` that
+ * there is no connection. `stored` is `{ id, fingerprint, name, percent }` of the upload in the cluster.
  */
 export const upload = new Store(blank());
-let sending = null;
-/** A node got all of it, and may still publish it. */
-let isSent = false;
+/** Aborts all requests for the current file. */
+let sending = new AbortController();
+/** The running or finished transfer of the current file: a promise of its upload's id. */
+let transferring = null;
 
 export function edit(changes) {
-  const next = { ...upload.value, ...changes, failure: null };
-  // Another file or title is another video.
-  next.requestKey = newKey();
-  keep(`draft.title.${owner}`, next.title || null);
-  upload.value = next;
+  const { title, access, failure } = { ...upload.value, ...changes };
+  keep(`draft.title.${owner}`, title || null);
+  keep(`draft.access.${owner}`, access);
+  // With another title, it is another request. A problem with the file remains.
+  set({ ...changes, requestKey: newKey(), failure: failure?.field === "title" ? null : failure });
+}
+
+export function choose(file) {
+  stop();
+  set({ file, sent: 0, failure: null, requestKey: newKey() });
+  if (!has("resumable_uploads") || file.size > site.value.max_upload_bytes) return;
+  const { signal } = sending;
+  start().catch((failure) => signal.aborted || set({ failure }));
+}
+
+/** Removes the file from the form and from the cluster. */
+export function discard() {
+  stop();
+  if (upload.value.stored) abandon(upload.value.stored.id);
+  store(null);
+  set({ file: null, sent: 0, failure: null });
 }
 
 /** `defaults` are the access fields that were shown to the user before any change. */
 export async function publish(defaults) {
-  const { file, title, access, requestKey } = upload.value;
-  sending = new AbortController();
+  const { title, access } = upload.value;
   const { signal } = sending;
-  isSent = false;
-  set({ step: "sending", progress: 0, failure: null });
+  set({ step: "sending", failure: null });
   try {
-    const fields = { title: title.trim(), ...defaults, ...access, file };
-    const video = await asUser(() => withToken((token) => {
-      const headers = { Authorization: `Bearer ${token}`, "Idempotency-Key": requestKey };
-      return askNodes((node, signal) => send(node, fields, headers, signal), { signal, isPatient: true });
-    }));
-    if (!video) return set({ step: "editing" });
-    keep(`draft.title.${owner}`, null);
-    set({ step: "done", video: keepVideo(video) });
+    const fields = { title: title.trim(), ...defaults, ...access };
+    const posted = await asUser(() => (has("resumable_uploads") ? postUpload : postForm)(fields, signal));
+    if (!posted) return set({ step: "editing" });
+    transferring = null;
+    store(null);
+    for (const draft of ["title", "access"]) keep(`draft.${draft}.${owner}`, null);
+    set({ step: "done", video: keepVideo(posted.response) });
   } catch (failure) {
-    set({ step: "editing", failure: signal.aborted ? null : failure });
+    if (!signal.aborted) set({ step: "editing", isWaiting: false, failure });
   }
 }
 
+/** Stops sending. The cluster keeps what it has, so posting again continues there. */
 export function cancel() {
-  if (isSent) say(t("mayAppear"));
-  sending?.abort();
+  if (upload.value.step === "checking") say(t("mayAppear"));
+  stop();
 }
 
 export function startAnew() {
   upload.value = blank();
 }
 
+function start() {
+  const { signal } = sending;
+  transferring ??= sendFile(upload.value.file, signal).catch((failure) => {
+    if (!signal.aborted) transferring = null;
+    throw failure;
+  });
+  return transferring;
+}
+
+function stop() {
+  sending.abort();
+  [sending, transferring] = [new AbortController(), null];
+  set({ step: "editing", isMoving: false, isWaiting: false });
+}
+
+async function sendFile(file, signal) {
+  set({ isMoving: true });
+  try {
+    const fingerprint = await fingerprintOf(file);
+    signal.throwIfAborted();
+    const earlier = upload.value.stored;
+    if (earlier && earlier.fingerprint !== fingerprint) {
+      store(null);
+      // First, because it counts against the quota.
+      await abandon(earlier.id);
+    }
+    const report = ({ id = upload.value.stored?.id, ...changes }) => {
+      if (signal.aborted) return;
+      set(changes);
+      const percent = Math.floor((100 * upload.value.sent) / file.size);
+      const { stored } = upload.value;
+      if (id && (id !== stored?.id || percent !== stored.percent)) store({ id, fingerprint, name: file.name, percent });
+    };
+    return await transfer(file, upload.value.stored?.id, { signal, report });
+  } finally {
+    if (!signal.aborted) set({ isMoving: false, isWaiting: false });
+  }
+}
+
+async function postUpload(fields, signal, mayRestart = true) {
+  const body = JSON.stringify({ ...fields, upload_id: await start() });
+  set({ step: "checking" });
+  const post = (send) => send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
+    patienceMs: CHECK_MS,
+    onProgress: () => set({ isWaiting: false }),
+  });
+  try {
+    return await persistently(post, { signal, report: set });
+  } catch (failure) {
+    if (failure.code !== UPLOAD_NOT_FOUND || !mayRestart) throw failure;
+    // It has expired while the form was open.
+    transferring = null;
+    set({ step: "sending" });
+    return postUpload(fields, signal, false);
+  }
+}
+
+/** Sends the file in one request, while some nodes are too old for resumable uploads. */
+function postForm(fields, signal) {
+  const { file, requestKey } = upload.value;
+  const form = new FormData();
+  for (const [name, value] of Object.entries({ ...fields, file })) form.append(name, value);
+  const onProgress = ({ loaded, total }) => {
+    set({ sent: (file.size * loaded) / total, step: loaded < total ? "sending" : "checking" });
+  };
+  const options = { onProgress, patienceMs: CHECK_MS };
+  return ask((send) => send("POST", "v1/videos", { "Idempotency-Key": requestKey }, form, options), signal);
+}
+
 function blank() {
-  const title = readKept(`draft.title.${owner}`) ?? "";
-  return { file: null, title, access: {}, requestKey: newKey(), step: "editing", progress: 0, failure: null };
+  const [title, access, stored] = ["title", "access", "upload"].map((draft) => readKept(`draft.${draft}.${owner}`));
+  const progress = { step: "editing", sent: 0, isMoving: false, isWaiting: false, failure: null };
+  return { file: null, title: title ?? "", access: access ?? {}, stored, requestKey: newKey(), ...progress };
 }
 
 function set(changes) {
   upload.value = { ...upload.value, ...changes };
 }
 
-/** Sends a form. `fetch` cannot tell how much is sent. */
-function send(node, fields, headers, signal) {
-  return new Promise((resolve, reject) => {
-    signal.throwIfAborted();
-    const form = new FormData();
-    for (const [name, value] of Object.entries(fields)) form.append(name, value);
-    const request = new XMLHttpRequest();
-    request.open("POST", `${node}v1/videos`);
-    for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
-    request.responseType = "json";
-    let timer;
-    const abortAfter = (time) => {
-      clearTimeout(timer);
-      timer = setTimeout(() => request.abort(), time);
-    };
-    let sent = 0;
-    request.upload.onprogress = ({ loaded, total }) => {
-      if (loaded > sent) abortAfter(STALL_MS);
-      sent = loaded;
-      set({ step: "sending", progress: loaded / total });
-    };
-    request.upload.onload = () => {
-      abortAfter(CHECK_MS);
-      isSent = true;
-      set({ step: "checking", progress: 1 });
-    };
-    request.onloadend = () => clearTimeout(timer);
-    request.onload = () => {
-      try {
-        resolve(checked(request.status, request.response, request.getResponseHeader("Retry-After")));
-      } catch (failure) {
-        reject(failure);
-      }
-    };
-    request.onerror = () => reject(new Failure({ detail: "the connection was lost" }));
-    request.onabort = request.onerror;
-    signal.addEventListener("abort", () => request.abort());
-    request.send(form);
-    abortAfter(STALL_MS);
-  });
+function store(stored) {
+  keep(`draft.upload.${owner}`, stored);
+  set({ stored });
+}
+
+function isBusy() {
+  return upload.value.isMoving || ["sending", "checking"].includes(upload.value.step);
 }
 
 account.follow((own) => {
   if (!own || own.id === owner) return;
   owner = own.id;
-  sending?.abort();
+  stop();
   startAnew();
 });
 
 addEventListener("beforeunload", (event) => {
   if (["sending", "checking"].includes(upload.value.step)) event.preventDefault();
 });
+
+// A phone suspends the page when its screen turns off. The browser releases the lock when the page is hidden.
+let wakeLock = null;
+function keepAwake() {
+  const isNeeded = isBusy() && !document.hidden;
+  if (isNeeded === Boolean(wakeLock)) return;
+  wakeLock?.then((lock) => lock?.release());
+  // Without the lock, the upload continues when the screen is on again.
+  wakeLock = isNeeded ? Promise.resolve(navigator.wakeLock?.request("screen")).catch(() => null) : null;
+}
+upload.follow(keepAwake);
+document.addEventListener("visibilitychange", keepAwake);

@@ -1,6 +1,7 @@
 // The upload page: file selection, preview, title, audience and progress.
 import { useEffect, useMemo, useState } from "preact/hooks";
 
+import "../texts/upload.js";
 import { AccessFields, accessOf } from "./access.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { Suspension } from "./standing.js";
@@ -10,7 +11,7 @@ import { useMe } from "../lib/me.js";
 import { has, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
-import { cancel, edit, publish, startAnew, upload } from "../lib/uploads.js";
+import { cancel, choose, discard, edit, publish, startAnew, upload } from "../lib/uploads.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -37,7 +38,7 @@ export function Upload() {
         ? html`<${Done} video=${current.video} />`
         : html`
           <div class="sheet">
-            ${current.file ? html`<${Preview} ...${current} />` : html`<${Chooser} />`}
+            ${current.file ? html`<${Preview} ...${current} />` : html`<${Chooser} stored=${current.stored} />`}
             <${Form} ...${current} />
           </div>
         `}
@@ -45,7 +46,7 @@ export function Upload() {
   `;
 }
 
-function Chooser() {
+function Chooser({ stored }) {
   const [isOver, setOver] = useState(false);
   const drag = (isOver) => (event) => {
     event.preventDefault();
@@ -53,48 +54,87 @@ function Chooser() {
   };
   const drop = (event) => {
     drag(false)(event);
-    choose(event.dataTransfer.files);
+    chooseFirst(event.dataTransfer.files);
   };
   return html`
-    <label class="chooser ${isOver ? "is-over" : ""}"
-      onDragOver=${drag(true)} onDragLeave=${drag(false)} onDrop=${drop}>
-      <${FileInput} />
-      <${Icon} name="film" />
-      <b>${t("chooseVideo")}</b>
-      <span class="for-mouse">${t("dropVideo")}</span>
-      <small>${t("videoKinds")}</small>
-    </label>
-  `;
-}
-
-function FileInput() {
-  return html`
-    <input type="file" accept="video/*,.mkv" class="off-screen" onChange=${(event) => choose(event.target.files)} />
-  `;
-}
-
-function choose([file]) {
-  if (file) edit({ file });
-}
-
-function Preview({ file, step }) {
-  const url = useMemo(() => URL.createObjectURL(file), [file]);
-  const [isUnknown, setUnknown] = useState(false);
-  useEffect(() => () => URL.revokeObjectURL(url), [url]);
-  useEffect(() => setUnknown(false), [url]);
-  return html`
-    <div class="preview">
-      ${isUnknown
-        ? html`<p>${t("noPreview")}</p>`
-        : html`<video src=${url} muted autoplay loop playsinline controls onError=${() => setUnknown(true)}></video>`}
-      ${step === "editing" && html`
-        <label class="button small"><${FileInput} />${t("otherVideo")}</label>
-      `}
+    <div class="choice">
+      <label class="chooser ${isOver ? "is-over" : ""}"
+        onDragOver=${drag(true)} onDragLeave=${drag(false)} onDrop=${drop}>
+        <${FileInput} />
+        <${Icon} name="film" />
+        <b>${t(stored ? "upload.continue" : "chooseVideo")}</b>
+        ${stored
+          ? html`<small>${t("upload.continueHint", stored)}</small>`
+          : html`<span class="for-mouse">${t("dropVideo")}</span><small>${t("videoKinds")}</small>`}
+      </label>
+      ${stored && html`<button class="button small" onClick=${discard}>${t("upload.discard")}</button>`}
     </div>
   `;
 }
 
-function Form({ file, title, access, step, progress, failure }) {
+function FileInput() {
+  const take = ({ target }) => {
+    chooseFirst(target.files);
+    // Otherwise, choosing the same file again would be no change.
+    target.value = "";
+  };
+  return html`<input type="file" accept="video/*,.mkv" class="off-screen" onChange=${take} />`;
+}
+
+function chooseFirst([file]) {
+  if (file) choose(file);
+}
+
+function Preview(current) {
+  const { file, step } = current;
+  const url = useMemo(() => URL.createObjectURL(file), [file]);
+  const [isUnknown, setUnknown] = useState(false);
+  useEffect(() => () => URL.revokeObjectURL(url), [url]);
+  useEffect(() => setUnknown(false), [url]);
+  const toggle = ({ target }) => (target.paused ? target.play() : target.pause());
+  return html`
+    <div class="preview chosen">
+      ${isUnknown
+        ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
+        : html`<video src=${url} muted autoplay loop playsinline onClick=${toggle} onError=${() => setUnknown(true)}></video>`}
+      <div class="details">
+        <b class="file">${file.name}</b>
+        <${Progress} ...${current} />
+        ${step === "editing" && html`
+          <div class="buttons">
+            <label class="button small"><${FileInput} />${t("otherVideo")}</label>
+            <button class="round" aria-label=${t("upload.remove")} onClick=${discard}><${Icon} name="trash" /></button>
+          </div>
+        `}
+      </div>
+    </div>
+  `;
+}
+
+function Progress({ file, step, sent, isMoving, isWaiting, failure }) {
+  const percent = Math.floor((100 * sent) / file.size) || 0;
+  const size = sizeOf(file.size);
+  const part = t("upload.part", { sent: sizeOf(Math.max(sent, 1)), size });
+  let state = [t("upload.paused", { percent }), part, "is-waiting"];
+  if (isWaiting) state = [t("upload.waiting"), t("upload.waitingHint", { percent }), "is-waiting"];
+  else if (step === "checking") state = [t("checking"), size];
+  else if (isMoving || step === "sending") state = [t("sending", { percent }), part];
+  else if (failure || sent === 0) return html`<small>${size}</small>`;
+  else if (sent === file.size) state = [t("upload.ready"), size, "is-ready"];
+  const [text, detail, look = ""] = state;
+  // Screen readers announce the state, but not each percent.
+  const spoken = text.replace(/\s*\d+%/, "");
+  return html`
+    <div class="progress ${look}">
+      <p class="off-screen" role="status">${spoken}</p>
+      <p>${look === "is-ready" && html`<${Icon} name="check" />`}${text}</p>
+      <progress value=${percent} max="100" aria-label=${spoken}></progress>
+      <small>${detail}</small>
+    </div>
+  `;
+}
+
+function Form({ file, title, access, step, failure }) {
   const isEditing = step === "editing";
   const limit = useStore(site)?.max_upload_bytes ?? Infinity;
   const isTooLarge = file?.size > limit;
@@ -105,33 +145,28 @@ function Form({ file, title, access, step, progress, failure }) {
     await publish(audience && has("privacy") ? { audience } : {});
     if (upload.value.step === "done") newest.refresh();
   };
+  const problem = isTooLarge
+    ? t("videoTooLarge", { size: sizeOf(limit) })
+    : failure && (failure.isUnreadable ? t("upload.unreadable") : explain(failure, "uploads"));
   return html`
     <form onSubmit=${submit}>
+      ${problem && html`<p class="problem" role="alert">${problem}</p>`}
       <label>${t("title")} <small>${Array.from(title).length} / ${TITLE_MAX}</small>
         <textarea rows="2" maxlength=${TITLE_MAX} required placeholder=${t("titleHint")}
           value=${title} readonly=${!isEditing}
           onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })}></textarea>
       </label>
-      ${file && html`<p class="file">${file.name} · ${sizeOf(file.size)}</p>`}
       <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
         onChange=${(field) => edit({ access: { ...access, ...field } })} />
-      ${isTooLarge && html`<p class="problem" role="alert">${t("videoTooLarge", { size: sizeOf(limit) })}</p>`}
-      ${failure && html`<p class="problem" role="alert">${explain(failure, "uploads")}</p>`}
       ${isEditing
         ? html`<button class="button main" disabled=${!file || isTooLarge || !title.trim()}>${t("publish")}</button>`
-        : html`<${Progress} step=${step} progress=${progress} />`}
+        : html`
+          <div class="posting">
+            <p role="status">${t(step === "checking" ? "upload.posting" : "upload.willPost")}</p>
+            <button type="button" class="button" onClick=${cancel}>${t("cancel")}</button>
+          </div>
+        `}
     </form>
-  `;
-}
-
-function Progress({ step, progress }) {
-  const text = step === "checking" ? t("checking") : t("sending", { percent: Math.floor(progress * 100) });
-  return html`
-    <div class="progress">
-      <p role="status">${text}</p>
-      <progress value=${step === "checking" ? undefined : progress} aria-label=${text}></progress>
-      <button type="button" class="button" onClick=${cancel}>${t("cancel")}</button>
-    </div>
   `;
 }
 

@@ -171,6 +171,10 @@ commands! {
     // Web Push.
 
     // Resumable uploads.
+    upload::CreateUpload since RESUMABLE_UPLOADS,
+    upload::AppendUpload since RESUMABLE_UPLOADS,
+    upload::EndUpload since RESUMABLE_UPLOADS,
+    upload::PublishUpload since RESUMABLE_UPLOADS,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

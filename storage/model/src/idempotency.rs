@@ -132,6 +132,7 @@ fn fingerprint(operation: &Operation) -> u64 {
             video: PublishVideo { publish: it, .. },
             ..
         }) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
+        Operation::CreateUpload(it) => postcard::to_stdvec(&(it.length, &it.metadata)),
         Operation::SetAvatar(SetAvatar { image: Some(it) }) => postcard::to_stdvec(&it.sha256),
         Operation::UpdateVideo(it) => postcard::to_stdvec(&(
             &it.edit,

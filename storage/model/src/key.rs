@@ -40,6 +40,7 @@ use crate::time::Timestamp;
 use crate::timeline::Timeline;
 use crate::token::TokenHash;
 use crate::traffic::Traffic;
+use crate::upload::Upload;
 use crate::video::BlobRef;
 
 /// The stored form of a key. Up to 48 bytes need no allocation, which is enough for all keys of a like.
@@ -408,4 +409,8 @@ keys! {
     // Web Push.
 
     // Resumable uploads.
+    /// A resumable upload, by its random id.
+    0xc0 UploadOf { user: UserId, upload: u64 } => Upload;
+    /// All uploads, first to expire first.
+    0xc1 UploadExpiry { expires: Timestamp, user: UserId, upload: u64 } => ();
 }

@@ -57,6 +57,7 @@ pub mod timeline;
 pub mod token;
 pub mod traffic;
 mod transaction;
+pub mod upload;
 pub mod user;
 pub mod verify;
 pub mod video;

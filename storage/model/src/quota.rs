@@ -14,7 +14,7 @@ use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 use crate::visibility::VideoState;
-use crate::{key, level, record, site, slot, text, video};
+use crate::{key, level, record, site, slot, text, upload, video};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// How many different comment texts of a user are remembered.
@@ -105,13 +105,25 @@ pub fn check_upload(
     bytes: u64,
     now: Timestamp,
 ) -> Result<(), Error> {
+    check_storage(view, user, bytes, now)?;
+    use_once(view, user, Daily::Uploads, now).map(drop)
+}
+
+/// Checks that `bytes` more fit beside the videos and the unfinished uploads of `user`.
+pub(crate) fn check_storage(
+    view: &impl View,
+    user: UserId,
+    bytes: u64,
+    now: Timestamp,
+) -> Result<(), Error> {
     if let Some(limit) = site::limit(view, &site::STORED_BYTES)? {
-        let used = stored_bytes(view, user)?;
+        let used =
+            stored_bytes(view, user)?.saturating_add(upload::reserved_bytes(view, user, now)?);
         if used.saturating_add(bytes) > limit {
             return Err(Rejection::StorageQuota { limit, used }.into());
         }
     }
-    use_once(view, user, Daily::Uploads, now).map(drop)
+    Ok(())
 }
 
 pub(crate) fn spend_upload(

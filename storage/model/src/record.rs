@@ -108,6 +108,9 @@ records! {
     // Deletion.
     crate::purge::Pending,
 
+    // Resumable uploads.
+    crate::upload::Upload,
+
     // Erasure.
     ErasureProgress, JournalEntry,
 

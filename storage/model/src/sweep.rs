@@ -22,7 +22,7 @@ pub const SWEEP_MAX: u32 = 10_000;
 
 /// Removes what has expired: remembered requests by request time; session tokens, join tokens and
 /// sums of traffic by log time. At most `limit`, and never more than [`SWEEP_MAX`]. It also ends timed
-/// suspensions and removes expired copies of reported texts, within separate limits.
+/// suspensions and removes expired uploads and copies of reported texts, within separate limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sweep {
     pub limit: u32,
@@ -61,6 +61,7 @@ impl Sweep {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let limit = usize::try_from(self.limit.min(SWEEP_MAX))
             .expect("ten thousand fits whatever a machine counts with");
+        crate::upload::sweep(at)?;
         let requests = sweep_requests(at, limit)?;
         let tokens = sweep_tokens(at, limit - requests)?;
         let reports = traffic::sweep(at, limit - requests - tokens)?;

@@ -118,6 +118,8 @@ impl StartTimeline {
         db: &mut Overlay<'_, impl View>,
         totals: &mut Totals,
     ) -> Result<(), Fault> {
+        // The lost part of the history may have deleted their pieces.
+        crate::upload::forget(db, ())?;
         let parent = current(db)?;
         let cluster = db.read(&key::Founded {})?;
 

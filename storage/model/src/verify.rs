@@ -16,6 +16,7 @@ mod site;
 mod threads;
 mod totals;
 mod traffic;
+mod uploads;
 mod users;
 mod videos;
 
@@ -79,6 +80,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     sessions::recount(&mut audit)?;
     accounts::recount(&mut audit)?;
     media::recount(&mut audit)?;
+    uploads::recount(&mut audit)?;
     privacy::recount(&mut audit)?;
     moderation::recount(&mut audit)?;
     deletion::recount(&mut audit)?;

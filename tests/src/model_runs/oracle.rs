@@ -8,6 +8,7 @@ mod moderation;
 mod privacy;
 mod site;
 mod social;
+mod uploads;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -122,6 +123,7 @@ pub(super) struct Oracle {
     pub(super) site: site::Site,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
+    pub(super) uploads: BTreeMap<(UserId, u64), uploads::Upload>,
     processing: media::Processing,
     moderation: moderation::Moderation,
     /// By id, counted from 1: is it retired?
@@ -240,6 +242,7 @@ impl Oracle {
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
+                .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
                 .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
                 .or_else(|| self.act_on_site(command, now))
@@ -334,6 +337,7 @@ impl Oracle {
     /// Expired requests first, then tokens of both kinds; oldest first.
     fn sweep(&mut self, limit: u32, now: u64, request_time: u64) -> Reply {
         self.end_suspensions(now);
+        self.uploads.retain(|_, it| it.expires > now);
         let limit = limit as usize;
         let due = self.remembered.keys();
         let due: Vec<_> = due
@@ -414,6 +418,9 @@ fn is_same(one: &Operation, other: &Operation) -> bool {
                 },
                 one.labels,
             ) == (&other.edit, other.sharing, other.labels)
+        }
+        (Operation::CreateUpload(one), Operation::CreateUpload(other)) => {
+            one.length == other.length
         }
         (Operation::SetAvatar(one), Operation::SetAvatar(other)) => {
             one.image.as_ref().map(|it| it.sha256) == other.image.as_ref().map(|it| it.sha256)

@@ -5,6 +5,7 @@ mod media;
 mod moderation;
 mod privacy;
 mod site;
+mod uploads;
 
 use harness::rng::Rng;
 use model::account::{
@@ -109,6 +110,8 @@ impl Steps {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {
             self.site_operation(rng, oracle)
+        } else if is_next(rng, level::RESUMABLE_UPLOADS, 100) {
+            self.upload_operation(rng, oracle, me)
         } else if is_next(rng, level::ACCOUNTS, 350) {
             self.level_7_operation(rng, oracle, me)
         } else if is_next(rng, level::RENDITIONS, 350) {

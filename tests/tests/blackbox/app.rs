@@ -35,6 +35,15 @@ async fn people_meet_in_the_app_and_a_node_dies() {
 }
 
 #[tokio::test]
+async fn uploads_survive_a_tunnel_and_a_dead_node() {
+    let _exclusive = concurrency::exclusive().await;
+    if !tier::skipped_by("YIN_WITHOUT_CHROMIUM") && !tier::skipped_by("YIN_WITHOUT_FFMPEG") {
+        let advice = "`deploy/install-deps.sh --tests` installs it";
+        play("uploads.mjs", "chromium", advice).await;
+    }
+}
+
+#[tokio::test]
 #[ignore = "long: needs Firefox"]
 async fn people_meet_in_firefox_too() {
     play_in_long_runs("story.mjs", "firefox").await;

@@ -25,7 +25,7 @@ pub struct BlobAudit {
     pub missing: u64,
     /// The first hundred of those, in the order of their keys.
     pub missing_keys: Vec<(String, BlobOwner)>,
-    /// Blobs in this cluster's folders that no video names. Sweeps delete them once they are old enough.
+    /// Blobs in this cluster's folders that no video or unfinished upload names. Sweeps delete them once they are old enough.
     pub orphaned: u64,
 }
 
@@ -52,6 +52,10 @@ impl Sweeper {
                     orphaned += 1;
                 }
             }
+        }
+        let mut pieces = self.ended_pieces();
+        while pieces.try_next().await?.is_some() {
+            orphaned += 1;
         }
         let mut audit = BlobAudit {
             orphaned,

@@ -219,6 +219,7 @@ impl<V: View> Step<'_, '_, V> {
     fn profile(&mut self, user: UserId) -> Ended {
         let record = self.referenced(&key::UserById { user })?;
         self.at.db.put(&key::UserById { user }, &record.stub());
+        crate::upload::forget(&mut self.at.db, user)?;
         self.at.db.delete(&key::RecoveryOf { user });
         crate::quota::forget_user(self.at, user)?;
         Ok(true)

@@ -75,6 +75,7 @@ pub(super) fn user<V: View>(
     audit.compare(|| format!("user {user} is a stub"), &is_stub, &true);
     none::<key::RecoveryOf, V>(audit, user)?;
     none::<key::AvatarOf, V>(audit, user)?;
+    none::<key::UploadOf, V>(audit, user)?;
     none::<key::UsedKey, V>(audit, user)?;
     none::<key::PublishedBy, V>(audit, user)?;
     none::<key::FavoriteBy, V>(audit, user)?;

@@ -69,6 +69,7 @@ fn world() -> World {
         registered: Timestamp(900),
     })];
     world.run("", Operation::Import(Import { records }));
+    world.run("alice", crate::upload::operations()[0].clone());
     add_level_7_data(&mut world, videos[5]);
     add_level_8_data(&mut world, users[2], videos[5]);
     crate::privacy::add_data(&mut world, users[1], videos[1]);

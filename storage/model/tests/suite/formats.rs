@@ -109,6 +109,7 @@ fn records_are_encoded_as_ever() {
     line(&mut out, "JournalEntry", &entry);
     crate::moderation::records(&mut out);
     crate::site::records(&mut out);
+    line(&mut out, "Upload", &crate::upload::record());
     for row in TABLE {
         let has_line = out
             .lines()

@@ -21,4 +21,5 @@ mod samples;
 mod scripts;
 mod site;
 mod time;
+mod upload;
 mod world;

@@ -185,6 +185,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::erasure::report());
     operations.extend(crate::moderation::operations());
     operations.extend(crate::site::operations());
+    operations.extend(crate::upload::operations());
     operations
 }
 
@@ -573,6 +574,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend(crate::privacy::REJECTIONS);
     all.extend(crate::moderation::REJECTIONS);
     all.extend(crate::site::rejections());
+    all.extend(crate::upload::REJECTIONS);
     all
 }
 

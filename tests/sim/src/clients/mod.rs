@@ -9,6 +9,7 @@ mod linger;
 mod names;
 mod settings;
 pub(crate) mod stage;
+mod uploads;
 mod videos;
 mod visibility;
 
@@ -154,6 +155,7 @@ impl Client {
                 13..=14 => self.read_likes(node).await,
                 15 => self.read_follows(node).await,
                 16..=17 => self.read_comments(node).await,
+                18 if self.rng.below(3) == 0 => self.upload(node).await,
                 18 => self.publish(node).await,
                 19 => self.read_published(node).await,
                 20 => self.claim_name(node).await,

@@ -1,8 +1,12 @@
-//! Invariant: the bucket contains every video that any node's state references.
+//! Invariant: the bucket contains every video and every piece of an upload that any node's state references.
 use model::key::{self, Key};
+use model::read::Read as _;
 use model::record::Record;
+use model::time::log_time;
 use model::view::View;
 use storage::state::SharedView;
+
+use crate::host::CLUSTER;
 
 pub(super) fn check(node: u64, view: &SharedView, stored: &[String]) -> Result<(), String> {
     for pair in view.scan(&key::VideoById::prefix(()), &[]) {
@@ -14,6 +18,21 @@ pub(super) fn check(node: u64, view: &SharedView, stored: &[String]) -> Result<(
                     "a video on node {node} references {blob}, which is missing from the bucket"
                 ));
             }
+        }
+    }
+    for entry in view.list::<key::UploadOf>((), None) {
+        let (key::UploadOf { user, upload }, it) = entry.map_err(|fault| fault.to_string())?;
+        let key = |tag| format!("{CLUSTER}/u/{user}/{upload}/{tag:016x}");
+        let is_expired = it.expires <= log_time(view).map_err(|fault| fault.to_string())?;
+        if !is_expired
+            && !it
+                .pieces
+                .iter()
+                .all(|piece| stored.contains(&key(piece.tag)))
+        {
+            return Err(format!(
+                "upload {upload} on node {node} has a piece that is missing from the bucket"
+            ));
         }
     }
     Ok(())

@@ -84,6 +84,11 @@ impl Oracle {
     }
 
     pub(super) fn spend_upload(&mut self, user: UserId, bytes: u64) -> Result<(), Rejection> {
+        self.check_storage(user, bytes)?;
+        self.spend(user, Daily::Uploads, None)
+    }
+
+    pub(super) fn check_storage(&self, user: UserId, bytes: u64) -> Result<(), Rejection> {
         let own = self
             .videos
             .iter()
@@ -91,10 +96,11 @@ impl Oracle {
         // A file's size is the number in its key.
         let used = own
             .filter_map(|it| it.file.strip_prefix("v/")?.parse::<u64>().ok())
-            .sum();
+            .sum::<u64>()
+            + self.reserved(user);
         match self.limit("quota.stored_bytes") {
             Some(limit) if used + bytes > limit => Err(Rejection::StorageQuota { limit, used }),
-            _ => self.spend(user, Daily::Uploads, None),
+            _ => Ok(()),
         }
     }
 

@@ -356,6 +356,7 @@ impl Player {
                 let record = video::record(&self.world.memory, video).unwrap();
                 let author = record.map_or(UserId(999), |it| it.author);
                 super::media::operation(word, args, video, author)
+                    .or_else(|| crate::upload::operation(word, args))
                     .or_else(|| crate::privacy::operation(word, args, self.user(name), video))
                     .or_else(|| super::moderation::operation(word, args, self.subject(args)))
                     .or_else(|| {

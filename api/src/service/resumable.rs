@@ -1,0 +1,215 @@
+//! Resumable uploads: turns request bodies into pieces, and the pieces of a complete upload into a file.
+//!
+//! A piece is durable in the bucket before a command lists it, and only listed bytes are acknowledged. A node keeps
+//! nothing between requests, so any node can continue any upload.
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use model::upload::{self, AppendUpload, EndUpload, Piece, Upload};
+use tokio::time;
+
+use crate::http::body::too_large;
+use crate::http::error::{ApiError, Code};
+use crate::http::trace::WriteStatus;
+use crate::service::call::Call;
+use crate::service::session::Caller;
+use crate::upload::body::{UploadBody, UploadBodyError};
+use crate::upload::picture::{SNIFF_BYTES, sniff};
+use crate::upload::pieces::Pieces;
+use crate::upload::video::{IncomingVideo, ReceivedVideo};
+
+/// Received bytes are stored when there are this many. It bounds a request's memory, and the loss if its node dies.
+const PIECE_BYTES: usize = 4 << 20;
+/// They are also stored after this much silence. A phone in a tunnel does not close its connection, and when it
+/// returns, its old request must have nothing left to store.
+const SILENCE: Duration = Duration::from_secs(1);
+
+/// An unfinished upload of the caller.
+pub(crate) struct Resumable<'a> {
+    call: &'a Call,
+    caller: Caller,
+    id: u64,
+    pieces: Pieces<'a>,
+    pub(crate) state: Upload,
+}
+
+impl<'a> Resumable<'a> {
+    pub(crate) fn new(call: &'a Call, caller: Caller, id: u64, state: Upload) -> Self {
+        let pieces = Pieces::of(&call.app.uploads, caller.user, id);
+        Self {
+            call,
+            caller,
+            id,
+            pieces,
+            state,
+        }
+    }
+
+    /// Reads the upload with all bytes that any node has acknowledged.
+    ///
+    /// # Errors
+    /// [`Code::UploadNotFound`] if it has ended, or belongs to another user.
+    pub(crate) async fn find(call: &'a Call, caller: Caller, id: u64) -> Result<Self, ApiError> {
+        let view = call.read_behind_barrier().await?.view;
+        let state = upload::unfinished(&view, caller.user, id, call.now(&view)?)?;
+        Ok(Self::new(
+            call,
+            caller,
+            id,
+            state.ok_or(Code::UploadNotFound)?,
+        ))
+    }
+
+    /// Checks that a body of `size` bytes fits at `offset`, and records `length` if it is new.
+    pub(crate) async fn begin(
+        &mut self,
+        offset: u64,
+        length: Option<u64>,
+        size: u64,
+    ) -> Result<(), ApiError> {
+        let append = AppendUpload {
+            upload: self.id,
+            offset,
+            length,
+            piece: None,
+        };
+        let next = self.state.after(append)?;
+        self.check_size(next.length, size)?;
+        if next != self.state {
+            self.call
+                .write(Some(self.caller.token), append.into())
+                .await?;
+            self.state = next;
+        }
+        Ok(())
+    }
+
+    /// Appends `body`. If it breaks off, what has arrived is kept.
+    pub(crate) async fn append(&mut self, mut body: UploadBody) -> Result<(), ApiError> {
+        let mut buffer = Vec::new();
+        loop {
+            let Ok(next) = time::timeout(SILENCE, body.next()).await else {
+                self.store(&mut buffer).await?;
+                continue;
+            };
+            match next {
+                Some(Ok(chunk)) => {
+                    self.check_size(self.state.length, (buffer.len() + chunk.len()) as u64)?;
+                    if buffer.len() + chunk.len() > PIECE_BYTES {
+                        self.store(&mut buffer).await?;
+                    }
+                    // One allocation. Pages that stay untouched use no memory.
+                    buffer.reserve_exact(PIECE_BYTES.saturating_sub(buffer.len()));
+                    buffer.extend_from_slice(&chunk);
+                }
+                Some(Err(UploadBodyError::TooLarge)) => return Err(Code::TooLarge.into()),
+                Some(Err(_)) => {
+                    self.store(&mut buffer).await?;
+                    return Err(Code::UploadInterrupted.into());
+                }
+                None => return self.store(&mut buffer).await,
+            }
+        }
+    }
+
+    /// Ends the upload, and deletes its bytes.
+    pub(crate) async fn end(&self) -> Result<(), ApiError> {
+        let end = EndUpload { upload: self.id };
+        self.call.write(Some(self.caller.token), end.into()).await?;
+        self.pieces.remove_all().await;
+        Ok(())
+    }
+
+    /// Copies a complete upload to the spool, with the checks of a direct upload.
+    pub(crate) async fn assemble(&self) -> Result<ReceivedVideo, ApiError> {
+        if self.state.length != Some(self.state.offset()) {
+            return Err(Code::UploadIncomplete.into());
+        }
+        let Call { app, origin, .. } = self.call;
+        let options = app.options().upload.clone();
+        let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, true)?;
+        for piece in &self.state.pieces {
+            let bytes = Bytes::from(self.read(*piece).await?);
+            // The spool copies whatever it is given.
+            for chunk in bytes.chunks(256 << 10) {
+                video.write(bytes.slice_ref(chunk)).await?;
+            }
+        }
+        video.end().await
+    }
+
+    fn check_size(&self, length: Option<u64>, more: u64) -> Result<(), ApiError> {
+        let end = self.state.offset().saturating_add(more);
+        let bytes_max = self.call.app.options().upload.bytes_max;
+        match length {
+            Some(length) if end > length => Err(Code::UploadLength.into()),
+            None if end > bytes_max => Err(too_large(bytes_max)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Makes the bytes in `buffer` a part of the upload, and empties it.
+    async fn store(&mut self, buffer: &mut Vec<u8>) -> Result<(), ApiError> {
+        let mut bytes = std::mem::take(buffer);
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let (offset, tail) = (self.state.offset(), self.state.tail());
+        if let Some(tail) = tail {
+            bytes = [self.read(tail).await?, bytes].concat();
+        }
+        // The sender of another kind of file learns it now, and not after the last byte.
+        if offset < SNIFF_BYTES as u64 && bytes.len() >= SNIFF_BYTES {
+            sniff(&bytes)?;
+        }
+        let bucket_wait = Duration::from_millis(self.call.app.options().upload.bucket_wait_ms);
+        let put = self.pieces.put(bytes.into(), bucket_wait);
+        let piece = self.call.trace.time_bucket("bucket write", put).await?;
+        let append = AppendUpload {
+            upload: self.id,
+            offset,
+            length: None,
+            piece: Some(piece),
+        };
+        if let Err(error) = self
+            .call
+            .write(Some(self.caller.token), append.into())
+            .await
+        {
+            // After an unknown outcome, the upload may list the piece.
+            if self.call.write_status() != WriteStatus::Unknown {
+                self.pieces.remove(piece).await;
+            }
+            // Another request was faster. The client's offset was right, and some clients give up after a 409.
+            let is_overtaken = error.code == Code::UploadOffset;
+            return Err(if is_overtaken {
+                Code::UploadInterrupted.into()
+            } else {
+                error
+            });
+        }
+        if let Some(tail) = tail {
+            self.pieces.remove(tail).await;
+        }
+        self.state = self.state.after(append)?;
+        Ok(())
+    }
+
+    /// Reads a piece. If the bucket has lost it, ends the upload, so that the client starts again.
+    async fn read(&self, piece: Piece) -> Result<Vec<u8>, ApiError> {
+        if let Some(bytes) = self.pieces.get(piece).await? {
+            return Ok(bytes);
+        }
+        let current = Self::find(self.call, self.caller, self.id).await?;
+        if !current.state.pieces.contains(&piece) {
+            return Err(Code::UploadInterrupted.into());
+        }
+        tracing::error!(
+            upload = self.id,
+            "a piece of an upload is missing or corrupt: check the bucket"
+        );
+        self.end().await?;
+        Err(Code::UploadNotFound.into())
+    }
+}

@@ -1,0 +1,92 @@
+//! The pieces of resumable uploads in the bucket, under `{cluster}/u/{user}/{upload}/{tag}`.
+//!
+//! They are the client's own bytes, with all private metadata. No route serves them, and no backup copies them.
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::TryStreamExt as _;
+use model::id::UserId;
+use model::upload::Piece;
+use sha2::{Digest as _, Sha256};
+use storage::blob::{self, ByteRange};
+
+use crate::http::error::ApiError;
+use crate::http::log_throttle::is_new_cause;
+use crate::seam;
+use crate::upload::blob_key::{self, BlobKind};
+use crate::upload::{Uploads, video};
+
+/// The folder of one upload.
+pub(crate) struct Pieces<'a> {
+    uploads: &'a Uploads,
+    folder: String,
+}
+
+/// Returns the user and the upload that the key of a piece names.
+pub(crate) fn owner(key: &str) -> Option<(UserId, u64)> {
+    let mut numbers = key.rsplit('/').skip(1).map(|part| part.parse().ok());
+    let upload = numbers.next()??;
+    Some((UserId(numbers.next()??), upload))
+}
+
+impl<'a> Pieces<'a> {
+    pub(crate) fn of(uploads: &'a Uploads, user: UserId, upload: u64) -> Self {
+        let all = blob_key::folder(&uploads.parts.cluster, BlobKind::Piece);
+        let folder = format!("{all}{user}/{upload}/");
+        Self { uploads, folder }
+    }
+
+    /// Stores a new piece. While the bucket is unavailable, retries for `bucket_wait`.
+    pub(crate) async fn put(&self, bytes: Bytes, bucket_wait: Duration) -> Result<Piece, ApiError> {
+        let piece = Piece {
+            tag: u64::from_be_bytes(seam::random(&*self.uploads.parts.random)),
+            bytes: bytes.len() as u64,
+            checksum: checksum(&bytes),
+        };
+        let (key, kind) = (self.key(piece), "application/octet-stream");
+        video::put_bytes(self.uploads, &key, kind, bytes, bucket_wait).await?;
+        Ok(piece)
+    }
+
+    /// Returns the bytes of a piece; `None` if it is missing or corrupt.
+    pub(crate) async fn get(&self, piece: Piece) -> Result<Option<Vec<u8>>, ApiError> {
+        let key = self.key(piece);
+        let mut stream = match self.uploads.parts.blobs.read(&key, ByteRange::Whole).await {
+            Ok(download) if download.bytes == piece.bytes => download.stream,
+            Ok(_) | Err(blob::Error::NotFound { .. }) => return Ok(None),
+            Err(error) => return Err(error.into()),
+        };
+        let mut bytes = Vec::with_capacity(usize::try_from(piece.bytes).unwrap_or_default());
+        while let Some(chunk) = stream.try_next().await? {
+            bytes.extend_from_slice(&chunk);
+        }
+        Ok(Some(bytes).filter(|bytes| checksum(bytes) == piece.checksum))
+    }
+
+    /// Deletes a piece that the state does not list, and never will.
+    pub(crate) async fn remove(&self, piece: Piece) {
+        video::remove(&*self.uploads.parts.blobs, &self.key(piece)).await;
+    }
+
+    /// Deletes the pieces of an upload that has ended. What cannot be deleted now is swept later.
+    pub(crate) async fn remove_all(&self) {
+        let blobs = &self.uploads.parts.blobs;
+
+        let delete = |(key, _): (String, u64)| async move { blobs.delete(&key).await };
+        let deleted = blobs.list(&self.folder).try_for_each_concurrent(8, delete);
+        if let Err(error) = deleted.await
+            && is_new_cause("pieces that are not needed")
+        {
+            tracing::warn!(%error, "cannot delete the pieces of an upload: leaving them to the sweeper");
+        }
+    }
+
+    fn key(&self, piece: Piece) -> String {
+        format!("{}{:016x}", self.folder, piece.tag)
+    }
+}
+
+fn checksum(bytes: &[u8]) -> u64 {
+    let [a, b, c, d, e, f, g, h, ..]: [u8; 32] = Sha256::digest(bytes).into();
+    u64::from_be_bytes([a, b, c, d, e, f, g, h])
+}

@@ -1,0 +1,168 @@
+//! `POST /v1/videos`: publishes the file in a form, or a resumable upload.
+use std::collections::BTreeMap;
+
+use axum::extract::{Request, State};
+use bytes::Bytes;
+use model::command::Reply;
+use model::privacy::Sharing;
+use model::visibility::Labels;
+use raft::interface::Written;
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use crate::http::address::ConnectionInfo;
+use crate::http::body::content_type;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::http::part::PartHead;
+use crate::service::call::Call;
+use crate::service::session::Caller;
+use crate::service::video::{UploadForm, publish, publish_resumable};
+use crate::v1::V1;
+use crate::v1::call::{V1Call, created, not_utf8};
+use crate::v1::privacy::AUDIENCES;
+use crate::v1::scalar::{Names, parse_id};
+use crate::v1::video::Video;
+
+/// A video to publish. The fields may be in any order.
+#[derive(ToSchema)]
+#[expect(
+    dead_code,
+    reason = "only describes the form, which is parsed as a stream"
+)]
+struct NewVideo {
+    /// MP4, MOV or WebM, of at most the site's `max_upload_bytes` and `max_duration_ms`.
+    #[schema(format = Binary)]
+    file: String,
+    /// One line.
+    #[schema(min_length = 1, max_length = 100)]
+    title: String,
+    /// Default: your `default_audience`. This and the following fields require the feature `privacy`.
+    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
+    audience: Option<String>,
+    #[schema(nullable = false)]
+    comments_enabled: Option<bool>,
+    #[schema(nullable = false)]
+    sensitive: Option<bool>,
+    #[schema(nullable = false)]
+    ai_generated: Option<bool>,
+}
+
+/// Like [`NewVideo`], for a resumable upload.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct UploadedVideo {
+    upload_id: String,
+    title: String,
+    audience: Option<String>,
+    comments_enabled: Option<bool>,
+    sensitive: Option<bool>,
+    ai_generated: Option<bool>,
+}
+
+struct Form {
+    call: Call,
+    texts: BTreeMap<String, Bytes>,
+}
+
+impl Form {
+    fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
+        let text = self.texts.get(name).map(|bytes| str::from_utf8(bytes));
+        text.transpose().map_err(|_| not_utf8(name))
+    }
+
+    fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
+        let text = self.text(name)?.map(str::to_ascii_lowercase);
+        Names(&[("true", true), ("false", false)]).parse(name, text.as_deref())
+    }
+}
+
+impl UploadForm for Form {
+    const FILE: &'static str = "file";
+    const TEXTS: &'static [&'static str] = &["title"];
+    const OPTIONAL: &'static [&'static str] =
+        &["audience", "comments_enabled", "sensitive", "ai_generated"];
+
+    fn call(&self) -> &Call {
+        &self.call
+    }
+
+    fn add(&mut self, head: PartHead, value: Bytes) {
+        let value = head.encoding.decode(value);
+        self.texts.insert(head.name, value);
+    }
+
+    fn title(&self) -> Result<&str, ApiError> {
+        self.text("title")?
+            .ok_or_else(|| ApiError::missing("title"))
+    }
+
+    fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
+        let sharing = Sharing {
+            audience: AUDIENCES.parse("audience", self.text("audience")?)?,
+            comments_off: self.flag("comments_enabled")?.map(|is_on| !is_on),
+            link: 0,
+        };
+        let labels = Labels {
+            is_sensitive: self.flag("sensitive")? == Some(true),
+            is_ai_generated: self.flag("ai_generated")? == Some(true),
+        };
+        Ok((sharing, labels))
+    }
+}
+
+/// Upload and publish a video
+///
+/// With the feature `resumable_uploads`, the file can instead be sent to `/v1/uploads` with a tus 1.0 client. The body
+/// is then `application/json`, with `upload_id` (the last segment of the upload's URL) in place of `file`. A repeat
+/// returns the same video.
+#[utoipa::path(
+    post, path = "/v1/videos", tag = "videos",
+    request_body(content = NewVideo, content_type = "multipart/form-data"),
+    responses((status = 201, description = "The new video", body = Video))
+)]
+pub(super) async fn upload_video(State(api): State<V1>, request: Request) -> HandlerResult {
+    let form = |head: &_| {
+        let call = Call::of_head(&api.app, head)?;
+        if call.credential.is_missing() {
+            return Err(Code::TokenMissing.into());
+        }
+        let texts = BTreeMap::new();
+        Ok(Form { call, texts })
+    };
+    let (Form { call, .. }, caller, written) =
+        if content_type(request.headers()).starts_with("application/json") {
+            publish_upload(&api, request).await?
+        } else {
+            publish(&api.app, request, form).await?
+        };
+    let Reply::Published { video, .. } = written.reply else {
+        return Err(call.unexpected(&written.reply));
+    };
+    Ok(created(
+        &Video::written(&call, caller, &written, video).await?,
+    ))
+}
+
+async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Written), ApiError> {
+    let connection = request.extensions().get::<ConnectionInfo>().cloned();
+    let bytes_max = api.app.options().body_bytes_max;
+    let call = V1Call::receive(api, request, bytes_max).await?;
+    let video: UploadedVideo = call.json()?;
+    let id = parse_id("upload_id", &video.upload_id)?;
+    let flag = |value: Option<bool>| value.map(|it| it.to_string());
+    let texts = [
+        ("title", Some(video.title)),
+        ("audience", video.audience),
+        ("comments_enabled", flag(video.comments_enabled)),
+        ("sensitive", flag(video.sensitive)),
+        ("ai_generated", flag(video.ai_generated)),
+    ];
+    let texts = texts
+        .into_iter()
+        .filter_map(|(name, text)| Some((name.to_owned(), text?.into())));
+    let (mut call, texts) = (call.shared, texts.collect());
+    // The upload's id identifies a retry, and uploads have their own concurrency limit.
+    call.idempotency_key = None;
+    call.release_slot();
+    publish_resumable(Form { call, texts }, id, connection.as_ref()).await
+}

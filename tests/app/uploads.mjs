@@ -1,0 +1,136 @@
+// Resumable uploads in Chromium. The web app goes offline and is reloaded. Then its node is killed, while
+// tus-js-client sends to the same node through a balancer.
+//
+//   node uploads.mjs BROWSER OUT URL=PID URL=PID URL=PID
+import { strict as assert } from "node:assert";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { PHONE, Person, need, openBrowser } from "./people.mjs";
+import { call, register } from "./sample.mjs";
+import { glanceAt, lookAt } from "./screens.mjs";
+
+const CHUNK = 1 << 20;
+const [program, out, ...given] = process.argv.slice(2);
+const nodes = given.map((text) => ({ url: text.split("=")[0], pid: Number(text.split("=")[1]) }));
+
+// Filler makes the clip large without making it expensive to decode.
+const path = `${out}/IMG_4711.mp4`;
+const recipe = "-t 2 -an -c:v libx264 -preset ultrafast -b:v 40M -minrate 40M -maxrate 40M -bufsize 2M -nal-hrd cbr";
+execFileSync("ffmpeg", ["-v", "error", "-y", "-i", new URL("clips/sea.mp4", import.meta.url).pathname, ...recipe.split(" "), path]);
+const buffer = readFileSync(path);
+assert.ok(buffer.length > 8 * CHUNK, `the clip has only ${buffer.length} bytes`);
+
+for (let tries = 0; !(await call(nodes[0].url, undefined, "GET", "site")).features.includes("resumable_uploads"); tries++) {
+  assert.ok(tries < 900, "the feature `resumable_uploads` stays unavailable");
+  await sleep(100);
+}
+const { id, name, token } = await register(nodes[0].url, "ada");
+const browser = await openBrowser(program);
+const logIn = (context) => context.addInitScript((it) => localStorage.setItem("yin.account", it), JSON.stringify({ id, name, token }));
+const ada = await Person.arrive(browser, `${nodes[0].url}/#/upload`, PHONE, logIn);
+const patches = [];
+ada.page.on("request", (request) => { if (request.method() === "PATCH") patches.push(request); });
+const devtools = await ada.context.newCDPSession(ada.page);
+const line = (uploadThroughput, offline = false) =>
+  devtools.send("Network.emulateNetworkConditions", { offline, latency: 0, downloadThroughput: -1, uploadThroughput });
+const reaches = (percent) => ada.page.waitForFunction((it) => document.querySelector("progress")?.value >= it, percent);
+const choose = (name) => ada.page.locator("input[type=file]").setInputFiles({ name, mimeType: "video/mp4", buffer });
+const freeze = () => ada.page.locator(".preview video").evaluate((video) => { video.playbackRate = 0; });
+const lastOffset = () => Number(patches.at(-1).headers()["upload-offset"]);
+
+console.log("the upload begins before there is a title, and continues after a tunnel");
+await ada.sees("Choose a video");
+await glanceAt(ada, "upload-empty", out);
+await devtools.send("Network.enable");
+await line(CHUNK);
+await choose("IMG_4711.mp4");
+await freeze();
+await reaches(20);
+await line(0, true);
+await ada.sees("Waiting for a connection…");
+await ada.page.getByLabel("Title").fill("From the train");
+await ada.field("Who can watch").selectOption("Anyone with the link");
+await glanceAt(ada, "upload-offline", out);
+await Promise.all([ada.page.waitForRequest((it) => it.method() === "PATCH"), line(CHUNK / 16)]);
+const afterTunnel = lastOffset();
+assert.ok(afterTunnel > buffer.length / 10, `continued at ${afterTunnel}`);
+
+console.log("it resumes after a reload, although the file now has another name and date");
+await line(-1, true);
+await ada.sees("Waiting for a connection…");
+await ada.page.goto("about:blank");
+await line(CHUNK / 16);
+await ada.page.goto(`${nodes[0].url}/#/upload`);
+await ada.sees("Continue your upload");
+await glanceAt(ada, "upload-continue", out);
+await Promise.all([ada.page.waitForRequest((it) => it.method() === "PATCH"), choose("trim.5C1F.mp4")]);
+await freeze();
+assert.ok(lastOffset() >= afterTunnel, `resumed at ${lastOffset()}`);
+await ada.button("Post").click();
+await lookAt(ada, "upload-posting", out);
+
+console.log("their node dies when tus-js-client has sent half of its file");
+const victim = nodes.find((node) => patches.at(-1).url().startsWith(node.url));
+const survivor = nodes.find((node) => node !== victim);
+let received = 0;
+const balancer = createServer((client) => {
+  const isFirstHalf = received < buffer.length / 2;
+  const node = connect(new URL((isFirstHalf ? victim : survivor).url).port, "127.0.0.1");
+  client.on("data", (bytes) => {
+    const before = received;
+    received += bytes.length;
+    if (before < buffer.length / 2 && received >= buffer.length / 2) process.kill(victim.pid, "SIGKILL");
+  });
+  for (const [from, to] of [[client, node], [node, client]]) from.on("error", () => to.destroy()).pipe(to);
+}).listen(0, "127.0.0.1");
+await once(balancer, "listening");
+
+// A page of another origin, so that CORS is tested too.
+const page = await browser.newPage({ bypassCSP: true });
+await page.goto(`${survivor.url}/healthz`);
+await page.setContent("<input type=file><video muted></video>");
+await page.addScriptTag({ path: need.resolve("tus-js-client").replace(/lib\.es5.*/, "dist/tus.min.js") });
+await page.locator("input").setInputFiles(path);
+const url = await page.evaluate((options) => new Promise((resolve, onError) => {
+  const upload = new tus.Upload(document.querySelector("input").files[0], { ...options, onError, onSuccess: () => resolve(upload.url) });
+  upload.start();
+}), {
+  endpoint: `http://127.0.0.1:${balancer.address().port}/v1/uploads`,
+  headers: { Authorization: `Bearer ${token}` },
+  chunkSize: CHUNK,
+  retryDelays: [0, 1_000, 3_000, 5_000, 10_000, 20_000],
+});
+console.log(`tus-js-client sent ${received} bytes, with headers, for a file of ${buffer.length} in chunks of ${CHUNK}`);
+assert.ok(received > buffer.length && received < buffer.length + CHUNK + 40_000);
+await assert.rejects(fetch(`${victim.url}/healthz`));
+const video = await call(survivor.url, token, "POST", "videos", { upload_id: url.split("/").pop(), title: "By tus" });
+await page.locator("video").evaluate((player, src) => Object.assign(player, { src }).play(), video.play_url);
+await page.waitForFunction(() => document.querySelector("video").currentTime > 0.1);
+await page.close();
+
+console.log("the app finishes at another node, with the title and the audience from before the reload");
+await line(-1);
+await ada.button("Share link").waitFor();
+assert.equal(new Set(patches.map((it) => it.url().split("/").pop())).size, 1);
+const { items } = await call(survivor.url, token, "GET", `users/${id}/videos`);
+assert.deepEqual(items.map((it) => [it.title, it.audience]), [["From the train", "unlisted"], ["By tus", "public"]]);
+const original = async (it) => Buffer.from(await (await fetch(it.sources[0].url)).arrayBuffer());
+assert.ok((await original(items[0])).equals(await original(items[1])));
+
+console.log("a file that is removed leaves the cluster, and one that is no video is rejected before it is posted");
+await ada.button("Post another one").click();
+await choose("IMG_4712.mp4");
+await freeze();
+await ada.sees("Ready to post");
+await glanceAt(ada, "upload-ready", out);
+await Promise.all([ada.page.waitForResponse((it) => it.request().method() === "DELETE"), ada.button("Remove this video").click()]);
+await ada.page.locator("input[type=file]").setInputFiles({ name: "a.mp4", mimeType: "video/mp4", buffer: Buffer.alloc(CHUNK, "a") });
+await ada.page.getByRole("alert").waitFor();
+await glanceAt(ada, "upload-rejected", out);
+ada.hasNoFaults(400, 409, 423);
+await browser.close();
+balancer.close();

@@ -1,0 +1,114 @@
+//! The oracle's rules for resumable uploads. Their pieces are small, so each one replaces the one before.
+use model::command::{Command, Operation, Reply};
+use model::error::Rejection;
+use model::id::UserId;
+use model::upload::{AppendUpload, CreateUpload};
+
+use super::{Expected, Oracle};
+
+#[derive(Clone, Debug, Default)]
+pub(in super::super) struct Upload {
+    pub(super) expires: u64,
+    length: Option<u64>,
+    pub(in super::super) offset: u64,
+    published: Option<Reply>,
+}
+
+impl Oracle {
+    /// Returns `None` for other operations.
+    pub(super) fn act_on_uploads(
+        &mut self,
+        command: &Command,
+        now: u64,
+        time: u64,
+    ) -> Option<Expected> {
+        let actor = self.actor(command.actor, now);
+        Some(match &command.operation {
+            Operation::CreateUpload(it) => actor.and_then(|me| self.create_upload(me, it, now)),
+            Operation::AppendUpload(it) => actor.and_then(|me| self.append(me, it)),
+            Operation::EndUpload(it) => actor.and_then(|me| {
+                self.unfinished(me, it.upload)?;
+                self.uploads.remove(&(me, it.upload));
+                Ok(Reply::Done)
+            }),
+            Operation::PublishUpload(it) => actor.and_then(|me| {
+                let known = self
+                    .uploads
+                    .get(&(me, it.upload))
+                    .filter(|it| it.expires > now);
+                if let Some(reply) = known.and_then(|it| it.published.clone()) {
+                    return Ok(reply);
+                }
+                let mut upload = self.unfinished(me, it.upload)?;
+                if upload.length != Some(upload.offset) {
+                    return Err(Rejection::UploadOffset {
+                        offset: upload.offset,
+                    });
+                }
+                self.uploads.remove(&(me, it.upload));
+                let share = Command {
+                    operation: it.video.clone().into(),
+                    ..command.clone()
+                };
+                let reply = self.act(&share, now, time);
+                upload.published = reply.clone().ok();
+                self.uploads.insert((me, it.upload), upload);
+                reply
+            }),
+            _ => return None,
+        })
+    }
+
+    pub(super) fn reserved(&self, user: UserId) -> u64 {
+        let own = self.uploads.keys().filter(|it| it.0 == user);
+        let own = own.filter_map(|it| self.unfinished(user, it.1).ok());
+        own.map(|it| it.length.unwrap_or(it.offset)).sum()
+    }
+
+    fn unfinished(&self, user: UserId, id: u64) -> Result<Upload, Rejection> {
+        let found = self.uploads.get(&(user, id)).cloned();
+        let found = found.filter(|it| it.expires > self.site.now && it.published.is_none());
+        found.ok_or(Rejection::UploadNotFound)
+    }
+
+    fn create_upload(&mut self, me: UserId, it: &CreateUpload, now: u64) -> Expected {
+        if self.uploads.contains_key(&(self.active(me)?, it.upload)) {
+            return Err(Rejection::RequestExpired);
+        }
+        // The daily quota is checked now, and spent by the publication.
+        let spent = self.site.actions.len();
+        self.spend_upload(me, it.length.unwrap_or(0))?;
+        self.site.actions.truncate(spent);
+        let upload = Upload {
+            expires: now + it.lifetime_ms,
+            length: it.length,
+            ..Upload::default()
+        };
+        self.uploads.insert((me, it.upload), upload);
+        Ok(Reply::Recorded { id: it.upload })
+    }
+
+    fn append(&mut self, me: UserId, it: &AppendUpload) -> Expected {
+        let old @ Upload { offset, .. } = &self.unfinished(me, it.upload)?;
+        let (end, length) = (
+            it.piece.map_or(*offset, |piece| piece.bytes),
+            old.length.or(it.length),
+        );
+        if it.offset != *offset || (it.piece.is_some() && end <= *offset) {
+            return Err(Rejection::UploadOffset { offset: *offset });
+        } else if length.is_some_and(|length| end > length) || it.length.or(length) != length {
+            return Err(Rejection::UploadLength);
+        } else if let more @ 1.. = length.unwrap_or(end) - old.length.unwrap_or(*offset) {
+            self.check_storage(me, more)?;
+        }
+        self.uploads.insert(
+            (me, it.upload),
+            Upload {
+                length,
+                offset: end,
+                ..old.clone()
+            },
+        );
+        Ok(Reply::Done)
+    }
+}
