@@ -4,7 +4,6 @@
 //! nothing between requests, so any node can continue any upload.
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::StreamExt as _;
 use model::upload::{self, AppendUpload, EndUpload, Piece, Upload};
 use tokio::time;
@@ -35,30 +34,21 @@ pub(crate) struct Resumable<'a> {
 }
 
 impl<'a> Resumable<'a> {
-    pub(crate) fn new(call: &'a Call, caller: Caller, id: u64, state: Upload) -> Self {
-        let pieces = Pieces::of(&call.app.uploads, caller.user, id);
-        Self {
-            call,
-            caller,
-            id,
-            pieces,
-            state,
-        }
-    }
-
     /// Reads the upload with all bytes that any node has acknowledged.
     ///
     /// # Errors
     /// [`Code::UploadNotFound`] if it has ended, or belongs to another user.
     pub(crate) async fn find(call: &'a Call, caller: Caller, id: u64) -> Result<Self, ApiError> {
         let view = call.read_behind_barrier().await?.view;
-        let state = upload::unfinished(&view, caller.user, id, call.now(&view)?)?;
-        Ok(Self::new(
+        let state = upload::get(&view, caller.user, id, call.now(&view)?)?;
+        let state = state.filter(Upload::is_unfinished);
+        Ok(Self {
             call,
             caller,
             id,
-            state.ok_or(Code::UploadNotFound)?,
-        ))
+            pieces: Pieces::of(&call.app.uploads, caller.user, id),
+            state: state.ok_or(Code::UploadNotFound)?,
+        })
     }
 
     /// Checks that a body of `size` bytes fits at `offset`, and records `length` if it is new.
@@ -68,19 +58,12 @@ impl<'a> Resumable<'a> {
         length: Option<u64>,
         size: u64,
     ) -> Result<(), ApiError> {
-        let append = AppendUpload {
-            upload: self.id,
-            offset,
-            length,
-            piece: None,
-        };
-        let next = self.state.after(append)?;
-        self.check_size(next.length, size)?;
-        if next != self.state {
-            self.call
-                .write(Some(self.caller.token), append.into())
-                .await?;
-            self.state = next;
+        if offset != self.state.offset() {
+            return Err(Code::UploadOffset.into());
+        }
+        self.check_size(length.or(self.state.length), size)?;
+        if length.is_some() && length != self.state.length {
+            self.commit(length, None).await?;
         }
         Ok(())
     }
@@ -122,19 +105,22 @@ impl<'a> Resumable<'a> {
     }
 
     /// Copies a complete upload to the spool, with the checks of a direct upload.
-    pub(crate) async fn assemble(&self) -> Result<ReceivedVideo, ApiError> {
-        if self.state.length != Some(self.state.offset()) {
+    pub(crate) async fn assemble(
+        call: &'a Call,
+        caller: Caller,
+        id: u64,
+    ) -> Result<ReceivedVideo, ApiError> {
+        let upload = Self::find(call, caller, id).await?;
+        if upload.state.length != Some(upload.state.offset()) {
             return Err(Code::UploadIncomplete.into());
         }
-        let Call { app, origin, .. } = self.call;
+        // The upload's bytes are already counted.
+        call.precheck_upload(caller, 0).await?;
+        let Call { app, origin, .. } = call;
         let options = app.options().upload.clone();
         let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, true)?;
-        for piece in &self.state.pieces {
-            let bytes = Bytes::from(self.read(*piece).await?);
-            // The spool copies whatever it is given.
-            for chunk in bytes.chunks(256 << 10) {
-                video.write(bytes.slice_ref(chunk)).await?;
-            }
+        for piece in &upload.state.pieces {
+            video.write(upload.read(*piece).await?.into()).await?;
         }
         video.end().await
     }
@@ -166,32 +152,31 @@ impl<'a> Resumable<'a> {
         let bucket_wait = Duration::from_millis(self.call.app.options().upload.bucket_wait_ms);
         let put = self.pieces.put(bytes.into(), bucket_wait);
         let piece = self.call.trace.time_bucket("bucket write", put).await?;
+        let committed = self.commit(None, Some(piece)).await;
+        let unlisted = match committed {
+            Ok(()) => tail,
+            // After an unknown outcome, the upload may list either.
+            Err(_) => Some(piece).filter(|_| self.call.write_status() != WriteStatus::Unknown),
+        };
+        if let Some(piece) = unlisted {
+            self.pieces.remove(piece).await;
+        }
+        committed
+    }
+
+    async fn commit(&mut self, length: Option<u64>, piece: Option<Piece>) -> Result<(), ApiError> {
         let append = AppendUpload {
             upload: self.id,
-            offset,
-            length: None,
-            piece: Some(piece),
+            offset: self.state.offset(),
+            length,
+            piece,
         };
-        if let Err(error) = self
-            .call
-            .write(Some(self.caller.token), append.into())
-            .await
-        {
-            // After an unknown outcome, the upload may list the piece.
-            if self.call.write_status() != WriteStatus::Unknown {
-                self.pieces.remove(piece).await;
-            }
+        let written = self.call.write(Some(self.caller.token), append.into());
+        written.await.map_err(|error| match error.code {
             // Another request was faster. The client's offset was right, and some clients give up after a 409.
-            let is_overtaken = error.code == Code::UploadOffset;
-            return Err(if is_overtaken {
-                Code::UploadInterrupted.into()
-            } else {
-                error
-            });
-        }
-        if let Some(tail) = tail {
-            self.pieces.remove(tail).await;
-        }
+            Code::UploadOffset => Code::UploadInterrupted.into(),
+            _ => error,
+        })?;
         self.state = self.state.after(append)?;
         Ok(())
     }
@@ -206,8 +191,8 @@ impl<'a> Resumable<'a> {
             return Err(Code::UploadInterrupted.into());
         }
         tracing::error!(
-            upload = self.id,
-            "a piece of an upload is missing or corrupt: check the bucket"
+            self.id,
+            "the bucket has lost or corrupted a piece of an upload"
         );
         self.end().await?;
         Err(Code::UploadNotFound.into())

@@ -136,15 +136,6 @@ pub(crate) async fn publish_resumable<F: UploadForm>(
     let (call, app) = (form.call(), form.call().app.clone());
     let caller = call.authenticate().await?;
     call.limit_user(LimitScope::UploadPerUser, caller)?;
-    let state = match Resumable::find(call, caller, id).await {
-        Ok(found) => found.state,
-        Err(error) => {
-            let written = earlier_reply(call, caller, id).await?.ok_or(error)?;
-            return Ok((form, caller, written));
-        }
-    };
-    // The upload's bytes are already counted.
-    call.precheck_upload(caller, 0).await?;
     let user_slot = Some(app.uploads.enter_as(caller.user).await?);
     let slot = app.uploads.enter(call.origin.client).await?;
     let upload = Upload {
@@ -153,7 +144,7 @@ pub(crate) async fn publish_resumable<F: UploadForm>(
         bytes_min: 0,
         user_slot,
         video: None,
-        resumable: Some((id, state)),
+        resumable: Some(id),
     };
     complete(&app, upload, slot, connection).await
 }
@@ -215,8 +206,8 @@ struct Upload<F> {
     bytes_min: u64,
     user_slot: Option<Share<UserId>>,
     video: Option<ReceivedVideo>,
-    /// The resumable upload that has the video, and its id.
-    resumable: Option<(u64, model::upload::Upload)>,
+    /// The id of the resumable upload that has the video.
+    resumable: Option<u64>,
 }
 
 impl<F: UploadForm> Upload<F> {
@@ -275,19 +266,16 @@ impl<F: UploadForm> Upload<F> {
         let (caller, title) = self.check()?;
         let call = self.form.call();
         let (mut sharing, labels) = self.form.choices()?;
-        let upload = self.resumable.as_ref().map(|(id, _)| *id);
-        let video = match self.resumable.take() {
-            Some((id, state)) => match Resumable::new(call, caller, id, state).assemble().await {
+        let video = match (self.video.take(), self.resumable) {
+            (Some(video), _) => video,
+            (None, None) => return Err(ApiError::missing(F::FILE)),
+            (None, Some(id)) => match Resumable::assemble(call, caller, id).await {
                 Ok(video) => video,
-                // A concurrent request may have published the upload, and deleted its pieces.
+                // An earlier or a concurrent request may have published the upload.
                 Err(error) => {
                     return Ok((caller, earlier_reply(call, caller, id).await?.ok_or(error)?));
                 }
             },
-            None => self
-                .video
-                .take()
-                .ok_or_else(|| ApiError::missing(F::FILE))?,
         };
         if sharing.audience.is_some_and(|it| it != Audience::Public)
             || sharing.comments_off == Some(true)
@@ -328,17 +316,16 @@ impl<F: UploadForm> Upload<F> {
             sharing,
             labels,
         };
-        let operation = match (upload, level) {
+        let operation = match (self.resumable, level) {
             (Some(upload), _) => PublishUpload { upload, video }.into(),
             (_, level::COMMUNITY..) => video.into(),
             (_, level::RENDITIONS..) => video.video.into(),
             _ => video.video.publish.into(),
         };
         let written = write(call, caller, operation, stored).await?;
-        if let Some(id) = upload {
-            Pieces::of(&call.app.uploads, caller.user, id)
-                .remove_all()
-                .await;
+        if let Some(id) = self.resumable {
+            let pieces = Pieces::of(&call.app.uploads, caller.user, id);
+            pieces.remove_all().await;
         }
         Ok((caller, written))
     }

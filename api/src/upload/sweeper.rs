@@ -118,7 +118,8 @@ impl Sweeper {
             // This node may not have applied the upload's creation yet.
             for consistency in [Consistency::Local, Consistency::Linearizable] {
                 let view = self.read(consistency).await?.view;
-                if upload::unfinished(&view, user, id, time::log_time(&view)?)?.is_some() {
+                let found = upload::get(&view, user, id, time::log_time(&view)?)?;
+                if found.is_some_and(|it| it.is_unfinished()) {
                     return Ok(None);
                 }
             }

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use axum::extract::{Request, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::{AppendHeaders, IntoResponse, NoContent, Response};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, request};
-use jiff::fmt::rfc2822::DateTimePrinter;
 use model::command::Reply;
 use model::id::ID_MAX;
 use model::upload::{CreateUpload, Upload};
@@ -28,7 +27,8 @@ use crate::v1::scalar::parse_id;
 const VERSION: &str = "1.0.0";
 const EXTENSIONS: &str = "creation,creation-defer-length,termination,expiration";
 const ONE: &str = "/v1/uploads/{id}";
-const METADATA_BYTES_MAX: usize = 2_048;
+const HTTP_DATE: &str = "%a, %d %b %Y %H:%M:%S GMT";
+const HEADER_BYTES_MAX: usize = 2_048;
 
 pub(super) fn routes() -> [Row<V1>; 5] {
     let rows = [
@@ -62,74 +62,50 @@ pub(crate) fn describe_server(app: &App, headers: &mut HeaderMap) {
 
 /// `POST /v1/uploads`
 async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
-    let headers = request.headers().clone();
-    // A relative URL, so that the client stays at the balancer or the path prefix that it came through.
-    let folder = if request.uri().path().ends_with('/') {
-        ""
-    } else {
-        "uploads/"
-    };
+    let (headers, has_slash) = (
+        request.headers().clone(),
+        request.uri().path().ends_with('/'),
+    );
     let call = V1Call::receive(&api, request, 0).await?;
     let caller = authenticate(&call, &headers, LimitScope::UploadPerUser).await?;
     let length = length(&call, &headers)?;
     if text(&headers, "Upload-Defer-Length")? != length.is_none().then_some("1") {
         let message = "send either Upload-Length or `Upload-Defer-Length: 1`";
-        return Err(ApiError::invalid(
-            Code::ParameterMissing,
-            "Upload-Length",
-            message,
-        ));
+        return Err(ApiError::new(Code::ParameterMissing, message));
     }
     let metadata = text(&headers, "Upload-Metadata")?.unwrap_or_default();
+    let lifetime_s = call.app.options().upload.resumable_lifetime_s;
     let create = CreateUpload {
         upload: u64::from_be_bytes(seam::random(&*call.app.parts.random)) & ID_MAX,
         length,
         metadata: metadata.to_owned(),
-        lifetime_ms: call
-            .app
-            .options()
-            .upload
-            .resumable_lifetime_s
-            .saturating_mul(1_000),
+        lifetime_ms: lifetime_s.saturating_mul(1_000),
     };
     let written = call.write(Some(caller.token), create.into()).await?;
     let Reply::Recorded { id } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };
-    let view = call.read_after(&written).await?.view;
-    let upload = model::upload::unfinished(&view, caller.user, id, call.now(&view)?)?;
-    let location = [("location", format!("{folder}{id}"))];
-    Ok((
-        location,
-        respond(StatusCode::CREATED, &upload.ok_or(Code::UploadNotFound)?),
-    )
-        .into_response())
+    let upload = Resumable::find(&call, caller, id).await?;
+    let response = respond(StatusCode::CREATED, &upload.state);
+    // A relative URL, so that the client stays at the balancer or the path prefix that it came through.
+    let folder = if has_slash { "" } else { "uploads/" };
+    Ok(([("location", format!("{folder}{id}"))], response).into_response())
 }
 
 /// `HEAD`, `PATCH` and `DELETE /v1/uploads/{id}`, or `POST` with one of these in `X-HTTP-Method-Override`.
 async fn resume(State(api): State<V1>, request: Request) -> HandlerResult {
     let (head, body) = request.into_parts();
-    let options = api.app.options().upload.clone();
-    let body = UploadBody::of(
-        &head.headers,
-        body,
-        options.bytes_max,
-        &options,
-        &api.app.drain,
-    );
+    let (options, drain) = (api.app.options().upload.clone(), &api.app.drain);
+    let body = UploadBody::of(&head.headers, body, options.bytes_max, &options, drain);
     let mut call = Call::of_head(&api.app, &head)?;
     // The offset makes a retry safe, and one request can need several commands.
     call.idempotency_key = None;
-    let trace = call.trace.clone();
+    let within = Duration::from_millis(options.timeout_ms);
     // In a separate task, so that the bytes of a client that disconnects are still stored.
-    let task = tokio::spawn(async move {
-        let handled = handle(&mut call, &head, body);
-        let handled = time::timeout(
-            Duration::from_millis(options.timeout_ms),
-            trace.within(handled),
-        );
-        handled.await.unwrap_or_else(|_| Err(Code::TooSlow.into()))
-    });
+    let task = tokio::spawn(call.trace.clone().within(async move {
+        let handled = time::timeout(within, handle(&mut call, &head, body)).await;
+        handled.unwrap_or_else(|_| Err(Code::TooSlow.into()))
+    }));
     task.await.unwrap_or_else(|_| Err(seam::GivenUp.into()))
 }
 
@@ -142,32 +118,21 @@ async fn handle(call: &mut Call, head: &request::Parts, body: UploadBody) -> Han
     let caller = authenticate(call, headers, LimitScope::WritePerUser).await?;
     let id = head.uri.path().trim_end_matches('/').rsplit('/').next();
     let id = parse_id("id", id.unwrap_or_default()).map_err(|_| Code::UploadNotFound)?;
-    if method == "HEAD" {
-        return Ok(respond(
-            StatusCode::OK,
-            &Resumable::find(call, caller, id).await?.state,
-        ));
-    } else if method == "DELETE" {
-        Resumable::find(call, caller, id).await?.end().await?;
-        return Ok(StatusCode::NO_CONTENT.into_response());
-    } else if method != "PATCH" {
-        return Err(Code::MethodUnknown.into());
+    let mut upload = Resumable::find(call, caller, id).await?;
+    match method {
+        "HEAD" => return Ok(respond(StatusCode::OK, &upload.state)),
+        "DELETE" => return upload.end().await.map(|()| NoContent.into_response()),
+        "PATCH" => {}
+        _ => return Err(Code::MethodUnknown.into()),
     }
     if content_type(headers) != "application/offset+octet-stream" {
         return Err(Code::UploadContentType.into());
     }
-    let offset =
-        number(headers, "Upload-Offset")?.ok_or_else(|| ApiError::missing("Upload-Offset"))?;
-    let length = length(call, headers)?;
-    let uploads = &call.app.uploads;
-    let _slots = (
-        uploads.enter_as(caller.user).await?,
-        uploads.enter(call.origin.client).await?,
-    );
-    let mut upload = Resumable::find(call, caller, id).await?;
-    upload
-        .begin(offset, length, declared(headers).unwrap_or(0))
-        .await?;
+    let offset = number(headers, "Upload-Offset")?.ok_or(ApiError::missing("Upload-Offset"))?;
+    let size = declared(headers).unwrap_or(0);
+    upload.begin(offset, length(call, headers)?, size).await?;
+    let _user_slot = call.app.uploads.enter_as(caller.user).await?;
+    let _slot = call.app.uploads.enter(call.origin.client).await?;
     upload.append(body).await?;
     Ok(respond(StatusCode::NO_CONTENT, &upload.state))
 }
@@ -186,48 +151,32 @@ async fn authenticate(
 }
 
 fn respond(status: StatusCode, upload: &Upload) -> Response {
-    let expires = i64::try_from(upload.expires.0).ok();
-    let expires = expires.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-    let expires =
-        expires.and_then(|it| DateTimePrinter::new().timestamp_to_rfc9110_string(&it).ok());
-    let headers = [
-        ("upload-offset", Some(upload.offset().to_string())),
-        ("upload-length", upload.length.map(|it| it.to_string())),
-        (
-            "upload-defer-length",
-            upload.length.is_none().then(|| "1".to_owned()),
-        ),
-        (
-            "upload-metadata",
-            Some(upload.metadata.clone()).filter(|it| !it.is_empty()),
-        ),
-        ("upload-expires", expires),
+    let millis = i64::try_from(upload.expires.0).unwrap_or(i64::MAX);
+    let expires = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
+    let mut headers = vec![
+        ("upload-offset", upload.offset().to_string()),
+        ("upload-expires", expires.strftime(HTTP_DATE).to_string()),
+        ("upload-metadata", upload.metadata.clone()),
+        match upload.length {
+            Some(length) => ("upload-length", length.to_string()),
+            None => ("upload-defer-length", "1".to_owned()),
+        },
     ];
-    let present = headers
-        .into_iter()
-        .filter_map(|(name, value)| Some((name, value?)));
-    (status, axum::response::AppendHeaders(present)).into_response()
+    headers.retain(|(_, value)| !value.is_empty());
+    (status, AppendHeaders(headers)).into_response()
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, ApiError> {
-    let Some(value) = headers.get(name) else {
-        return Ok(None);
-    };
-    let text = value
-        .to_str()
-        .ok()
-        .filter(|it| it.len() <= METADATA_BYTES_MAX);
-    text.map(Some).ok_or_else(|| {
-        let message = format!("{name} must be ASCII text of at most {METADATA_BYTES_MAX} bytes");
-        ApiError::invalid(Code::TextInvalid, name, message)
-    })
+    match headers.get(name).map(HeaderValue::to_str).transpose() {
+        Ok(text) if text.map_or(0, str::len) <= HEADER_BYTES_MAX => Ok(text),
+        _ => Err(ApiError::from(Code::TextInvalid).about(name)),
+    }
 }
 
 fn number(headers: &HeaderMap, name: &str) -> Result<Option<u64>, ApiError> {
     let invalid = |_| ApiError::from(Code::NumberInvalid).about(name);
-    text(headers, name)?
-        .map(|text| parse_id(name, text).map_err(invalid))
-        .transpose()
+    let parse = |text| parse_id(name, text).map_err(invalid);
+    text(headers, name)?.map(parse).transpose()
 }
 
 fn length(call: &Call, headers: &HeaderMap) -> Result<Option<u64>, ApiError> {

@@ -87,6 +87,11 @@ impl Upload {
         self.pieces.iter().map(|piece| piece.bytes).sum()
     }
 
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
+        self.published.is_none()
+    }
+
     /// Returns the last piece, if it is smaller than [`PIECE_BYTES_MIN`].
     #[must_use]
     pub fn tail(&self) -> Option<Piece> {
@@ -137,19 +142,6 @@ pub fn get(
     Ok(stored.filter(|it| it.expires > now))
 }
 
-/// Like [`get`], but `None` after the publication.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
-pub fn unfinished(
-    view: &impl View,
-    user: UserId,
-    upload: u64,
-    now: Timestamp,
-) -> Result<Option<Upload>, Fault> {
-    Ok(get(view, user, upload, now)?.filter(|it| it.published.is_none()))
-}
-
 /// Returns the total size of the unfinished uploads of `user`: their declared lengths, or else their stored bytes.
 ///
 /// # Errors
@@ -187,14 +179,11 @@ fn list(view: &impl View, parts: impl key::KeyPart) -> Result<Vec<(key::UploadOf
     view.list(parts, None).collect()
 }
 
-fn expiry(
-    &key::UploadOf { user, upload }: &key::UploadOf,
-    expires: Timestamp,
-) -> key::UploadExpiry {
+pub(crate) fn expiry(key: &key::UploadOf, expires: Timestamp) -> key::UploadExpiry {
     key::UploadExpiry {
         expires,
-        user,
-        upload,
+        user: key.user,
+        upload: key.upload,
     }
 }
 
@@ -206,7 +195,8 @@ fn remove(db: &mut Overlay<'_, impl View>, key: &key::UploadOf, expires: Timesta
 /// Returns an unfinished upload of the actor.
 fn own(at: &Transaction<'_, impl View>, upload: u64) -> Result<(key::UploadOf, Upload), Error> {
     let user = at.actor()?;
-    let found = unfinished(&at.db, user, upload, at.now)?.ok_or(Rejection::UploadNotFound)?;
+    let found = get(&at.db, user, upload, at.now)?.filter(Upload::is_unfinished);
+    let found = found.ok_or(Rejection::UploadNotFound)?;
     Ok((key::UploadOf { user, upload }, found))
 }
 

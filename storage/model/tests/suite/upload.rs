@@ -10,6 +10,7 @@ use model::upload::{
 };
 use model::visibility::Labels;
 
+use crate::samples::{self, publish_video};
 use crate::scripts::line::Args;
 use crate::world::World;
 
@@ -19,72 +20,40 @@ pub(crate) const REJECTIONS: [Rejection; 4] = [
     Rejection::UploadLength,
     Rejection::TooManyUploads,
 ];
-const WORDS: [&str; 4] = [
-    "create_upload",
-    "append_upload",
-    "end_upload",
-    "publish_upload",
-];
-
-/// One of each command, in the order of [`WORDS`].
+/// One of each command. `bytes` is the size of the piece.
+#[rustfmt::skip]
 fn commands(upload: u64, offset: u64, length: Option<u64>, bytes: Option<u64>) -> [Operation; 4] {
-    let (metadata, lifetime_ms, piece) = ("m".to_owned(), 1_000, bytes.map(piece));
-    let (sharing, labels) = (Sharing::default(), Labels::default());
-    let video = ShareVideo {
-        video: crate::samples::publish_video(),
-        sharing,
-        labels,
-    };
+    let piece = bytes.map(|bytes| Piece { tag: 7, bytes, checksum: 8 });
+    let video = ShareVideo { video: publish_video(), sharing: Sharing::default(), labels: Labels::default() };
     [
-        CreateUpload {
-            upload,
-            length,
-            metadata,
-            lifetime_ms,
-        }
-        .into(),
-        AppendUpload {
-            upload,
-            offset,
-            length,
-            piece,
-        }
-        .into(),
+        CreateUpload { upload, length, metadata: "m".to_owned(), lifetime_ms: 1_000 }.into(),
+        AppendUpload { upload, offset, length, piece }.into(),
         EndUpload { upload }.into(),
         PublishUpload { upload, video }.into(),
     ]
-}
-
-fn piece(bytes: u64) -> Piece {
-    let (tag, checksum) = (7, 8);
-    Piece {
-        tag,
-        bytes,
-        checksum,
-    }
 }
 
 pub(crate) fn operations() -> [Operation; 4] {
     commands(5, 6, Some(300), Some(9))
 }
 
+#[rustfmt::skip]
 pub(crate) fn record() -> Upload {
     Upload {
         expires: Timestamp(9),
         length: Some(300),
         metadata: "m".to_owned(),
-        pieces: vec![piece(9)],
+        pieces: vec![Piece { tag: 7, bytes: 9, checksum: 8 }],
         published: Some((VideoId(2049), Timestamp(8))),
     }
 }
 
 pub(crate) fn operation(word: &str, args: &Args) -> Option<Operation> {
-    let place = WORDS.iter().position(|it| *it == word)?;
-    let (upload, offset) = (
-        args.word(0).parse().unwrap(),
-        args.number("offset").unwrap_or(0),
-    );
-    Some(commands(upload, offset, args.number("length"), args.number("piece"))[place].clone())
+    word.strip_suffix("_upload")?;
+    let upload = args.word(0).parse().unwrap();
+    let offset = args.number("offset").unwrap_or(0);
+    let all = commands(upload, offset, args.number("length"), args.number("piece"));
+    all.into_iter().find(|it| samples::word(it) == word)
 }
 
 #[test]

@@ -155,7 +155,7 @@ impl Client {
                 13..=14 => self.read_likes(node).await,
                 15 => self.read_follows(node).await,
                 16..=17 => self.read_comments(node).await,
-                18 if self.rng.below(3) == 0 => self.upload(node).await,
+                18 if self.rng.below(3) == 0 => self.upload().await.unwrap_or_default(),
                 18 => self.publish(node).await,
                 19 => self.read_published(node).await,
                 20 => self.claim_name(node).await,

@@ -32,24 +32,18 @@ impl Oracle {
                 Ok(Reply::Done)
             }),
             Operation::PublishUpload(it) => actor.and_then(|me| {
-                let known = self
-                    .uploads
-                    .get(&(me, it.upload))
-                    .filter(|it| it.expires > now);
+                let known = self.uploads.get(&(me, it.upload));
+                let known = known.filter(|it| it.expires > now);
                 if let Some(reply) = known.and_then(|it| it.published.clone()) {
                     return Ok(reply);
                 }
-                let mut upload = self.unfinished(me, it.upload)?;
-                if upload.length != Some(upload.offset) {
-                    return Err(Rejection::UploadOffset {
-                        offset: upload.offset,
-                    });
+                let mut upload @ Upload { offset, .. } = self.unfinished(me, it.upload)?;
+                if upload.length != Some(offset) {
+                    return Err(Rejection::UploadOffset { offset });
                 }
                 self.uploads.remove(&(me, it.upload));
-                let share = Command {
-                    operation: it.video.clone().into(),
-                    ..command.clone()
-                };
+                let mut share = command.clone();
+                share.operation = it.video.clone().into();
                 let reply = self.act(&share, now, time);
                 upload.published = reply.clone().ok();
                 self.uploads.insert((me, it.upload), upload);
@@ -89,26 +83,18 @@ impl Oracle {
     }
 
     fn append(&mut self, me: UserId, it: &AppendUpload) -> Expected {
-        let old @ Upload { offset, .. } = &self.unfinished(me, it.upload)?;
-        let (end, length) = (
-            it.piece.map_or(*offset, |piece| piece.bytes),
-            old.length.or(it.length),
-        );
-        if it.offset != *offset || (it.piece.is_some() && end <= *offset) {
-            return Err(Rejection::UploadOffset { offset: *offset });
+        let mut upload @ Upload { offset, .. } = self.unfinished(me, it.upload)?;
+        let end = it.piece.map_or(offset, |piece| piece.bytes);
+        let length = upload.length.or(it.length);
+        if it.offset != offset || (it.piece.is_some() && end <= offset) {
+            return Err(Rejection::UploadOffset { offset });
         } else if length.is_some_and(|length| end > length) || it.length.or(length) != length {
             return Err(Rejection::UploadLength);
-        } else if let more @ 1.. = length.unwrap_or(end) - old.length.unwrap_or(*offset) {
+        } else if let more @ 1.. = length.unwrap_or(end) - upload.length.unwrap_or(offset) {
             self.check_storage(me, more)?;
         }
-        self.uploads.insert(
-            (me, it.upload),
-            Upload {
-                length,
-                offset: end,
-                ..old.clone()
-            },
-        );
+        (upload.length, upload.offset) = (length, end);
+        self.uploads.insert((me, it.upload), upload);
         Ok(Reply::Done)
     }
 }
