@@ -29,65 +29,82 @@ for (let tries = 0; !(await call(nodes[0].url, undefined, "GET", "site")).featur
   await sleep(100);
 }
 const { id, name, token } = await register(nodes[0].url, "ada");
-const browser = await openBrowser(program);
-const logIn = (context) => context.addInitScript((it) => localStorage.setItem("yin.account", it), JSON.stringify({ id, name, token }));
-const ada = await Person.arrive(browser, `${nodes[0].url}/#/upload`, PHONE, logIn);
+
+/** Relays connections to the node that `pick` returns. Once `passes(bytes)` is false, a connection stays silent. */
+async function relay(pick, passes) {
+  const server = createServer((client) => {
+    const node = connect(new URL(pick().url).port, "127.0.0.1");
+    client.on("data", (bytes) => (passes(bytes.length) ? node.write(bytes) : client.pause()));
+    client.on("end", () => node.end()).on("error", () => node.destroy());
+    node.on("error", () => client.destroy()).pipe(client);
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+/** The app enters a tunnel after so many more bytes of an upload. */
+let untilTunnel = buffer.length / 4;
 const patches = [];
-ada.page.on("request", (request) => { if (request.method() === "PATCH") patches.push(request); });
-const devtools = await ada.context.newCDPSession(ada.page);
-const line = (uploadThroughput, offline = false) =>
-  devtools.send("Network.emulateNetworkConditions", { offline, latency: 0, downloadThroughput: -1, uploadThroughput });
-const reaches = (percent) => ada.page.waitForFunction((it) => document.querySelector("progress")?.value >= it, percent);
-const choose = (name) => ada.page.locator("input[type=file]").setInputFiles({ name, mimeType: "video/mp4", buffer });
-const freeze = () => ada.page.locator(".preview video").evaluate((video) => { video.playbackRate = 0; });
-const lastOffset = () => Number(patches.at(-1).headers()["upload-offset"]);
+const browser = await openBrowser(program);
+const origins = nodes.map(({ url }) => ({ origin: url, localStorage: [{ name: "yin.account", value: JSON.stringify({ id, name, token }) }] }));
+const ada = await Person.arrive(browser, `${nodes[0].url}/#/upload`, { ...PHONE, storageState: { origins } }, async (context) => {
+  for (const node of nodes) {
+    const line = await relay(() => node, (bytes) => (untilTunnel -= bytes) > 0);
+    await context.route(`${node.url}/v1/uploads/*`, (route) => {
+      const request = route.request();
+      if (request.method() === "PATCH") patches.push({ node, url: request.url(), offset: Number(request.headers()["upload-offset"]) });
+      return route.continue({ url: request.url().replace(node.url, line) });
+    });
+  }
+});
+const choose = async (name) => {
+  await ada.page.locator("input[type=file]").setInputFiles({ name, mimeType: "video/mp4", buffer });
+  await ada.page.locator(".preview video").evaluate((video) => { video.playbackRate = 0; });
+};
+/** Waits until the app is in the tunnel, and the cluster has what came before. Returns the upload's offset. */
+async function stalled() {
+  for (let tries = 0; untilTunnel > 0; tries++) {
+    assert.ok(tries < 900, "the app does not send");
+    await sleep(100);
+  }
+  await ada.sees("Waiting for a connection…");
+  const head = await fetch(patches.at(-1).url, { method: "HEAD", headers: { Authorization: `Bearer ${token}`, "Tus-Resumable": "1.0.0" } });
+  return Number(head.headers.get("Upload-Offset"));
+}
 
 console.log("the upload begins before there is a title, and continues after a tunnel");
 await ada.sees("Choose a video");
 await glanceAt(ada, "upload-empty", out);
-await devtools.send("Network.enable");
-await line(CHUNK);
 await choose("IMG_4711.mp4");
-await freeze();
-await reaches(20);
-await line(0, true);
-await ada.sees("Waiting for a connection…");
+const beforeTunnel = await stalled();
+await ada.context.setOffline(true);
 await ada.page.getByLabel("Title").fill("From the train");
 await ada.field("Who can watch").selectOption("Anyone with the link");
 await glanceAt(ada, "upload-offline", out);
-await Promise.all([ada.page.waitForRequest((it) => it.method() === "PATCH"), line(CHUNK / 16)]);
-const afterTunnel = lastOffset();
-assert.ok(afterTunnel > buffer.length / 10, `continued at ${afterTunnel}`);
+untilTunnel = buffer.length / 4;
+await ada.context.setOffline(false);
+const beforeReload = await stalled();
+assert.ok(beforeTunnel > 0 && patches.at(-1).offset >= beforeTunnel, `continued at ${patches.at(-1).offset} of ${beforeTunnel}`);
 
 console.log("it resumes after a reload, although the file now has another name and date");
-await line(-1, true);
-await ada.sees("Waiting for a connection…");
-await ada.page.goto("about:blank");
-await line(CHUNK / 16);
-await ada.page.goto(`${nodes[0].url}/#/upload`);
+await ada.page.reload();
 await ada.sees("Continue your upload");
 await glanceAt(ada, "upload-continue", out);
-await Promise.all([ada.page.waitForRequest((it) => it.method() === "PATCH"), choose("trim.5C1F.mp4")]);
-await freeze();
-assert.ok(lastOffset() >= afterTunnel, `resumed at ${lastOffset()}`);
+untilTunnel = buffer.length / 4;
+await choose("trim.5C1F.mp4");
 await ada.button("Post").click();
+await stalled();
+assert.ok(patches.at(-1).offset >= beforeReload, `resumed at ${patches.at(-1).offset} of ${beforeReload}`);
 await lookAt(ada, "upload-posting", out);
 
 console.log("their node dies when tus-js-client has sent half of its file");
-const victim = nodes.find((node) => patches.at(-1).url().startsWith(node.url));
+const victim = patches.at(-1).node;
 const survivor = nodes.find((node) => node !== victim);
 let received = 0;
-const balancer = createServer((client) => {
-  const isFirstHalf = received < buffer.length / 2;
-  const node = connect(new URL((isFirstHalf ? victim : survivor).url).port, "127.0.0.1");
-  client.on("data", (bytes) => {
-    const before = received;
-    received += bytes.length;
-    if (before < buffer.length / 2 && received >= buffer.length / 2) process.kill(victim.pid, "SIGKILL");
-  });
-  for (const [from, to] of [[client, node], [node, client]]) from.on("error", () => to.destroy()).pipe(to);
-}).listen(0, "127.0.0.1");
-await once(balancer, "listening");
+const balancer = await relay(() => (received < buffer.length / 2 ? victim : survivor), (bytes) => {
+  if (received < buffer.length / 2 && received + bytes >= buffer.length / 2) process.kill(victim.pid, "SIGKILL");
+  return (received += bytes);
+});
 
 // A page of another origin, so that CORS is tested too.
 const page = await browser.newPage({ bypassCSP: true });
@@ -99,7 +116,7 @@ const url = await page.evaluate((options) => new Promise((resolve, onError) => {
   const upload = new tus.Upload(document.querySelector("input").files[0], { ...options, onError, onSuccess: () => resolve(upload.url) });
   upload.start();
 }), {
-  endpoint: `http://127.0.0.1:${balancer.address().port}/v1/uploads`,
+  endpoint: `${balancer}/v1/uploads`,
   headers: { Authorization: `Bearer ${token}` },
   chunkSize: CHUNK,
   retryDelays: [0, 1_000, 3_000, 5_000, 10_000, 20_000],
@@ -113,9 +130,9 @@ await page.waitForFunction(() => document.querySelector("video").currentTime > 0
 await page.close();
 
 console.log("the app finishes at another node, with the title and the audience from before the reload");
-await line(-1);
+untilTunnel = Infinity;
 await ada.button("Share link").waitFor();
-assert.equal(new Set(patches.map((it) => it.url().split("/").pop())).size, 1);
+assert.equal(new Set(patches.map((it) => it.url.split("/").pop())).size, 1);
 const { items } = await call(survivor.url, token, "GET", `users/${id}/videos`);
 assert.deepEqual(items.map((it) => [it.title, it.audience]), [["From the train", "unlisted"], ["By tus", "public"]]);
 const original = async (it) => Buffer.from(await (await fetch(it.sources[0].url)).arrayBuffer());
@@ -124,7 +141,6 @@ assert.ok((await original(items[0])).equals(await original(items[1])));
 console.log("a file that is removed leaves the cluster, and one that is no video is rejected before it is posted");
 await ada.button("Post another one").click();
 await choose("IMG_4712.mp4");
-await freeze();
 await ada.sees("Ready to post");
 await glanceAt(ada, "upload-ready", out);
 await Promise.all([ada.page.waitForResponse((it) => it.request().method() === "DELETE"), ada.button("Remove this video").click()]);
@@ -133,4 +149,5 @@ await ada.page.getByRole("alert").waitFor();
 await glanceAt(ada, "upload-rejected", out);
 ada.hasNoFaults(400, 409, 423);
 await browser.close();
-balancer.close();
+// The relays still have silent connections.
+process.exit();

@@ -57,7 +57,7 @@ function Chooser({ stored }) {
     chooseFirst(event.dataTransfer.files);
   };
   return html`
-    <div class="choice">
+    <div class="picker">
       <label class="chooser ${isOver ? "is-over" : ""}"
         onDragOver=${drag(true)} onDragLeave=${drag(false)} onDrop=${drop}>
         <${FileInput} />
@@ -93,7 +93,7 @@ function Preview(current) {
   useEffect(() => setUnknown(false), [url]);
   const toggle = ({ target }) => (target.paused ? target.play() : target.pause());
   return html`
-    <div class="preview chosen">
+    <div class="preview picked">
       ${isUnknown
         ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
         : html`<video src=${url} muted autoplay loop playsinline onClick=${toggle} onError=${() => setUnknown(true)}></video>`}
@@ -116,7 +116,7 @@ function Progress({ file, step, sent, isMoving, isWaiting, failure }) {
   const size = sizeOf(file.size);
   const part = t("upload.part", { sent: sizeOf(Math.max(sent, 1)), size });
   let state = [t("upload.paused", { percent }), part, "is-waiting"];
-  if (isWaiting) state = [t("upload.waiting"), t("upload.waitingHint", { percent }), "is-waiting"];
+  if (isWaiting) state = [t("upload.waiting"), t("upload.waitingHint"), "is-waiting"];
   else if (step === "checking") state = [t("checking"), size];
   else if (isMoving || step === "sending") state = [t("sending", { percent }), part];
   else if (failure || sent === 0) return html`<small>${size}</small>`;

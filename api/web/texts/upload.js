@@ -5,7 +5,7 @@ addTexts({
   "upload.ready": ["Ready to post", "已上传，可以发布"],
   "upload.paused": ["Paused at {percent}%", "已暂停，进度 {percent}%"],
   "upload.waiting": ["Waiting for a connection…", "等待网络连接…"],
-  "upload.waitingHint": ["{percent}% is sent. The rest follows by itself.", "已上传 {percent}%，联网后自动继续。"],
+  "upload.waitingHint": ["It will continue automatically.", "联网后将自动继续。"],
   "upload.part": ["{sent} of {size}", "{sent} / {size}"],
   "upload.willPost": ["Your video will be posted when the upload ends. Keep this app open.", "上传完成后将自动发布，请不要关闭应用。"],
   "upload.posting": ["Posting…", "正在发布…"],
