@@ -23,7 +23,7 @@ import urllib.request
 
 from cluster import KEYS, ROOT, Cluster, call, free_port, register, until
 from proxies import Proxy, use_tools
-from uploads import run
+from uploads import CLIP, run
 
 HERE = pathlib.Path(__file__).resolve().parent / "tus"
 CHUNK = 2 << 20
@@ -139,13 +139,13 @@ class OnVersity(Cluster):
 
 
 def memory(yin, work):
-    small, large = (make_video(work, size).read_bytes() for size in [1, 200_000_000])
+    small, large = CLIP.read_bytes(), make_video(work, 200_000_000).read_bytes()
     for name, kind in {"embedded S3": Cluster, "versitygw": OnVersity}.items():
         with kind(yin, tempfile.mkdtemp(dir=work), 1) as cluster:
             url, process = cluster.urls[0], pathlib.Path(f"/proc/{cluster.processes['node0'].pid}")
             read = lambda field: 1024 * int(re.search(rf"{field}:\s+(\d+)", (process / "status").read_text())[1])
             user = User(url)
-            # Loads the code, and resets the peak.
+            # Loads the code with a clip that is too small to leave buffers behind, and resets the peak.
             user.publish(url, user.upload(url, small, len(small)))
             (process / "clear_refs").write_text("5")
             before = read("VmRSS")

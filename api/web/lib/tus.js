@@ -30,7 +30,8 @@ export async function transfer(file, id, { signal, report }) {
     // An unreadable file would look like a network error. Phones delete the copy that they gave to the browser.
     const chunk = await file.slice(start, start + CHUNK_BYTES).arrayBuffer().catch(unreadable);
     const headers = { ...TUS, "Upload-Offset": start, "Content-Type": "application/offset+octet-stream" };
-    const onProgress = ({ loaded }) => report({ sent: start + loaded, isWaiting: false });
+    // These bytes may only have reached a buffer, so they never complete the file.
+    const onProgress = ({ loaded }) => report({ sent: Math.min(start + loaded, file.size - 1), isWaiting: false });
     return offsetOf(await tus("PATCH", `v1/uploads/${id}`, headers, chunk, { onProgress, onSilence }));
   };
   for (let isNew = false; offset !== file.size; ) {
@@ -47,6 +48,7 @@ export async function transfer(file, id, { signal, report }) {
       id = null;
     }
   }
+  report({ sent: file.size });
   return id;
 }
 

@@ -11,6 +11,7 @@ import { say } from "../ui/notice.js";
 
 /** How long a node may take to check and store a video, before another one is asked. */
 const CHECK_MS = 60_000;
+const NOT_A_VIDEO = 3008;
 
 /** The id of the person that the upload belongs to, also while they are logged out. */
 let owner = account.value?.id;
@@ -19,7 +20,7 @@ let owner = account.value?.id;
  * `file`, `title`, `failure`, and `step`: `"editing"`, `"sending"` once the user has posted, `"checking"` when the last
  * byte is sent too, or `"done"` when the cluster has accepted the `video`. `access` has the audience, comment and label
  * fields that the user has changed. `sent` counts bytes, `isMoving` says that more are being sent, and `isWaiting` that
- * there is no connection. `stored` is `{ id, fingerprint, name, percent }` of the upload in the cluster.
+ * there is no connection. `stored` is `{ id, fingerprint, name }` of the upload in the cluster.
  */
 export const upload = new Store(blank());
 /** Aborts all requests for the current file. */
@@ -46,8 +47,7 @@ export function choose(file) {
 /** Removes the file from the form and from the cluster. */
 export function discard() {
   stop();
-  if (upload.value.stored) abandon(upload.value.stored.id);
-  store(null);
+  forgetStored();
   set({ file: null, sent: 0, failure: null });
 }
 
@@ -64,8 +64,11 @@ export async function publish(defaults) {
     store(null);
     for (const draft of ["title", "access"]) keep(`draft.${draft}.${owner}`, null);
     set({ step: "done", video: keepVideo(posted.response) });
+    tell(t("uploaded"));
   } catch (failure) {
-    if (!signal.aborted) set({ step: "editing", isWaiting: false, failure });
+    if (signal.aborted) return;
+    set({ step: "editing", isWaiting: false, failure });
+    tell(t("upload.failed"));
   }
 }
 
@@ -99,20 +102,17 @@ async function sendFile(file, signal) {
   try {
     const fingerprint = await fingerprintOf(file);
     signal.throwIfAborted();
-    const earlier = upload.value.stored;
-    if (earlier && earlier.fingerprint !== fingerprint) {
-      store(null);
-      // First, because it counts against the quota.
-      await abandon(earlier.id);
-    }
-    const report = ({ id = upload.value.stored?.id, ...changes }) => {
+    // First, because it counts against the quota.
+    if (upload.value.stored?.fingerprint !== fingerprint) await forgetStored();
+    const report = ({ id, ...changes }) => {
       if (signal.aborted) return;
+      if (id) store({ id, fingerprint, name: file.name });
       set(changes);
-      const percent = Math.floor((100 * upload.value.sent) / file.size);
-      const { stored } = upload.value;
-      if (id && (id !== stored?.id || percent !== stored.percent)) store({ id, fingerprint, name: file.name, percent });
     };
     return await transfer(file, upload.value.stored?.id, { signal, report });
+  } catch (failure) {
+    if (failure.code === NOT_A_VIDEO) forgetStored();
+    throw failure;
   } finally {
     if (!signal.aborted) set({ isMoving: false, isWaiting: false });
   }
@@ -161,6 +161,17 @@ function set(changes) {
 function store(stored) {
   keep(`draft.upload.${owner}`, stored);
   set({ stored });
+}
+
+function forgetStored() {
+  const { stored } = upload.value;
+  store(null);
+  return stored && abandon(stored.id);
+}
+
+/** Tells the outcome to a user who has left the upload page. */
+function tell(text) {
+  if (!location.hash.startsWith("#/upload")) say(text);
 }
 
 function isBusy() {

@@ -91,12 +91,14 @@ function Preview(current) {
   const [isUnknown, setUnknown] = useState(false);
   useEffect(() => () => URL.revokeObjectURL(url), [url]);
   useEffect(() => setUnknown(false), [url]);
+  // On a phone, the preview is too small for controls.
   const toggle = ({ target }) => (target.paused ? target.play() : target.pause());
+  const controls = matchMedia("(min-width: 48rem)").matches ? { controls: true } : { onClick: toggle };
   return html`
     <div class="preview picked">
       ${isUnknown
         ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
-        : html`<video src=${url} muted autoplay loop playsinline onClick=${toggle} onError=${() => setUnknown(true)}></video>`}
+        : html`<video src=${url} muted autoplay loop playsinline ...${controls} onError=${() => setUnknown(true)}></video>`}
       <div class="details">
         <b class="file">${file.name}</b>
         <${Progress} ...${current} />
