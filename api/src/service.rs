@@ -25,6 +25,7 @@ pub(crate) mod precheck;
 pub mod processing;
 pub(crate) mod profile;
 pub(crate) mod ranking;
+pub(crate) mod resumable;
 pub(crate) mod role;
 pub(crate) mod session;
 pub(crate) mod signing;

@@ -20,6 +20,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("privacy", level::COMMUNITY),
     ("push", level::NOTIFICATIONS),
     ("replies", level::REPLIES),
+    ("resumable_uploads", level::RESUMABLE_UPLOADS),
     ("search", 0),
     ("video_editing", level::VIDEO_EDITING),
 ];
@@ -55,8 +56,9 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `discovery`, `email`, `moderation`, `notifications`, `privacy`, `push`, `replies`,
-    /// `transcoding`, `video_editing`.
+    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `discovery`, `email`,
+    /// `moderation`, `notifications`, `privacy`, `push`, `replies`, `resumable_uploads`, `search`, `transcoding`,
+    /// `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }
@@ -64,7 +66,7 @@ struct Site {
 /// The limits per user. An absent member means no limit. Days begin at 00:00 UTC.
 #[derive(Serialize, ToSchema)]
 struct Quotas {
-    /// The total size of the user's uploaded videos.
+    /// The total size of the user's uploaded videos and unfinished uploads.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     stored_bytes: Option<u64>,
@@ -93,9 +95,11 @@ struct Usage {
 #[utoipa::path(get, path = "/v1/me/usage", tag = "site", responses((status = 200, description = "The usage", body = Usage)))]
 pub(super) async fn get_usage(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
-    let counts = quota::today(&reader.view, caller.user, call.now(&reader.view)?)?.counts;
+    let now = call.now(&reader.view)?;
+    let counts = quota::today(&reader.view, caller.user, now)?.counts;
+    let reserved = model::upload::reserved_bytes(&reader.view, caller.user, now)?;
     Ok(ok(&Usage {
-        stored_bytes: quota::stored_bytes(&reader.view, caller.user)?,
+        stored_bytes: quota::stored_bytes(&reader.view, caller.user)? + reserved,
         uploads_per_day: counts[Daily::Uploads as usize],
         comments_per_day: counts[Daily::Comments as usize],
         conversations_per_day: counts[Daily::Conversations as usize],

@@ -108,7 +108,8 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
         let name = parameter["name"].as_str().unwrap();
         let mut values = vec!["%ff"];
         // Names and keys are free text, and session ids are not numbers.
-        if !["name", "key", "q", "tag", "endpoint"].contains(&name) && !route.contains("/sessions/") {
+        if !["name", "key", "q", "tag", "endpoint"].contains(&name) && !route.contains("/sessions/")
+        {
             values.extend([
                 "-1",
                 "1.5",

@@ -12,6 +12,7 @@ mod renditions;
 mod search;
 mod site;
 mod stories;
+mod uploads;
 mod visibility;
 
 use model::level;

@@ -180,6 +180,10 @@ commands! {
     push::SettlePushes since NOTIFICATIONS,
 
     // Resumable uploads.
+    upload::CreateUpload since RESUMABLE_UPLOADS,
+    upload::AppendUpload since RESUMABLE_UPLOADS,
+    upload::EndUpload since RESUMABLE_UPLOADS,
+    upload::PublishUpload since RESUMABLE_UPLOADS,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

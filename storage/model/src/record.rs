@@ -117,6 +117,8 @@ records! {
 
     // Notifications.
     crate::notification::Notification, crate::notification::Summary,
+    // Resumable uploads.
+    crate::upload::Upload,
 
     // Erasure.
     ErasureProgress, JournalEntry,

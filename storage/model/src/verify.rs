@@ -18,6 +18,7 @@ mod site;
 mod threads;
 mod totals;
 mod traffic;
+mod uploads;
 mod users;
 mod videos;
 mod viewing;
@@ -84,6 +85,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     accounts::recount(&mut audit)?;
     push::recount(&mut audit)?;
     media::recount(&mut audit)?;
+    uploads::recount(&mut audit)?;
     privacy::recount(&mut audit)?;
     moderation::recount(&mut audit)?;
     notifications::recount(&mut audit)?;

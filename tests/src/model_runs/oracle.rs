@@ -9,6 +9,7 @@ mod privacy;
 mod push;
 mod site;
 mod social;
+mod uploads;
 mod viewing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,6 +125,7 @@ pub(super) struct Oracle {
     pub(super) site: site::Site,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
+    pub(super) uploads: BTreeMap<(UserId, u64), uploads::Upload>,
     processing: media::Processing,
     batches: viewing::Batches,
     moderation: moderation::Moderation,
@@ -251,6 +253,7 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
                 .or_else(|| push::act(other, &actor))
+                .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
                 .or_else(|| self.act_on_views(command, now, request_time))
                 .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
@@ -346,6 +349,7 @@ impl Oracle {
     /// Expired requests first, then tokens of both kinds; oldest first.
     fn sweep(&mut self, limit: u32, now: u64, request_time: u64) -> Reply {
         self.end_suspensions(now);
+        self.uploads.retain(|_, it| it.expires > now);
         let limit = limit as usize;
         let due = self.remembered.keys();
         let due: Vec<_> = due
@@ -426,6 +430,9 @@ fn is_same(one: &Operation, other: &Operation) -> bool {
                 },
                 one.labels,
             ) == (&other.edit, other.sharing, other.labels)
+        }
+        (Operation::CreateUpload(one), Operation::CreateUpload(other)) => {
+            one.length == other.length
         }
         (Operation::SetAvatar(one), Operation::SetAvatar(other)) => {
             one.image.as_ref().map(|it| it.sha256) == other.image.as_ref().map(|it| it.sha256)

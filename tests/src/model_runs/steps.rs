@@ -6,6 +6,7 @@ mod moderation;
 mod privacy;
 mod push;
 mod site;
+mod uploads;
 
 use harness::rng::Rng;
 use model::account::{
@@ -118,6 +119,8 @@ impl Steps {
             super::notifications::operation(rng, to, video)
         } else if is_next(rng, level::NOTIFICATIONS, 40) {
             push::operation(rng, me)
+        } else if is_next(rng, level::RESUMABLE_UPLOADS, 100) {
+            self.upload_operation(rng, oracle, me)
         } else if is_next(rng, level::ACCOUNTS, 350) {
             self.level_7_operation(rng, oracle, me)
         } else if is_next(rng, level::RENDITIONS, 350) {

@@ -242,6 +242,7 @@ impl<V: View> Step<'_, '_, V> {
         if self.at.db.has(&key::FeedOf { user })? {
             self.at.db.delete(&key::FeedOf { user });
         }
+        crate::upload::forget(&mut self.at.db, user)?;
         self.at.db.delete(&key::RecoveryOf { user });
         notification::forget_user(self.at, user)?;
         crate::quota::forget_user(self.at, user)?;

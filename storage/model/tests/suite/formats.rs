@@ -112,6 +112,7 @@ fn records_are_encoded_as_ever() {
     crate::site::records(&mut out);
     crate::notifications::records(&mut out);
     crate::push::records(&mut out);
+    line(&mut out, "Upload", &crate::upload::record());
     for row in TABLE {
         let has_line = out
             .lines()

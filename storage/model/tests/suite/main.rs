@@ -23,5 +23,6 @@ mod samples;
 mod scripts;
 mod site;
 mod time;
+mod upload;
 mod viewing;
 mod world;

@@ -1,0 +1,166 @@
+// Resumable uploads in Chromium. The web app goes offline and is reloaded. Then its node is killed, while
+// tus-js-client sends to the same node through a balancer.
+//
+//   node uploads.mjs BROWSER OUT URL=PID URL=PID URL=PID
+import { strict as assert } from "node:assert";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { PHONE, Person, need, openBrowser } from "./people.mjs";
+import { call, register } from "./sample.mjs";
+import { glanceAt, lookAt } from "./screens.mjs";
+
+const CHUNK = 1 << 20;
+const [program, out, ...given] = process.argv.slice(2);
+const nodes = given.map((text) => ({ url: text.split("=")[0], pid: Number(text.split("=")[1]) }));
+
+// Filler makes the clip large without making it expensive to decode.
+const path = `${out}/IMG_4711.mp4`;
+const recipe = "-t 2 -an -c:v libx264 -preset ultrafast -b:v 40M -minrate 40M -maxrate 40M -bufsize 2M -nal-hrd cbr";
+execFileSync("ffmpeg", ["-v", "error", "-y", "-i", new URL("clips/sea.mp4", import.meta.url).pathname, ...recipe.split(" "), path]);
+const buffer = readFileSync(path);
+assert.ok(buffer.length > 8 * CHUNK, `the clip has only ${buffer.length} bytes`);
+
+for (let tries = 0; !(await call(nodes[0].url, undefined, "GET", "site")).features.includes("resumable_uploads"); tries++) {
+  assert.ok(tries < 900, "the feature `resumable_uploads` stays unavailable");
+  await sleep(100);
+}
+const { id, name, token } = await register(nodes[0].url, "ada");
+
+/** Relays connections to the node that `pick` returns. Once `passes(bytes)` is false, a connection stays silent. */
+async function relay(pick, passes) {
+  const server = createServer((client) => {
+    const node = connect(new URL(pick().url).port, "127.0.0.1");
+    client.on("data", (bytes) => (passes(bytes.length) ? node.write(bytes) : client.pause()));
+    client.on("end", () => node.end()).on("error", () => node.destroy());
+    node.on("error", () => client.destroy()).pipe(client);
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+/** The app enters a tunnel after so many more bytes of an upload. */
+let untilTunnel = buffer.length / 4;
+const patches = [];
+const browser = await openBrowser(program);
+const origins = nodes.map(({ url }) => ({ origin: url, localStorage: [{ name: "yin.account", value: JSON.stringify({ id, name, token }) }] }));
+const ada = await Person.arrive(browser, `${nodes[0].url}/#/upload`, { ...PHONE, storageState: { origins } }, async (context) => {
+  for (const node of nodes) {
+    const line = await relay(() => node, (bytes) => (untilTunnel -= bytes) > 0);
+    await context.route(`${node.url}/v1/uploads/*`, (route) => {
+      const request = route.request();
+      if (request.method() === "PATCH") patches.push({ node, url: request.url(), offset: Number(request.headers()["upload-offset"]) });
+      return route.continue({ url: request.url().replace(node.url, line) });
+    });
+  }
+});
+const choose = async (name) => {
+  await ada.page.locator("input[type=file]").setInputFiles({ name, mimeType: "video/mp4", buffer });
+  await ada.page.locator(".preview video").evaluate((video) => { video.playbackRate = 0; });
+};
+/** Waits until the app is in the tunnel, and the cluster has what came before. Returns the upload's offset. */
+async function stalled() {
+  for (let tries = 0; untilTunnel > 0; tries++) {
+    assert.ok(tries < 900, "the app does not send");
+    await sleep(100);
+  }
+  await ada.sees("Waiting for a connection…");
+  const head = await fetch(patches.at(-1).url, { method: "HEAD", headers: { Authorization: `Bearer ${token}`, "Tus-Resumable": "1.0.0" } });
+  return Number(head.headers.get("Upload-Offset"));
+}
+
+console.log("the upload begins before there is a title, and continues after a tunnel");
+await ada.sees("Choose a video");
+await glanceAt(ada, "upload-empty", out);
+await choose("IMG_4711.mp4");
+const beforeTunnel = await stalled();
+await ada.context.setOffline(true);
+await ada.page.getByLabel("Title").fill("From the train");
+await ada.field("Who can watch").selectOption("Anyone with the link");
+await glanceAt(ada, "upload-offline", out);
+untilTunnel = buffer.length / 4;
+await ada.context.setOffline(false);
+const beforeReload = await stalled();
+assert.ok(beforeTunnel > 0 && patches.at(-1).offset >= beforeTunnel, `continued at ${patches.at(-1).offset} of ${beforeTunnel}`);
+
+console.log("it resumes after a reload, although the file now has another name and date");
+await ada.page.reload();
+await ada.sees("Continue your upload");
+await glanceAt(ada, "upload-continue", out);
+untilTunnel = buffer.length / 4;
+await choose("trim.5C1F.mp4");
+await ada.button("Post").click();
+await stalled();
+assert.ok(patches.at(-1).offset >= beforeReload, `resumed at ${patches.at(-1).offset} of ${beforeReload}`);
+await lookAt(ada, "upload-posting", out);
+
+console.log("their node dies when tus-js-client has sent half of its file");
+const victim = patches.at(-1).node;
+const survivor = nodes.find((node) => node !== victim);
+let received = 0;
+const balancer = await relay(() => (received < buffer.length / 2 ? victim : survivor), (bytes) => {
+  if (received < buffer.length / 2 && received + bytes >= buffer.length / 2) process.kill(victim.pid, "SIGKILL");
+  return (received += bytes);
+});
+
+// A page of another origin, so that CORS is tested too.
+const page = await browser.newPage({ bypassCSP: true });
+await page.goto(`${survivor.url}/healthz`);
+await page.setContent("<input type=file><video muted></video>");
+await page.addScriptTag({ path: need.resolve("tus-js-client").replace(/lib\.es5.*/, "dist/tus.min.js") });
+await page.locator("input").setInputFiles(path);
+const url = await page.evaluate((options) => new Promise((resolve, onError) => {
+  const upload = new tus.Upload(document.querySelector("input").files[0], { ...options, onError, onSuccess: () => resolve(upload.url) });
+  upload.start();
+}), {
+  endpoint: `${balancer}/v1/uploads`,
+  headers: { Authorization: `Bearer ${token}` },
+  chunkSize: CHUNK,
+  retryDelays: [0, 1_000, 3_000, 5_000, 10_000, 20_000],
+});
+console.log(`tus-js-client sent ${received} bytes, with headers, for a file of ${buffer.length} in chunks of ${CHUNK}`);
+assert.ok(received > buffer.length && received < buffer.length + CHUNK + 40_000);
+await assert.rejects(fetch(`${victim.url}/healthz`));
+const video = await call(survivor.url, token, "POST", "videos", { upload_id: url.split("/").pop(), title: "By tus" });
+await page.locator("video").evaluate((player, src) => Object.assign(player, { src }).play(), video.play_url);
+await page.waitForFunction(() => document.querySelector("video").currentTime > 0.1);
+await page.close();
+
+console.log("the app finishes at another node, with the title and the audience from before the reload");
+untilTunnel = Infinity;
+await ada.button("Share link").waitFor();
+assert.equal(new Set(patches.map((it) => it.url.split("/").pop())).size, 1);
+const { items } = await call(survivor.url, token, "GET", `users/${id}/videos`);
+assert.deepEqual(items.map((it) => [it.title, it.audience]), [["From the train", "unlisted"], ["By tus", "public"]]);
+const original = async (it) => Buffer.from(await (await fetch(it.sources[0].url)).arrayBuffer());
+assert.ok((await original(items[0])).equals(await original(items[1])));
+
+console.log("a file that is removed leaves the cluster, and one that is no video is rejected before it is posted");
+await ada.button("Post another one").click();
+await choose("IMG_4712.mp4");
+await ada.sees("Ready to post");
+await glanceAt(ada, "upload-ready", out);
+await Promise.all([ada.page.waitForResponse((it) => it.request().method() === "DELETE"), ada.button("Remove this video").click()]);
+await ada.page.locator("input[type=file]").setInputFiles({ name: "a.mp4", mimeType: "video/mp4", buffer: Buffer.alloc(CHUNK, "a") });
+await ada.page.getByRole("alert").waitFor();
+await glanceAt(ada, "upload-rejected", out);
+
+console.log("in the middle of an upgrade, the app sends the file in a form");
+const site = await call(survivor.url, undefined, "GET", "site");
+const features = site.features.filter((it) => it !== "resumable_uploads");
+await ada.context.route("**/v1/site", (route) => route.fulfill({ json: { ...site, features } }));
+await ada.page.goto("about:blank");
+await ada.page.goto(`${survivor.url}/#/upload`);
+const count = patches.length;
+await choose("IMG_4713.mp4");
+await ada.page.getByLabel("Title").fill("In one piece");
+await ada.button("Post").click();
+await ada.sees("Your video is published.");
+assert.equal(patches.length, count);
+ada.hasNoFaults(400, 409, 423);
+await browser.close();
+// The relays still have silent connections.
+process.exit();
