@@ -4,10 +4,12 @@
   /** Everything that main.js imports. Named here, so that all of it loads at once. */
   const modules = `
     vendor/preact.mjs vendor/hooks.mjs vendor/htm.mjs main.js
-    feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/sources.js feed/timeline.js feed/videos.js
-    lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/store.js lib/texts.js
-    lib/times.js lib/video.js
-    ui/cover.js ui/html.js ui/icon.js ui/later.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js ui/theme.js
+    feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/sources.js feed/tabs.js feed/timeline.js
+    feed/videos.js feed/views.js
+    lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/site.js lib/store.js
+    lib/texts.js lib/times.js lib/video.js
+    ui/cover.js ui/html.js ui/icon.js ui/later.js ui/linked.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js
+    ui/theme.js
   `.trim().split(/\s+/);
   /** The app loads after this time, even if the video has not begun. */
   const PATIENCE_MS = 1_000;
@@ -39,6 +41,7 @@
     Object.assign(video, { muted: true, playsInline: true, loop: true, autoplay: true, src: play_url });
     for (const event of ["loadeddata", "error"]) video.addEventListener(event, startApp);
     setTimeout(startApp, PATIENCE_MS);
+    video.classList.toggle("is-below-tabs", path.startsWith("feeds"));
     document.getElementById("first").append(video);
     globalThis.firstVideo = video;
   };
@@ -55,9 +58,9 @@
   const key = new URLSearchParams(search).get("key");
   const isFeed = video || /^(#\/?)?$/.test(location.hash);
   const isPlaying = kept("autoplay") ?? !matchMedia("(prefers-reduced-motion: reduce)").matches;
-  const path = video ? `videos/${video}` : "feeds/latest";
+  const path = video ? `videos/${video}` : "feeds/for-you";
+  const query = key ? `?${new URLSearchParams({ key })}` : video ? "" : "?limit=10";
   // After a failure, the app repeats the request with failover.
-  const query = key ? `?${new URLSearchParams({ key })}` : "";
   if (isFeed) globalThis.firstRequest = { path, body: load(path + query).catch(() => null) };
   setTimeout(startApp, SILENCE_MS);
   if (isFeed && isPlaying) firstRequest.body.then((body) => play(video ? body : body.items[0])).catch(startApp);

@@ -3,16 +3,18 @@ import { render } from "preact";
 import { useEffect } from "preact/hooks";
 
 import { Feed } from "./feed/feed.js";
-import { newest, startingWith } from "./feed/videos.js";
+import { Tabs } from "./feed/tabs.js";
+import { FEEDS, startingWith } from "./feed/videos.js";
 import { loginRequest } from "./lib/account.js";
 import { knownUser, nameOf, useRecords } from "./lib/records.js";
-import { query, route } from "./lib/route.js";
+import { decoded, query, route } from "./lib/route.js";
+import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
 import { chosenLanguage, language, t } from "./lib/texts.js";
 import { html } from "./ui/html.js";
 import { Later, loadPages } from "./ui/later.js";
 import { Modal } from "./ui/modal.js";
-import { Navigation, siteName } from "./ui/navigation.js";
+import { Navigation, unread } from "./ui/navigation.js";
 import { Notice } from "./ui/notice.js";
 import "./ui/theme.js";
 
@@ -22,7 +24,10 @@ const PAGES_AFTER_MS = 4_000;
 /** The component and the title of each page, by the first part of its route. */
 const PAGES = new Map([
   ["upload", ["Upload", "upload"]],
-  ["messages", ["Messages", "messages"]],
+  ["messages", ["Messages", "inbox"]],
+  ["inbox", ["Notifications", "activity"]],
+  ["search", ["Search", "search"]],
+  ["tag", ["Tag"]],
   ["settings", ["Settings", "settings"]],
   ["me", ["Me", "me"]],
   ["user", ["Profile"]],
@@ -55,9 +60,10 @@ function Title({ parts: [page, id] }) {
   useRecords();
   const user = page === "user" && knownUser(id);
   const text = PAGES.get(page)?.[1];
-  const name = user ? nameOf(user) : text && t(text);
+  const name = user ? nameOf(user) : page === "tag" && id ? `#${decoded(id)}` : text && t(text);
+  const { total } = useStore(unread);
   const site = useStore(siteName);
-  const title = name ? `${name} · ${site}` : site;
+  const title = (total ? `(${total}) ` : "") + (name ? `${name} · ${site}` : site);
   useEffect(() => { document.title = title; }, [title]);
   return null;
 }
@@ -71,8 +77,13 @@ function Page({ parts: [page, id, kind, video] }) {
   if (page === "user" && video) {
     return html`<${Later} page="VideosOf" user=${id} kind=${kind} start=${video} key=${`${id} ${kind}`} />`;
   }
-  if (!PAGES.has(page)) return html`<${Feed} list=${newest} />`;
-  return html`<${Later} page=${PAGES.get(page)[0]} id=${id} tab=${kind} key=${`${page} ${id} ${parameters}`} />`;
+  if (!PAGES.has(page)) {
+    const name = FEEDS.has(page) ? page : "";
+    return html`<${Feed} list=${FEEDS.get(name)} key="feed ${name}"><${Tabs} current=${name} /><//>`;
+  }
+  // The search field must outlive its query.
+  const key = page === "search" ? page : `${page} ${id} ${parameters}`;
+  return html`<${Later} page=${PAGES.get(page)[0]} id=${id} tab=${kind} key=${key} />`;
 }
 
 function skipToMain(event) {

@@ -30,29 +30,32 @@ macro_rules! web_files {
 }
 
 const FILES: &[(&str, &[u8])] = web_files![
-    "feed/feed.js" "feed/keys.js" "feed/players.js" "feed/slide.js" "feed/sources.js"
-    "feed/timeline.js" "feed/videos.js"
+    "feed/feed.js" "feed/keys.js" "feed/players.js" "feed/slide.js" "feed/sources.js" "feed/tabs.js"
+    "feed/timeline.js" "feed/videos.js" "feed/views.js"
     "icons/icon-180.png" "icons/icon-192.png" "icons/icon-512.png" "icons/icon.svg"
-    "lib/account.js" "lib/inbox.js" "lib/keys.js" "lib/me.js" "lib/nearest.js" "lib/notices.js"
-    "lib/reactions.js" "lib/records.js" "lib/route.js" "lib/server.js" "lib/site.js" "lib/store.js"
-    "lib/texts.js" "lib/times.js" "lib/uploads.js" "lib/video.js"
+    "lib/account.js" "lib/inbox.js" "lib/keys.js" "lib/live.js" "lib/me.js" "lib/nearest.js"
+    "lib/notices.js" "lib/push.js" "lib/reactions.js" "lib/records.js" "lib/route.js"
+    "lib/server.js" "lib/site.js" "lib/store.js" "lib/stream.js" "lib/texts.js" "lib/times.js"
+    "lib/unread.js" "lib/uploads.js" "lib/video.js"
     "main.js" "manifest.webmanifest"
     "moderation/action.js" "moderation/console.js" "moderation/decision.js" "moderation/invites.js"
     "moderation/log.js" "moderation/queue.js" "moderation/users.js"
     "pages/about.js" "pages/access.js" "pages/comments.js" "pages/conversation.js" "pages/data.js"
-    "pages/edit_profile.js" "pages/edit_video.js" "pages/login.js" "pages/me.js" "pages/messages.js"
-    "pages/pages.js" "pages/people.js" "pages/privacy.js" "pages/processing.js" "pages/profile.js"
-    "pages/recovery.js" "pages/relations.js" "pages/report.js" "pages/security.js"
-    "pages/sessions.js" "pages/settings.js" "pages/standing.js" "pages/upload.js"
-    "pages/video_menu.js"
-    "style/base.css" "style/community.css" "style/feed.css" "style/pages.css"
-    "texts/community.js" "texts/moderation.js"
+    "pages/edit_profile.js" "pages/edit_video.js" "pages/grid.js" "pages/login.js" "pages/me.js"
+    "pages/messages.js" "pages/notifications.js" "pages/pages.js" "pages/people.js"
+    "pages/privacy.js" "pages/processing.js" "pages/profile.js" "pages/recommendations.js"
+    "pages/recovery.js" "pages/relations.js" "pages/report.js" "pages/search.js" "pages/security.js"
+    "pages/sessions.js" "pages/settings.js" "pages/share_video.js" "pages/standing.js"
+    "pages/upload.js" "pages/video_menu.js"
+    "style/base.css" "style/community.css" "style/discovery.css" "style/feed.css" "style/pages.css"
+    "texts/community.js" "texts/discovery.js" "texts/moderation.js"
     "ui/codes.js" "ui/composer.js" "ui/cover.js" "ui/dialog.js" "ui/follow_button.js" "ui/form.js"
-    "ui/html.js" "ui/icon.js" "ui/invitation.js" "ui/later.js" "ui/lists.js" "ui/menu.js"
-    "ui/modal.js" "ui/navigation.js" "ui/notice.js" "ui/person.js" "ui/share.js" "ui/subpage.js"
-    "ui/theme.js"
+    "ui/html.js" "ui/icon.js" "ui/invitation.js" "ui/later.js" "ui/linked.js" "ui/lists.js"
+    "ui/menu.js" "ui/modal.js" "ui/navigation.js" "ui/notice.js" "ui/person.js" "ui/preferences.js"
+    "ui/search_field.js" "ui/share.js" "ui/subpage.js" "ui/theme.js"
     "vendor/hooks.mjs" "vendor/htm.LICENSE" "vendor/htm.mjs" "vendor/preact.LICENSE"
     "vendor/preact.mjs"
+    "worker.js"
 ];
 
 const CHARSET: &str = r#"<meta charset="utf-8">"#;
@@ -144,7 +147,8 @@ pub fn app_file(name: &str) -> Option<&'static [u8]> {
     file.map(|(_, bytes)| *bytes)
 }
 
-/// The page may run only its own scripts, and talk only to this cluster.
+/// The page may run only its own scripts, and talk only to this cluster. `lib/push.js` needs the Trusted Types
+/// policy `worker` to register the service worker.
 fn policy(nodes: &[String], media: &BaseUrl) -> String {
     // With a slash at the end, a URL stands for all that begins with it.
     let hosts = nodes.iter().map(String::as_str).chain([media.as_str()]);
@@ -153,7 +157,7 @@ fn policy(nodes: &[String], media: &BaseUrl) -> String {
     format!(
         "default-src 'none'; script-src 'self' {scripts}; style-src 'self'; connect-src 'self'{hosts}; \
          img-src 'self'{hosts}; media-src 'self' blob:{hosts}; manifest-src 'self'; base-uri 'none'; \
-         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types worker"
     )
 }
 

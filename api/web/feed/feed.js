@@ -5,6 +5,7 @@ import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preac
 import { useFeedKeys } from "./keys.js";
 import { isLoud, pauseAll, playerAt, setSound, watch } from "./players.js";
 import { Slide } from "./slide.js";
+import { following, forYou } from "./videos.js";
 import { account, isLoggedIn } from "../lib/account.js";
 import { like } from "../lib/reactions.js";
 import { useRecords } from "../lib/records.js";
@@ -20,8 +21,8 @@ const LEFT_MIN = 5;
 /** Only the videos next to the current one are drawn. */
 const DRAWN = 1;
 
-/** `onWatch` gets each video that comes on the screen. */
-export function Feed({ list, onWatch }) {
+/** `onWatch` gets each video that comes on the screen. `children` are placed above the videos. */
+export function Feed({ list, onWatch, children }) {
   useStore(list.changes);
   useRecords();
   const [place, setPlace] = useState(list.place);
@@ -70,12 +71,14 @@ export function Feed({ list, onWatch }) {
   return html`
     <div class="watch">
       <div class="theatre">
+        ${children}
         <div class="feed" role="feed" aria-label=${t("feed")} aria-busy=${list.isLoading} ref=${box} tabindex="-1">
           ${videos.map((video, at) => html`
             <article key=${video.id} tabindex=${at === place ? 0 : -1} aria-posinset=${at + 1} aria-setsize="-1"
               aria-label=${t("videoBy", { name: video.author.name, title: video.title })}>
               ${Math.abs(at - place) <= DRAWN && html`
-                <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place} />
+                <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place}
+                  reason=${list === forYou && video.reason} />
               `}
             </article>
           `)}
@@ -106,6 +109,7 @@ function End({ list }) {
       </article>
     `;
   }
+  if (list === following && list.isComplete && list.videos.length === 0) return html`<${NobodyFollowed} />`;
   const [title, hint] = list.failure
     ? [t("noConnection"), explain(list.failure)]
     : list.videos.length ? [t("caughtUp"), t("caughtUpHint")] : [t("noVideos"), t("noVideosHint")];
@@ -117,6 +121,19 @@ function End({ list }) {
       <button class="button" onClick=${() => (isMissingPage ? list.more() : list.refresh())}>
         ${t(list.failure ? "retry" : "lookForMore")}
       </button>
+    </article>
+  `;
+}
+
+function NobodyFollowed() {
+  return html`
+    <article class="end" aria-label=${t("noFollowed")}>
+      <${Icon} name="people" />
+      <h2>${t("noFollowed")}</h2>
+      <p>${t("noFollowedHint")}</p>
+      ${account.value
+        ? html`<a class="button main" href="#/search/users">${t("findPeople")}</a>`
+        : html`<button class="button main" onClick=${isLoggedIn}>${t("logIn")}</button>`}
     </article>
   `;
 }

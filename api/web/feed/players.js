@@ -1,6 +1,7 @@
 // The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
 // and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
 import { chooseSource, measureBandwidth, usualSource } from "./sources.js";
+import { endView, measureView } from "./views.js";
 import { change } from "../lib/records.js";
 import { askNodes, currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
 import { Store, keep, keptStore, readKept } from "../lib/store.js";
@@ -51,6 +52,9 @@ class Player {
       this.#prefetching?.abort();
       if (element.networkState === HTMLMediaElement.NETWORK_IDLE) this.#loadedAt = null;
     });
+    for (const event of ["playing", "timeupdate"]) {
+      element.addEventListener(event, () => this === current && this.video && measureView(this.video, element));
+    }
     element.addEventListener("suspend", () => this.#prefetch());
     element.addEventListener("error", () => this.#failed());
   }
@@ -203,6 +207,7 @@ export function playerAt(place) {
 export function watch(videos, place) {
   const player = playerAt(place);
   const [next, last] = [playerAt(place + 1), playerAt(place + 2)];
+  endView(videos[place]);
   current = player;
   upcoming = { player: next, video: videos[place + 1] ?? null };
   // A player that still has another video shows nothing, so that the cover is seen.
@@ -216,6 +221,7 @@ export function watch(videos, place) {
 }
 
 export function pauseAll() {
+  endView();
   for (const player of players) player.element.pause();
 }
 

@@ -8,6 +8,7 @@ import { follow, like } from "../lib/reactions.js";
 import { change } from "../lib/records.js";
 import { openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
+import { has } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -16,6 +17,7 @@ import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Later } from "../ui/later.js";
+import { Linked } from "../ui/linked.js";
 import { modal } from "../ui/modal.js";
 import { share } from "../ui/share.js";
 
@@ -26,8 +28,11 @@ const UPRIGHT = 9 / 16;
 const CUT_MAX = 0.16;
 
 const LABELS = { sensitive: "eyeOff", ai_generated: "sparkle" };
+/** The icon of each kind of reason for a recommendation. */
+export const REASONS = { similar: "sparkle", trending: "trend", new: "sparkle", following: "people", latest: "clock" };
 
-export function Slide({ video, player, screen, isCurrent }) {
+/** `reason` says why the video is recommended, if it is. */
+export function Slide({ video, player, screen, isCurrent, reason }) {
   useStore(account);
   const state = useRenewal(video, player, isCurrent);
   const hasVeil = isVeiled(video);
@@ -53,8 +58,8 @@ export function Slide({ video, player, screen, isCurrent }) {
         ${hasVeil
           ? html`<${Veil} video=${video} player=${player} />`
           : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`}
-        <${Caption} video=${video} />
-        <${Actions} video=${video} />
+        <${Caption} video=${video} reason=${reason} />
+        <${Actions} video=${video} reason=${reason} />
         ${isCurrent && !hasVeil && html`<${Timeline} media=${player.element} />`}
       </div>
       ${hearts}
@@ -166,19 +171,28 @@ function State({ name, video, player }) {
   `;
 }
 
-function Caption({ video }) {
+function Caption({ video, reason }) {
   const [isLong, setLong] = useState(false);
   const [isOpen, setOpen] = useState(false);
   const text = useRef();
   useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title]);
   return html`
     <div class="caption">
+      ${REASONS[reason?.kind] && html`
+        <button class="reason" title=${t("whyThisVideo")} onClick=${() => showDialog("WhyThisVideo", { video, reason })}>
+          <${Icon} name=${REASONS[reason.kind]} />
+          <span>${t(reason.title ? "becauseYouWatched" : `recommended.${reason.kind}`, reason)}</span>
+        </button>
+      `}
       <${Badges} video=${video} />
       <div class="byline">
         <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
         <time datetime=${video.created_at}>${ago(video.created_at)}</time>
+        ${video.view_count > 0 && html`
+          <span class="views">${t("views", { count: video.view_count, short: short(video.view_count) })}</span>
+        `}
       </div>
-      <p ref=${text} class=${isOpen ? "" : "is-short"}>${video.title}</p>
+      <p ref=${text} class=${isOpen ? "" : "is-short"}><${Linked} ...${video} text=${video.title} /></p>
       ${isLong && html`
         <button class="more" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
           ${t(isOpen ? "less" : "more")}
@@ -200,9 +214,11 @@ export function Badges({ video }) {
   `;
 }
 
-function Actions({ video }) {
+function Actions({ video, reason }) {
   const { author } = video;
-  const openMenu = () => { modal.value = html`<${Later} page="VideoMenu" video=${video} />`; };
+  const openMenu = () => showDialog("VideoMenu", { video, reason });
+  const canSend = () => account.value && has("notifications");
+  const openShare = () => (canSend() ? showDialog("ShareVideo", { video }) : share(video.title, video.share_url));
   return html`
     <div class="actions">
       <div class="portrait">
@@ -221,12 +237,16 @@ function Actions({ video }) {
       <button class="action" onClick=${() => openPanel("comments")}>
         <${Icon} name="comment" /><span class="off-screen">${t("comments")}</span> ${short(video.comment_count)}
       </button>
-      <button class="action" onClick=${() => share(video.title, video.share_url)}>
+      <button class="action" onClick=${openShare}>
         <${Icon} name="share" />${t("share")}
       </button>
       <button class="action" onClick=${openMenu}><${Icon} name="dots" />${t("moreActions")}</button>
     </div>
   `;
+}
+
+function showDialog(page, properties) {
+  modal.value = html`<${Later} page=${page} ...${properties} />`;
 }
 
 /** Tells single taps from quick ones, of which each but the first is double. Taps on links and buttons are neither. */

@@ -1,30 +1,32 @@
 // Paginated lists of videos. A list outlives its page, so Back returns to the same position.
+import { reportViews } from "./views.js";
 import { account, linkKeys, read, readPage } from "../lib/account.js";
 import { keepVideo } from "../lib/records.js";
 import { SILENCE_MS } from "../lib/server.js";
 import { Store } from "../lib/store.js";
-import { isPublic } from "../lib/video.js";
+import { isPublic, reloadVideo } from "../lib/video.js";
 
-/** In a list that begins with a shared video, the cursor for the first page of the newest videos. */
-const NEWEST = Symbol("newest");
+/** Short pages let the recommendations follow what was just watched. boot.js has the same limit. */
+const RECOMMENDED = { limit: 10 };
 
 class VideoList {
   videos = [];
   /** The video on the screen. */
   place = 0;
-  /** Grows when videos are removed, which can move the one on the screen. */
+  /** Grows when videos are removed or put back, which can move the one on the screen. */
   removals = 0;
   isComplete = false;
   failure = null;
   /** Grows with each change, for `useStore`. */
   changes = new Store(0);
-  #fetchPage;
-  #cursor;
+  #first;
+  #next;
   #loading = null;
 
-  /** `fetchPage(cursor)` returns `{ videos, cursor }`; without a cursor, the list is complete. */
-  constructor(fetchPage) {
-    this.#fetchPage = fetchPage;
+  /** `first()` returns a page: its `videos` and, unless it is the last, `next()`, which returns the next page. */
+  constructor(first) {
+    this.#first = first;
+    this.#next = first;
   }
 
   get isLoading() {
@@ -34,7 +36,7 @@ class VideoList {
   /** Loads the next page. */
   more() {
     if (this.isComplete) return Promise.resolve();
-    return this.#load(this.#cursor, (page) => {
+    return this.#load(this.#next, (page) => {
       const known = new Set(this.videos);
       this.videos = [...this.videos, ...page.videos.filter((video) => !known.has(video))];
     });
@@ -42,9 +44,9 @@ class VideoList {
 
   /** Loads the list anew. The old one stays until then. */
   refresh() {
-    return this.#load(undefined, (page) => {
+    return this.#load(this.#first, (page) => {
       // If there are more pages, the rest of the old list stays, too.
-      const before = page.cursor ? this.videos.slice(0, page.videos.length) : this.videos;
+      const before = page.next ? this.videos.slice(0, page.videos.length) : this.videos;
       const isSame = before.length === page.videos.length && before.every((video, at) => video === page.videos[at]);
       if (isSame && this.videos.length > 0) return false;
       this.videos = page.videos;
@@ -56,19 +58,39 @@ class VideoList {
   async renew() {
     const before = this.videos;
     const visible = new Set();
-    let cursor;
+    let next = this.#first;
     try {
-      do {
-        const page = await this.#fetchPage(cursor);
-        cursor = page.cursor;
+      while (next && visible.size < before.length) {
+        const page = await next();
+        next = page.next;
         for (const video of page.videos) visible.add(video);
-      } while (cursor && visible.size < before.length);
+      }
     } catch {
       // The list then shows the previous viewer's likes until it is refreshed.
       return;
     }
-    const compared = cursor ? before.slice(0, before.findLastIndex((video) => visible.has(video)) + 1) : before;
+    const compared = next ? before.slice(0, before.findLastIndex((video) => visible.has(video)) + 1) : before;
     this.remove((video) => !visible.has(video) && compared.includes(video));
+  }
+
+  /** Forgets all videos but those in `kept`. The list continues with its first page when it is next shown. */
+  restart(kept = []) {
+    this.videos = kept;
+    this.place = 0;
+    this.isComplete = false;
+    this.failure = null;
+    this.#next = this.#first;
+    this.#loading = null;
+    this.removals += 1;
+    this.changes.value += 1;
+  }
+
+  /** Puts a removed video back on the screen. */
+  putBack(video) {
+    if (this.videos.includes(video)) return;
+    this.videos = this.videos.toSpliced(this.place, 0, video);
+    this.removals += 1;
+    this.changes.value += 1;
   }
 
   /** Removes the videos that pass `test`. If the one on the screen is among them, the next takes its place. */
@@ -89,65 +111,99 @@ class VideoList {
     }
   }
 
-  #load(cursor, add) {
-    this.#loading ??= this.#fetchPage(cursor)
-      .then((page) => {
-        this.failure = null;
-        if (add(page) === false) return;
-        this.#cursor = page.cursor;
-        this.isComplete = !page.cursor;
-      })
-      .catch((failure) => { this.failure = failure; })
-      .finally(() => {
-        this.#loading = null;
-        this.changes.value += 1;
-      });
-    return this.#loading;
+  #load(fetchPage, add) {
+    if (this.#loading) return this.#loading;
+    const accept = (page) => {
+      this.failure = null;
+      if (add(page) === false) return;
+      this.#next = page.next;
+      this.isComplete = !page.next;
+    };
+    const end = (apply) => (result) => {
+      // The list was restarted meanwhile.
+      if (this.#loading !== loading) return;
+      apply(result);
+      this.#loading = null;
+      this.changes.value += 1;
+    };
+    const loading = fetchPage().then(end(accept), end((failure) => { this.failure = failure; }));
+    this.#loading = loading;
+    return loading;
   }
 }
 
+export const forYou = new VideoList(recommended);
+export const following = new VideoList(async () => (account.value ? pageOf("feeds/following") : { videos: [] }));
 /** The videos of all users, newest first. */
-export const newest = new VideoList((cursor) => pageOf("feeds/latest", cursor));
+export const newest = new VideoList(latest);
+/** The tabs of the home page, by their route. */
+export const FEEDS = new Map([["following", following], ["", forYou], ["latest", newest]]);
 
+/** Older lists are forgotten: each search makes one. */
+const LISTS_MAX = 20;
 const lists = new Map();
 let shared = null;
 
-/** The videos that a user published (`"video"`) or likes (`"liked"`). */
-export function videosOf(user, kind) {
-  const path = `users/${user}/${kind === "liked" ? "likes" : "videos"}`;
-  if (!lists.has(path)) lists.set(path, new VideoList((cursor) => pageOf(path, cursor)));
-  return lists.get(path);
+/** Returns the videos at a path of the API. */
+export function videosAt(path, query) {
+  const name = `${path}?${new URLSearchParams(query)}`;
+  const list = lists.get(name) ?? new VideoList(() => pageOf(path, query));
+  lists.delete(name);
+  lists.set(name, list);
+  if (lists.size > LISTS_MAX) lists.delete(lists.keys().next().value);
+  return list;
 }
 
 /** The video with this id, followed by the newest videos. `key` is the link key of an unlisted video, or `null`. */
 export function startingWith(id, key) {
-  const fetchPage = async (cursor) => {
-    if (cursor) return pageOf("feeds/latest", cursor === NEWEST ? undefined : cursor);
+  const first = async () => {
     const video = (await takeFirst(`videos/${id}`)) ?? (await read(`videos/${id}`));
-    return { videos: [keepVideo(video)], cursor: NEWEST };
+    return { videos: [keepVideo(video)], next: latest };
   };
   if (shared?.id !== id || shared.key !== key) {
     if (key) linkKeys.set(id, key);
-    shared = { id, key, list: new VideoList(fetchPage) };
+    shared = { id, key, list: new VideoList(first) };
   }
   return shared.list;
 }
 
+/** Call this after a change of what the feeds may show. */
+export function restartFeeds() {
+  for (const list of FEEDS.values()) list.restart();
+}
+
 /** Removes the videos that pass `test` from all lists. */
 export function removeVideos(test) {
-  for (const list of [newest, shared?.list, ...lists.values()]) list?.remove(test);
+  for (const list of [...FEEDS.values(), shared?.list, ...lists.values()]) list?.remove(test);
 }
 
 /** Removes the videos that pass `test` from the feeds, but not from profiles. */
 export function removeFromFeeds(test) {
-  newest.remove(test);
+  for (const list of FEEDS.values()) list.remove(test);
   shared?.list.remove((video) => video.id !== shared.id && test(video));
 }
 
-async function pageOf(path, cursor) {
+function latest() {
+  return pageOf("feeds/latest");
+}
+
+/** Falls back to the newest videos during a rolling upgrade, and when nothing is left to recommend. */
+async function recommended() {
+  try {
+    const page = await pageOf("feeds/for-you", RECOMMENDED);
+    return page.videos.length > 0 ? page : latest();
+  } catch (failure) {
+    if (!failure.isUnsupported) throw failure;
+    return latest();
+  }
+}
+
+async function pageOf(path, query, cursor) {
+  // These lists depend on the views.
+  if (path === "feeds/for-you" || path === "me/history") await reportViews();
   const first = cursor ? null : await takeFirst(path);
-  const page = first?.items.length ? first : await readPage(path, cursor);
-  return { videos: page.items.map(keepVideo), cursor: page.next_cursor };
+  const { items, next_cursor: after } = first?.items.length ? first : await readPage(path, cursor, query);
+  return { videos: items.map(keepVideo), next: after && (() => pageOf(path, query, after)) };
 }
 
 /** boot.js sends the first request while the modules load. Returns its body once, if it succeeds in time. */
@@ -161,8 +217,16 @@ function takeFirst(path) {
 let viewer = account.value?.id;
 account.follow((own) => {
   // The next person at this browser must not see what was restricted to the previous one.
-  if (viewer && viewer !== own?.id) removeVideos((video) => !isPublic(video));
+  if (viewer && viewer !== own?.id) {
+    removeVideos((video) => !isPublic(video));
+    videosAt("me/history").restart();
+  }
+  // A guest who logs in to like a video stays on it.
+  const kept = viewer ? [] : forYou.videos.slice(forYou.place, forYou.place + 1);
   viewer = own?.id;
+  forYou.restart(kept);
+  kept.forEach(reloadVideo);
+  following.restart();
   newest.renew();
   if (!shared) return;
   // A shared video may be visible only after a login.

@@ -1,29 +1,22 @@
-// The conversations of the account, and the number of unread messages. They are polled while the page is visible,
-// which also detects a session that was ended elsewhere.
+// The conversations of the account.
 import { account, call, readPage } from "./account.js";
+import { coalesced } from "./live.js";
 import { keepUser } from "./records.js";
 import { Store } from "./store.js";
-import { unread } from "../ui/navigation.js";
 
-const POLL_MS = 5_000;
 const PAGE = { limit: 50 };
 const EMPTY = { items: null, cursor: undefined, failure: null };
 
 /** `items` (most recent first; `null` until loaded), the `cursor` of the next page, and the last `failure`. */
 export const inbox = new Store(EMPTY);
-/** Counts the requests for the first page, so that a late response does not replace a newer one. */
-let requested = 0;
-let shown = 0;
 
 /** Reloads the first page. */
-export async function refreshInbox() {
-  if (!account.value) return;
-  const number = ++requested;
+export const refreshInbox = coalesced(async () => {
+  const own = account.value;
+  if (!own) return;
   const changes = await readPage("conversations", undefined, PAGE).then(withFirstPage, (failure) => ({ failure }));
-  if (number <= shown) return;
-  shown = number;
-  show(changes);
-}
+  if (account.value === own) show(changes);
+});
 
 export async function loadMoreConversations() {
   const { cursor } = inbox.value;
@@ -62,19 +55,6 @@ function merged(first, second) {
 
 function show(changes) {
   inbox.value = { ...inbox.value, failure: null, ...changes };
-  unread.value = (inbox.value.items ?? []).reduce((sum, item) => sum + item.unread_count, 0);
 }
 
-async function poll() {
-  if (!document.hidden) await refreshInbox();
-  setTimeout(poll, POLL_MS);
-}
-
-account.follow(() => {
-  // Discards the responses for the previous account.
-  shown = requested;
-  show(EMPTY);
-  refreshInbox();
-});
-document.addEventListener("visibilitychange", () => document.hidden || refreshInbox());
-poll();
+account.follow(() => show(EMPTY));

@@ -1,18 +1,19 @@
-// What awaits the account's attention: follow requests and moderation decisions. They are polled while the page is
-// visible, together with the profile, so a new role or a suspension also appears without a reload.
+// What awaits the account's attention: follow requests and moderation decisions. They are loaded together with the
+// profile, so a new role or a suspension also appears without a reload.
 import { account, readPage } from "./account.js";
+import { coalesced, onEvents } from "./live.js";
 import { loadMe, me } from "./me.js";
 import { has, site } from "./site.js";
 import { Store, keep, readKept } from "./store.js";
-import { noticeCount } from "../ui/navigation.js";
 
-const POLL_MS = 30_000;
+/** The notifications that announce a change. */
+const KINDS = ["follow_request", "moderation"];
 const NONE = { requests: 0, decisions: [], unseen: 0 };
 
 /** The number of follow `requests`, the newest `decisions`, and how many of those are `unseen` in this browser. */
 export const notices = new Store(NONE);
 
-export async function refreshNotices() {
+export const refreshNotices = coalesced(async () => {
   const own = account.value;
   if (!own) return;
   const firstPage = async (isWanted, path) => (isWanted ? (await readPage(path)).items : []);
@@ -24,9 +25,9 @@ export async function refreshNotices() {
     ]);
     if (account.value === own) show({ requests: requests.length, decisions });
   } catch {
-    // The previous counts stay until the next poll.
+    // The previous counts stay until the next refresh.
   }
-}
+});
 
 /** Records that the user has seen the newest `decisions`. */
 export function markSeen(decisions) {
@@ -44,7 +45,6 @@ function show(changes) {
   const seen = readKept(`seen.${account.value?.id}`) ?? [];
   next.unseen = next.decisions.filter((decision) => !seen.includes(versionOf(decision))).length;
   notices.value = next;
-  noticeCount.value = next.requests + next.unseen;
 }
 
 account.follow(() => {
@@ -52,5 +52,6 @@ account.follow(() => {
   refreshNotices();
 });
 site.follow(refreshNotices);
-document.addEventListener("visibilitychange", () => document.hidden || refreshNotices());
-setInterval(() => document.hidden || refreshNotices(), POLL_MS);
+onEvents(["reset"], refreshNotices);
+onEvents(["notification"], ({ notification }) => KINDS.includes(notification.kind) && refreshNotices());
+refreshNotices();

@@ -10,7 +10,7 @@ const STRANGER = {
   followed: false, follows_you: false, requested: false, blocked: false, muted: false, suspended: false,
 };
 /** Older nodes omit these fields, and responses without a login omit `liked`. */
-const PLAIN_VIDEO = { liked: false, audience: "public", comments_enabled: true, labels: [] };
+const PLAIN_VIDEO = { liked: false, audience: "public", comments_enabled: true, labels: [], tags: [], mentions: [] };
 
 /** For this long, a change made here wins over what is loaded: that request may have begun before. */
 const OWN_MS = 5_000;

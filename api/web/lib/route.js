@@ -1,6 +1,9 @@
 // Routes within the app. They follow the `#`, so they work on every node and under every path prefix:
 //
-//   #/                     the newest videos
+//   #/                     the recommended videos; the other feeds are #/following and #/latest
+//   #/search               trending videos; with ?q=…, results; also /users, /tags, and /videos/7 to watch them
+//   #/tag/cats             the videos with a hashtag; /7 watches them from this one on
+//   #/inbox                the notifications
 //   #/video/7              one video, followed by the newest; /v/7 leads here; an unlisted one adds ?key=…
 //   #/user/5               a profile; also /liked, /followers, /following
 //   #/name/ada             redirects to the profile with this name; /@ada leads here
@@ -60,6 +63,11 @@ export function closePanel() {
   // Now, since a second click may come before the browser is back.
   panel.value = null;
   history.back();
+}
+
+/** Decodes a part of a route. Unlike `decodeURIComponent`, this accepts malformed input. */
+export function decoded(part) {
+  return new URLSearchParams(`part=${part.replace(/[+&]/g, encodeURIComponent)}`).get("part");
 }
 
 function readRoute() {

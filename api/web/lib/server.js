@@ -52,6 +52,11 @@ export class Failure extends Error {
     return this.isRefusal && (this.status === 404 || this.status === 400);
   }
 
+  /** The cluster does not have this route until it is upgraded. */
+  get isUnsupported() {
+    return this.isUpgrading || this.code === PATH_UNKNOWN;
+  }
+
   /** Every node would reject the request. An unknown path does not count: a newer node may know it. */
   get isRefusal() {
     if (this.isUpgrading || this.code === MAIL_FAILED) return true;
@@ -62,9 +67,10 @@ export class Failure extends Error {
 /**
  * Sends a request with failover. Returns the response body (`{}` if there is none), or throws a [Failure].
  *
- * `body` is a Blob or is sent as JSON. `key` is the idempotency key. The other options are those of [askNodes].
+ * `body` is a Blob or is sent as JSON. `key` is the idempotency key. With `keepalive`, the request outlives the page.
+ * The other options are those of [askNodes].
  */
-export function request(method, path, { query = {}, body, token, key, ...options } = {}) {
+export function request(method, path, { query = {}, body, token, key, keepalive, ...options } = {}) {
   const search = new URLSearchParams(given(query)).toString();
   const isJson = body !== undefined && !(body instanceof Blob);
   const headers = given({
@@ -72,7 +78,7 @@ export function request(method, path, { query = {}, body, token, key, ...options
     "Idempotency-Key": key,
     "Content-Type": isJson && "application/json",
   });
-  const sent = { method, headers, body: isJson ? JSON.stringify(body) : body };
+  const sent = { method, headers, keepalive, body: isJson ? JSON.stringify(body) : body };
   return askNodes((node, signal) => bodyOf(node + path + (search && `?${search}`), { ...sent, signal }), options);
 }
 

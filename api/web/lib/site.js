@@ -1,14 +1,18 @@
 // The site's name, texts, limits and features: the response of /v1/site.
 import { request } from "./server.js";
-import { Store, useStore } from "./store.js";
-import { siteName } from "../ui/navigation.js";
+import { Store, keptStore, useStore } from "./store.js";
 
 /** Every site has these features, except during a rolling upgrade. */
-const FEATURES = ["accounts", "conversations", "deletion", "moderation", "privacy", "replies", "video_editing"];
+const FEATURES = [
+  "accounts", "conversations", "deletion", "discovery", "moderation", "notifications", "privacy", "replies", "search",
+  "video_editing",
+];
 const RELOAD_MS = 10_000;
 
 /** `null` until it is loaded. */
 export const site = new Store(null);
+/** Kept, so that the menu has it before the site is loaded. */
+export const siteName = keptStore("siteName", "yin");
 
 /** Returns whether a feature is known to be unavailable until the upgrade ends. */
 export function useIsMissing(feature) {

@@ -15,6 +15,7 @@ import { showDecision } from "../moderation/decision.js";
 import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
+import { Linked } from "../ui/linked.js";
 import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
 import { askFirst, showMenu } from "../ui/menu.js";
 import { isModerator } from "../ui/navigation.js";
@@ -147,7 +148,7 @@ function Comment({ comment, video, onReply, onGone }) {
           <a class="author" href="#/user/${author.id}">${nameOf(author)}</a>
           ${author.id === video.author.id && html`<span class="tag">${t("creator")}</span>`}
         </div>
-        <p>${text}</p>
+        <p><${Linked} ...${comment} /></p>
         <small>
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>
           ${video.comments_enabled && html`<button onClick=${onReply}>${t("reply")}</button>`}

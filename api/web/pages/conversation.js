@@ -1,23 +1,26 @@
-// A conversation. Older messages load when the user scrolls up; new ones are polled while the page is visible.
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+// A conversation. Older messages load when the user scrolls up; new ones load when an event announces them.
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
 import { block, userItems } from "./relations.js";
 import { showReport } from "./report.js";
 import { asUser, call, read, readPage } from "../lib/account.js";
 import { markRead, refreshInbox } from "../lib/inbox.js";
-import { keepUser, knownUser, nameOf, useRecords } from "../lib/records.js";
+import { coalesced, onEvents } from "../lib/live.js";
+import { keepUser, keepVideo, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { goBack } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useIsMissing } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
+import { isVeiled } from "../lib/video.js";
 import { Composer } from "../ui/composer.js";
+import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { ListEnd, joined } from "../ui/lists.js";
 import { attempt, showMenu } from "../ui/menu.js";
 
-const POLL_MS = 1_000;
+const RETRY_MS = 2_000;
 const PAGE = { limit: 30 };
 /** After a longer gap, the time is shown. */
 const GAP_MS = 15 * 60_000;
@@ -26,8 +29,8 @@ const NEAR_END_PX = 160;
 
 export function Conversation({ peer, own }) {
   const path = `conversations/${peer}/messages`;
-  const { loaded, failure, older } = useMessages(path, peer, knownUser(peer)?.blocked);
-  // Acknowledged messages are shown at once. Polling then puts them in order.
+  const { loaded, readUpTo, failure, older } = useMessages(path, peer, knownUser(peer)?.blocked);
+  // Acknowledged messages are shown at once. The next load puts them in order.
   const [sent, setSent] = useState([]);
   const messages = joined(loaded ?? [], sent);
   const log = useScrolling(messages, sent.length);
@@ -50,6 +53,10 @@ export function Conversation({ peer, own }) {
     setPicking(false);
     showReport("message", { user_id: peer, message_id: id });
   };
+  const lastRead = messages.findLast((message) => message.sender_id === own && Number(message.id) <= readUpTo);
+  // An answer implies that the messages before it were read.
+  const isAnswered = messages.at(-1)?.sender_id === peer;
+  const receiptOf = (message) => !isAnswered && (message === lastRead ? "seen" : message === messages.at(-1) && "sent");
   const canPick = messages.some((message) => message.sender_id === peer);
   return html`
     <section class="conversation ${isPicking ? "is-picking" : ""}" aria-label=${t("conversation", { name })}>
@@ -60,7 +67,7 @@ export function Conversation({ peer, own }) {
         ${!older.isComplete && html`<${ListEnd} ...${older} />`}
         ${messages.map((message, at) => html`
           <${Message} key=${message.id} ...${message} isOwn=${message.sender_id === own} previous=${messages[at - 1]}
-            onReport=${() => report(message)} />
+            receipt=${receiptOf(message)} onReport=${() => report(message)} />
         `)}
       </div>
       ${isPicking && html`
@@ -104,24 +111,43 @@ function Head({ user, onPick }) {
   `;
 }
 
-function Message({ text, created_at, isOwn, previous, onReport }) {
+/** `receipt` is the text below it, if any. */
+function Message({ text, video, video_id, created_at, isOwn, previous, receipt, onReport }) {
   const isAfterGap = !previous || Date.parse(created_at) - Date.parse(previous.created_at) > GAP_MS;
   return html`
     ${isAfterGap && html`<time datetime=${created_at}>${moment(created_at)}</time>`}
     <div class="line">
-      <p class="bubble ${isOwn ? "is-own" : ""}" title=${moment(created_at)}>
-        ${text || html`<i>${t("messageRemoved")}</i>`}
-      </p>
-      ${!isOwn && text && html`
+      <div class="parts ${isOwn ? "is-own" : ""}" title=${moment(created_at)}>
+        ${video_id && html`<${SharedVideo} loaded=${video} />`}
+        ${(text || !video_id) && html`
+          <p class="bubble ${isOwn ? "is-own" : ""}">${text || html`<i>${t("messageRemoved")}</i>`}</p>
+        `}
+      </div>
+      ${!isOwn && (text || video_id) && html`
         <button class="plain" aria-label=${t("report.message")} onClick=${onReport}><${Icon} name="flag" /></button>
       `}
     </div>
+    ${receipt && html`<small class="receipt">${t(receipt)}</small>`}
   `;
 }
 
-/** Returns the `loaded` messages (oldest first), the `failure` of polling, and `older` for a `ListEnd`. */
+/** `loaded` is missing if the viewer may not see the video. */
+function SharedVideo({ loaded }) {
+  const video = useMemo(() => loaded && keepVideo(loaded), [loaded]);
+  if (!video) return html`<p class="shared is-gone"><${Icon} name="eyeOff" />${t("videoGone")}</p>`;
+  return html`
+    <a class="shared ${isVeiled(video) ? "is-veiled" : ""}" href="#/video/${video.id}">
+      <${Cover} video=${video} loading="lazy" />
+      <${Icon} name="play" />
+      <span><b>${video.title}</b>${nameOf(video.author)}</span>
+    </a>
+  `;
+}
+
+/** Returns the `loaded` messages (oldest first), the peer's mark `readUpTo`, a `failure`, and `older` for `ListEnd`. */
 function useMessages(path, peer, isBlocked) {
   const [loaded, setLoaded] = useState(null);
+  const [readUpTo, setReadUpTo] = useState(0);
   const [failure, setFailure] = useState(null);
   const [{ cursor, failure: olderFailure }, setOlder] = useState({});
   const canMark = useRef();
@@ -135,35 +161,33 @@ function useMessages(path, peer, isBlocked) {
     let unmarked;
     const load = async () => {
       const page = await call("GET", path, { query: { ...PAGE, after } });
-      if (isClosed) return false;
+      if (isClosed) return;
       const fresh = after ? page.items : page.items.toReversed();
       if (!after) setOlder({ cursor: page.next_cursor });
       if (!after) setLoaded(fresh);
       else if (fresh.length > 0) setLoaded((loaded) => joined(loaded, fresh));
-      const hasMore = Boolean(after && page.next_cursor && fresh.length > 0);
+      setReadUpTo(Number(page.peer_read_up_to ?? 0));
+      if (after && page.next_cursor && fresh.length > 0) update();
       after = fresh.at(-1)?.id ?? after ?? "0";
       if (fresh.some((message) => message.sender_id === peer)) unmarked = after;
-      if (unmarked && canMark.current) {
+      if (unmarked && canMark.current && !document.hidden) {
         await markRead(peer, unmarked);
         unmarked = undefined;
       }
-      return hasMore;
     };
-    const poll = async () => {
-      let hasMore = false;
-      try {
-        if (!document.hidden) hasMore = await load();
-        setFailure(null);
-      } catch (error) {
-        setFailure(error);
-        if (error.isNotFound) return;
-      }
-      if (!isClosed) timer = setTimeout(poll, hasMore ? 0 : POLL_MS);
-    };
-    poll();
+    const update = coalesced(async () => {
+      clearTimeout(timer);
+      if (isClosed) return;
+      const failure = await load().catch((failure) => failure);
+      setFailure(failure);
+      if (failure && !failure.isNotFound) timer = setTimeout(update, RETRY_MS);
+    });
+    // An event only triggers a load, so that there is one source of messages and of their order.
+    const stop = onEvents(["message", "read", "reset", "poll"], ({ user_id = peer }) => user_id === peer && update());
+    update();
     return () => {
       isClosed = true;
-      clearTimeout(timer);
+      stop();
     };
   }, [Boolean(isBlocked)]);
 
@@ -176,7 +200,7 @@ function useMessages(path, peer, isBlocked) {
       setOlder({ cursor, failure });
     }
   };
-  return { loaded, failure, older: { isComplete: !cursor, failure: olderFailure, more } };
+  return { loaded, readUpTo, failure, older: { isComplete: !cursor, failure: olderFailure, more } };
 }
 
 /** Returns a reference for the log, and keeps the log at its end, or at the messages that the user is reading. */

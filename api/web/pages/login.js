@@ -4,7 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { SiteTexts } from "./about.js";
 import { account, endedName, isLoggedIn, logIn, loginRequest, register } from "../lib/account.js";
 import { go, query, route } from "../lib/route.js";
-import { loadSite, site } from "../lib/site.js";
+import { loadSite, site, siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { Codes } from "../ui/codes.js";
@@ -12,7 +12,6 @@ import { Dialog } from "../ui/dialog.js";
 import { Field, Form, NameField, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { siteName } from "../ui/navigation.js";
 import { say } from "../ui/notice.js";
 
 export function SignUp() {

@@ -1,12 +1,15 @@
-// The inbox, and the conversation that is open.
+// The inbox, and the conversation or the notifications beside it.
 import { useEffect } from "preact/hooks";
 
 import { Conversation } from "./conversation.js";
+import { Activity } from "./notifications.js";
 import { account } from "../lib/account.js";
 import { inbox, loadMoreConversations, refreshInbox } from "../lib/inbox.js";
+import { useEvents } from "../lib/live.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
+import { useIsMissing } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -15,29 +18,44 @@ import { Icon, Spinner } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
+import { unread } from "../ui/navigation.js";
 
 export function Messages({ id }) {
   const own = useStore(account);
+  const conversation = id && own && html`<${Conversation} peer=${id} own=${own.id} key="${own.id} ${id}" />`;
+  return html`<${Frame} current=${id} pane=${conversation} />`;
+}
+
+export function Notifications() {
+  return html`<${Frame} isActivity pane=${html`<${Activity} />`} />`;
+}
+
+/** The inbox, with `pane` beside it or, on a phone, in its place. */
+function Frame({ current, isActivity, pane }) {
+  const own = useStore(account);
   if (!own) return html`<${Invitation} icon="messages" text=${t("logInToTalk")} />`;
   return html`
-    <div class="messages ${id ? "is-open" : ""}">
+    <div class="messages ${pane ? "is-open" : ""}" key=${own.id}>
       <section class="inbox" aria-labelledby="inbox-title">
-        <h1 id="inbox-title">${t("messages")}</h1>
-        <${Notices} />
-        <${Inbox} current=${id} />
+        <h1 id="inbox-title">${t("inbox")}</h1>
+        <${Notices} isActivity=${isActivity} />
+        <${Inbox} current=${current} />
       </section>
-      ${id
-        ? html`<${Conversation} peer=${id} own=${own.id} key="${own.id} ${id}" />`
-        : html`<div class="conversation none"><${Icon} name="messages" /><p>${t("chooseConversation")}</p></div>`}
+      ${pane || html`<div class="conversation none"><${Icon} name="messages" /><p>${t("chooseConversation")}</p></div>`}
     </div>
   `;
 }
 
-function Notices() {
+function Notices({ isActivity }) {
   const { requests, decisions, unseen } = useStore(notices);
+  const { notifications } = useStore(unread);
+  const hasActivity = !useIsMissing("notifications");
   useEffect(() => { refreshNotices(); }, []);
-  return (requests > 0 || decisions.length > 0) && html`
+  return (hasActivity || requests > 0 || decisions.length > 0) && html`
     <ul class="sheet menu">
+      ${hasActivity && html`
+        <${LinkRow} to="inbox" icon="bell" text=${t("activity")} count=${notifications} isCurrent=${isActivity} />
+      `}
       ${requests > 0 && html`
         <${LinkRow} to="settings/follow-requests" icon="people" text=${t("followRequests")} count=${requests} />
       `}
@@ -51,6 +69,7 @@ function Notices() {
 function Inbox({ current }) {
   const { items, cursor, failure } = useStore(inbox);
   useEffect(() => { refreshInbox(); }, []);
+  useEvents(["message", "unread", "reset"], refreshInbox);
   if (!items && !failure) return html`<${Spinner} />`;
   if (!items) return html`<${ListEnd} failure=${failure} more=${refreshInbox} />`;
   if (items.length === 0) return html`<${Empty} title=${t("noConversations")} hint=${t("noConversationsHint")} />`;
@@ -62,7 +81,9 @@ function Inbox({ current }) {
   `;
 }
 
-function Row({ user, last_message: { sender_id, text, created_at }, unread_count: count, isCurrent }) {
+function Row({ user, last_message: message, unread_count: count, isCurrent }) {
+  const { sender_id, created_at } = message;
+  const text = message.text || t(message.video_id ? "sharedVideo" : "messageRemoved");
   return html`
     <li>
       <a href="#/messages/${user.id}" class=${count ? "is-unread" : ""} aria-current=${isCurrent ? "page" : undefined}>

@@ -1,17 +1,21 @@
-// All pages besides the newest videos. They load together: see ui/later.js.
+// All pages besides the feeds. They load together: see ui/later.js.
 import "../texts/community.js";
+import "../texts/discovery.js";
 import "../texts/moderation.js";
-import "../lib/inbox.js";
 import "../lib/nearest.js";
+import "../lib/unread.js";
 
 export { Moderation } from "../moderation/console.js";
 export { About } from "./about.js";
 export { Comments } from "./comments.js";
 export { Login, SignUp } from "./login.js";
 export { Me } from "./me.js";
-export { Messages } from "./messages.js";
+export { Messages, Notifications } from "./messages.js";
 export { NamedProfile, Profile, VideosOf } from "./profile.js";
+export { WhyThisVideo } from "./recommendations.js";
 export { ResetPassword, VerifyEmail } from "./recovery.js";
+export { Search, Tag } from "./search.js";
 export { Settings } from "./settings.js";
+export { ShareVideo } from "./share_video.js";
 export { Upload } from "./upload.js";
 export { VideoMenu } from "./video_menu.js";

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 
 import { AudienceSelect } from "./access.js";
 import { block, mute } from "./relations.js";
-import { newest } from "../feed/videos.js";
+import { restartFeeds } from "../feed/videos.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { keepMe } from "../lib/me.js";
@@ -33,7 +33,7 @@ export function Privacy({ me }) {
     const request = saving.then(() => attempt(async () => {
       const saved = await call("PATCH", "me/privacy", { body, key: newKey() });
       keepMe({ ...me, private: saved.private, privacy: saved });
-      newest.refresh();
+      restartFeeds();
     }));
     saving = request;
     return request.then(() => saving === request && setUnsaved({}));

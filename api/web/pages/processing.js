@@ -3,7 +3,8 @@ import { useEffect, useRef, useState } from "preact/hooks";
 
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { useRecords } from "../lib/records.js";
+import { onEvents } from "../lib/live.js";
+import { knownVideo, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -15,13 +16,15 @@ import { say } from "../ui/notice.js";
 
 const RELOAD_MS = 1_500;
 
-/** Reloads a video while it is processing. */
+onEvents(["video"], ({ video }) => knownVideo(video.id) && reloadVideo(video));
+
+/** Reloads a video while its progress is on the screen. The event stream reports only the outcome. */
 export function useProcessing(video) {
   useRecords();
   useEffect(() => {
     if (video.status !== "processing") return;
     // After a failed request, the next one follows anyway.
-    const timer = setInterval(() => reloadVideo(video), RELOAD_MS);
+    const timer = setInterval(() => document.hidden || reloadVideo(video), RELOAD_MS);
     return () => clearInterval(timer);
   }, [video, video.status]);
 }

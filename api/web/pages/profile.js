@@ -1,24 +1,22 @@
 // A user's profile with a grid of videos, and the same videos as a feed.
 import { useEffect, useState } from "preact/hooks";
 
+import { Grid, Playlist } from "./grid.js";
 import { People } from "./people.js";
 import { block, userItems } from "./relations.js";
 import { Suspension } from "./standing.js";
-import { Feed } from "../feed/feed.js";
-import { videosOf } from "../feed/videos.js";
+import { videosAt } from "../feed/videos.js";
 import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
 import { keepUser, knownUser, nameOf, useRecords } from "../lib/records.js";
-import { go, goBack, rename } from "../lib/route.js";
+import { decoded, go } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
-import { AUDIENCES, STATUSES, isVeiled } from "../lib/video.js";
-import { Cover } from "../ui/cover.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
-import { Empty, ListEnd } from "../ui/lists.js";
+import { Empty } from "../ui/lists.js";
 import { LinkRow, attempt, showMenu } from "../ui/menu.js";
 import { share } from "../ui/share.js";
 
@@ -64,7 +62,7 @@ function Content({ user, tab, own }) {
       <a href="#/user/${id}" aria-current=${tab === "video" ? "page" : undefined}>${t("videos")}</a>
       <a href="#/user/${id}/liked" aria-current=${tab === "liked" ? "page" : undefined}>${t("liked")}</a>
     </div>
-    <${Grid} user=${id} kind=${tab} isOwn=${own === id} key="${tab} ${own} ${user.followed}" />
+    <${Videos} user=${id} kind=${tab} isOwn=${own === id} key="${tab} ${own} ${user.followed}" />
   `;
 }
 
@@ -72,9 +70,7 @@ function Content({ user, tab, own }) {
 export function NamedProfile({ id = "" }) {
   const [failure, setFailure] = useState(null);
   const open = async () => {
-    // Unlike decodeURIComponent, this accepts malformed input.
-    const name = new URLSearchParams(`name=${id.replace(/[+&]/g, encodeURIComponent)}`).get("name");
-    const { items: [user] } = await read("users", { name });
+    const { items: [user] } = await read("users", { name: decoded(id) });
     if (user) go(`/user/${keepUser(user).id}`, { isReplacing: true });
     else setFailure({ isNotFound: true });
   };
@@ -145,59 +141,23 @@ function Figure({ name, count }) {
   return html`<b>${short(count)}</b> ${t(name, { count })}`;
 }
 
-function Grid({ user, kind, isOwn }) {
-  const list = videosOf(user, kind);
-  useStore(list.changes);
-  useEffect(() => { list.refresh(); }, [list]);
-  if (list.isComplete && list.videos.length === 0) {
-    if (kind === "liked") return html`<${Empty} title=${t(isOwn ? "noLiked" : "noLikedShown")} />`;
-    return html`
-      <${Empty} title=${t("noUploads")}>
-        ${isOwn && html`<a class="button main" href="#/upload">${t("firstUpload")}</a>`}
+function Videos({ user, kind, isOwn }) {
+  return html`
+    <${Grid} ...${videosOf(user, kind)}>
+      <${Empty} title=${t(kind === "liked" ? (isOwn ? "noLiked" : "noLikedShown") : "noUploads")}>
+        ${isOwn && kind !== "liked" && html`<a class="button main" href="#/upload">${t("firstUpload")}</a>`}
       <//>
-    `;
-  }
-  return html`
-    <ul class="grid">
-      ${list.videos.map((video) => html`<${Tile} key=${video.id} video=${video} to="user/${user}/${kind}" />`)}
-    </ul>
-    <${ListEnd} isComplete=${list.isComplete} failure=${list.failure} more=${() => list.more()} />
-  `;
-}
-
-function Tile({ video, to }) {
-  const [icon, text] = STATUSES[video.status] ?? (isVeiled(video) ? ["eyeOff", "badge.sensitive"] : []);
-  const audience = video.audience !== "public" && AUDIENCES[video.audience];
-  return html`
-    <li>
-      <a href="#/${to}/${video.id}" class=${isVeiled(video) ? "is-veiled" : ""}>
-        <${Cover} video=${video} alt=${video.title} loading="lazy" />
-        ${text && html`<strong><${Icon} name=${icon} />${t(text)}</strong>`}
-        <span>
-          <${Icon} name="heart" />${short(video.like_count)}
-          ${audience && html`<i role="img" aria-label=${t(`badge.${video.audience}`)}><${Icon} name=${audience} /></i>`}
-        </span>
-      </a>
-    </li>
+    <//>
   `;
 }
 
 /** The videos of a profile as a feed, from `start` on. */
 export function VideosOf({ user, kind, start }) {
-  const list = videosOf(user, kind);
-  const [place, setPlace] = useState(null);
-  useEffect(() => {
-    list.find(start).then((place) => {
-      list.place = Math.max(0, place);
-      setPlace(place);
-    });
-  }, [list, start]);
-  if (place === null) return null;
-  if (place < 0 && !list.failure) return html`<div class="page"><${Empty} title=${t("videoGone")} /></div>`;
-  return html`
-    <button class="leave round" aria-label=${t("back")} onClick=${() => goBack(`/user/${user}`)}>
-      <${Icon} name="back" />
-    </button>
-    <${Feed} list=${list} onWatch=${(video) => rename(`/user/${user}/${kind}/${video.id}`)} />
-  `;
+  return html`<${Playlist} ...${videosOf(user, kind)} start=${start} parent="/user/${user}" />`;
+}
+
+/** The videos that a user published (`"video"`) or likes (`"liked"`). */
+function videosOf(user, kind) {
+  const list = videosAt(`users/${user}/${kind === "liked" ? "likes" : "videos"}`);
+  return { list, to: (id) => `/user/${user}/${kind}/${id}` };
 }

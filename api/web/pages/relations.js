@@ -1,6 +1,6 @@
 // Blocking, muting and removing a follower: the actions, and their menu items.
 import { showReport } from "./report.js";
-import { newest, removeFromFeeds, removeVideos } from "../feed/videos.js";
+import { removeFromFeeds, removeVideos, restartFeeds } from "../feed/videos.js";
 import { asUser, call, isLoggedIn } from "../lib/account.js";
 import { refreshInbox } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
@@ -40,7 +40,7 @@ export async function mute(user, isOn) {
   if (!(await send(isOn, `users/${user.id}/mute`))) return;
   change(user, { muted: isOn });
   if (isOn) removeFromFeeds((video) => video.author === user);
-  else newest.refresh();
+  else restartFeeds();
   say(t(isOn ? "mutedUser" : "unmutedUser", user));
 }
 
@@ -48,7 +48,7 @@ export async function block(user, isOn) {
   if (!(await send(isOn, `users/${user.id}/block`))) return;
   change(user, { blocked: isOn, followed: false, follows_you: false, requested: false });
   if (isOn) removeVideos((video) => video.author === user);
-  else newest.refresh();
+  else restartFeeds();
   refreshInbox();
   say(t(isOn ? "blockedUser" : "unblockedUser", user));
 }

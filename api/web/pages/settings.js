@@ -1,7 +1,9 @@
 // The settings of the account, and of this browser.
 import { DeleteAccount, Export, Usage } from "./data.js";
 import { EditProfile } from "./edit_profile.js";
+import { NotificationSettings } from "./notifications.js";
 import { Blocked, FollowRequests, Muted, Privacy } from "./privacy.js";
+import { History, WatchedVideos } from "./recommendations.js";
 import { Reports } from "./report.js";
 import { Email, Password, RecoveryCodes } from "./security.js";
 import { Sessions } from "./sessions.js";
@@ -12,7 +14,7 @@ import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { currentNode, reachable } from "../lib/server.js";
-import { site, useIsMissing } from "../lib/site.js";
+import { site, siteName, useIsMissing } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { chosenLanguage, t } from "../lib/texts.js";
 import { Switch, Upgrading } from "../ui/form.js";
@@ -21,7 +23,6 @@ import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { ListEnd } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
-import { siteName } from "../ui/navigation.js";
 import { Subpage } from "../ui/subpage.js";
 import { theme } from "../ui/theme.js";
 
@@ -33,6 +34,8 @@ const SUBPAGES = new Map([
   ["email", [Email, "email"]],
   ["sessions", [Sessions, "sessions"]],
   ["privacy", [Privacy, "privacy", "privacy"]],
+  ["notifications", [NotificationSettings, "notifications", "notifications"]],
+  ["history", [History, "recommendations", "discovery"]],
   ["follow-requests", [FollowRequests, "followRequests", "privacy"]],
   ["blocked", [Blocked, "blockedAccounts", "privacy"]],
   ["muted", [Muted, "mutedAccounts", "privacy"]],
@@ -45,11 +48,12 @@ const SUBPAGES = new Map([
 const THEMES = [[null, "system"], ["light", "light"], ["dark", "dark"]];
 const LANGUAGES = [[null, "system"], ["en", "english"], ["zh", "chinese"]];
 
-export function Settings({ id }) {
+export function Settings({ id, tab }) {
   const own = useStore(account);
   if (!SUBPAGES.has(id)) return html`<${Overview} own=${own} />`;
   if (!own && id === "reports") return html`<${Subpage} title=${t("yourReports")} parent="/settings"><${Reports} /><//>`;
   if (!own) return html`<${Invitation} icon="lock" text=${t("logInToManage")} />`;
+  if (id === "history" && tab) return html`<${WatchedVideos} start=${tab} />`;
   return html`<${AccountPage} id=${id} key=${own.token} />`;
 }
 
@@ -114,6 +118,8 @@ function Account({ name }) {
         </a>
       </li>
       <${Entry} to="privacy" icon="eye" value=${me?.privacy?.private && t("privacy.private")} />
+      <${Entry} to="notifications" icon="bell" />
+      <${Entry} to="history" icon="sparkle" />
       <${Entry} to="password" icon="lock" />
       <${Entry} to="recovery-codes" icon="key" value=${me && (count ? t("codesLeft", { count }) : t("notSet"))} />
       ${hasEmail && html`<${Entry} to="email" icon="mail" value=${me && email} />`}

@@ -1,5 +1,6 @@
 // The menu of a video: editing and deletion for its author, reporting and blocking for others.
 import { EditVideo } from "./edit_video.js";
+import { recommendationItems } from "./recommendations.js";
 import { blockItem, muteItem } from "./relations.js";
 import { showReport } from "./report.js";
 import { removeVideos } from "../feed/videos.js";
@@ -15,8 +16,9 @@ import { modal } from "../ui/modal.js";
 import { isModerator } from "../ui/navigation.js";
 import { say } from "../ui/notice.js";
 
-export function VideoMenu({ video }) {
-  return html`<${Menu} title=${video.title} items=${isOwn(video) ? ownItems(video) : otherItems(video)} />`;
+/** `reason` says why the video is recommended, if it is. */
+export function VideoMenu({ video, reason }) {
+  return html`<${Menu} title=${video.title} items=${isOwn(video) ? ownItems(video) : otherItems(video, reason)} />`;
 }
 
 function ownItems(video) {
@@ -28,11 +30,12 @@ function ownItems(video) {
   ];
 }
 
-function otherItems(video) {
+function otherItems(video, reason) {
   const { author } = video;
   const target = { video_id: video.id };
   const moderate = () => showDecision({ target, video, user: author, kinds: videoKinds(video) });
   return [
+    ...(reason ? recommendationItems(video, reason) : []),
     muteItem(author),
     blockItem(author),
     { icon: "flag", text: t("report.video"), run: () => showReport("video", target), isGrave: true },

@@ -7,24 +7,26 @@ import { closeModal, modal } from "./modal.js";
 import { say } from "./notice.js";
 import { explain, t } from "../lib/texts.js";
 
-/** Each of the `items` is `{ icon, text, run, isGrave }`; falsy ones are skipped. A failure of `run` becomes a notice. */
 export function Menu({ title, items }) {
+  return html`<${Dialog} title=${title} isSheet><${Options} items=${items} /><//>`;
+}
+
+/** Each of the `items` is `{ icon, text, run, isGrave }`; falsy ones are skipped. A failure of `run` becomes a notice. */
+export function Options({ items }) {
   const choose = async (run) => {
     closeModal();
     await attempt(run);
   };
   return html`
-    <${Dialog} title=${title} isSheet>
-      <ul class="menu options">
-        ${items.filter(Boolean).map(({ icon, text, run, isGrave }) => html`
-          <li>
-            <button class=${isGrave ? "is-grave" : ""} onClick=${() => choose(run)}>
-              <${Icon} name=${icon} /><b>${text}</b>
-            </button>
-          </li>
-        `)}
-      </ul>
-    <//>
+    <ul class="menu options">
+      ${items.filter(Boolean).map(({ icon, text, run, isGrave }) => html`
+        <li>
+          <button class=${isGrave ? "is-grave" : ""} onClick=${() => choose(run)}>
+            <${Icon} name=${icon} /><b>${text}</b>
+          </button>
+        </li>
+      `)}
+    </ul>
   `;
 }
 
@@ -59,12 +61,12 @@ export function askFirst({ title, text, action, feature, run }) {
 }
 
 /** A row of a `.menu` list that leads to the route `to`. `count` is shown as a badge. */
-export function LinkRow({ to, icon, text, value, count }) {
+export function LinkRow({ to, icon, text, value, count, isCurrent }) {
   return html`
     <li>
-      <a href="#/${to}">
+      <a href="#/${to}" aria-current=${isCurrent ? "page" : undefined}>
         <${Icon} name=${icon} /><b>${text}</b><small>${value}</small>
-        ${count > 0 && html`<em>${count}</em>`}
+        ${count > 0 && html`<em>${count > 99 ? "99+" : count}</em>`}
         <${Icon} name="forward" />
       </a>
     </li>

@@ -1,33 +1,37 @@
 // The main menu: a bottom bar on phones, a sidebar on wide screens.
-import { newest } from "../feed/videos.js";
+import { FEEDS, forYou } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { route } from "../lib/route.js";
-import { Store, keptStore, useStore } from "../lib/store.js";
+import { siteName, useIsMissing } from "../lib/site.js";
+import { Store, useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 
-/** The number of unread messages. */
-export const unread = new Store(0);
-/** The number of follow requests and unread moderation decisions: see lib/notices.js. */
-export const noticeCount = new Store(0);
+/** The numbers of unread `messages` and `notifications`, and the `total` of the menu's badge: see lib/unread.js. */
+export const unread = new Store({ messages: 0, notifications: 0, total: 0 });
 /** Whether the account may use the moderation console: see lib/me.js. */
 export const isModerator = new Store(false);
-/** Kept, because /v1/site is loaded only after the first video. */
-export const siteName = keptStore("siteName", "yin");
 
 export function Navigation() {
-  const [page, id] = useStore(route);
-  const count = useStore(unread) + useStore(noticeCount);
+  const [page = "", id] = useStore(route);
+  const count = useStore(unread).total;
   const name = useStore(siteName);
   const own = useStore(account)?.id;
   const isOwn = page === "user" && id === own;
   return html`
     <nav aria-label=${t("mainMenu")}>
       <a class="brand" href="#/" aria-label=${name} tabindex="-1"><${Icon} name="logo" /><b>${name}</b></a>
-      <${Entry} icon="home" to="" isHere=${!page} onClick=${() => !page && newest.refresh()}>${t("home")}<//>
+      <${Entry} icon="home" to="" isHere=${FEEDS.has(page)} onClick=${() => !page && forYou.restart()}>
+        ${t("home")}
+      <//>
+      ${!useIsMissing("search") && html`
+        <${Entry} icon="search" to="search" isHere=${page === "search" || page === "tag"}>${t("search")}<//>
+      `}
       <${Entry} icon="plus" to="upload" isHere=${page === "upload"}>${t("upload")}<//>
-      <${Entry} icon="messages" to="messages" isHere=${page === "messages"} count=${count}>${t("messages")}<//>
+      <${Entry} icon="messages" to="messages" isHere=${page === "messages" || page === "inbox"} count=${count}>
+        ${t("inbox")}
+      <//>
       ${useStore(isModerator) && html`
         <${Entry} icon="shield" to="moderation" isHere=${page === "moderation"}>${t("moderation")}<//>
       `}

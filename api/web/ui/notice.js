@@ -1,19 +1,26 @@
 // A short notice at the bottom of the screen, which screen readers announce.
 import { html } from "./html.js";
 import { Store, useStore } from "../lib/store.js";
+import { t } from "../lib/texts.js";
 
 const SHOWN_MS = 4_000;
 
-const notice = new Store("");
+const notice = new Store(null);
 let timer;
 
-export function say(text) {
-  notice.value = text;
+/** `undo` adds a button that calls it. */
+export function say(text, undo) {
+  notice.value = { text, undo };
   clearTimeout(timer);
-  timer = setTimeout(() => { notice.value = ""; }, SHOWN_MS);
+  timer = setTimeout(() => { notice.value = null; }, undo ? 2 * SHOWN_MS : SHOWN_MS);
 }
 
 export function Notice() {
-  const text = useStore(notice);
-  return html`<div class="notice" role="status">${text && html`<span>${text}</span>`}</div>`;
+  const { text, undo } = useStore(notice) ?? {};
+  const onClick = () => {
+    notice.value = null;
+    undo();
+  };
+  const button = undo && html` <button onClick=${onClick}>${t("undo")}</button>`;
+  return html`<div class="notice" role="status">${text && html`<span>${text}${button}</span>`}</div>`;
 }

@@ -3,10 +3,14 @@ import { say } from "./notice.js";
 import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 
+export function hasShareSheet() {
+  return Boolean(navigator.share) && matchMedia("(pointer: coarse)").matches;
+}
+
 /** Opens the share sheet on phones. Elsewhere, or if that fails, copies the link. */
 export async function share(title, link) {
   const url = reachable(link);
-  if (navigator.share && matchMedia("(pointer: coarse)").matches) {
+  if (hasShareSheet()) {
     const isHandled = await navigator.share({ title, url }).then(() => true, (error) => error.name === "AbortError");
     if (isHandled) return;
   }

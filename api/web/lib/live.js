@@ -1,0 +1,114 @@
+// The account's live events. One tab holds a Web Lock, reads the stream, and broadcasts it to the others: over
+// HTTP/1.1, six streams would block all other requests. Over plain HTTP there are no locks, so each tab reads the
+// stream while it is visible.
+//
+// Besides the server's kinds of events, there is `poll`, which replaces the stream during a rolling upgrade. After
+// `reset`, events may have been missed, so listeners reload what they show.
+import { useEffect, useRef } from "preact/hooks";
+
+import { account } from "./account.js";
+import { has, site } from "./site.js";
+import { Store } from "./store.js";
+import { followStream } from "./stream.js";
+
+const POLL_MS = 2_000;
+/** Every so many polls also reload what rarely changes. */
+const POLLS_PER_RESET = 15;
+
+const latest = new Store(null);
+const channel = new BroadcastChannel("yin.events");
+/** The id of the last event. */
+let position;
+/** Ends this tab's stream, or its wait for the lock. */
+let attempt = new AbortController();
+let isReading = false;
+let hasStream = has("notifications");
+let polls;
+
+/** Calls `listener` with each event of these `kinds`. Returns a function that ends this. */
+export function onEvents(kinds, listener) {
+  return latest.follow((event) => kinds.includes(event.kind) && listener(event));
+}
+
+/** Does the same while a component is shown. */
+export function useEvents(kinds, listener) {
+  const current = useRef();
+  current.current = listener;
+  useEffect(() => onEvents(kinds, (event) => current.current(event)), []);
+}
+
+/** Returns a function that calls `load`. Calls during a load cause one more load after it, so bursts are cheap. */
+export function coalesced(load) {
+  let [running, queued] = [null, null];
+  const start = () => {
+    queued = null;
+    running = load().finally(() => { running = null; });
+    return running;
+  };
+  return () => queued ?? (running ? (queued = running.then(start, start)) : start());
+}
+
+function receive({ user, event, id }) {
+  if (user !== account.value?.id) return;
+  position = id ?? position;
+  latest.value = event;
+}
+
+async function read(user, signal) {
+  const publish = (event, id) => {
+    if (navigator.locks) channel.postMessage({ user, event, id });
+    receive({ user, event, id });
+  };
+  const onEvent = (event, id) => {
+    // Without a position, the stream begins now, which is after the pages were loaded.
+    if (!position) publish({ kind: "reset" });
+    publish(event, id);
+  };
+  if (signal.aborted) return;
+  isReading = true;
+  await followStream(() => position, onEvent, signal);
+}
+
+/** `steal` takes the lock from another tab, which the browser may have frozen. */
+function connect({ steal }) {
+  attempt.abort();
+  attempt = new AbortController();
+  isReading = false;
+  clearInterval(polls);
+  const { signal } = attempt;
+  const user = account.value?.id;
+  if (!user) return;
+  if (!hasStream) return poll();
+  if (!navigator.locks) return document.hidden || read(user, signal);
+  navigator.locks.request("yin.events", steal ? { steal } : { signal }, () => read(user, signal))
+    // Another tab has taken the lock.
+    .catch(() => signal.aborted || connect({ steal: false }));
+}
+
+function poll() {
+  let count = 0;
+  polls = setInterval(() => {
+    if (!document.hidden) latest.value = { kind: ++count % POLLS_PER_RESET ? "poll" : "reset" };
+  }, POLL_MS);
+}
+
+function reconnect() {
+  connect({ steal: !document.hidden });
+}
+
+channel.addEventListener("message", ({ data }) => receive(data));
+account.follow(() => {
+  position = undefined;
+  reconnect();
+});
+site.follow(() => {
+  if (hasStream === has("notifications")) return;
+  hasStream = !hasStream;
+  reconnect();
+});
+document.addEventListener("visibilitychange", () => {
+  if (document.hidden ? !navigator.locks : !isReading) reconnect();
+  if (!document.hidden && account.value) latest.value = { kind: "reset" };
+});
+addEventListener("online", reconnect);
+reconnect();

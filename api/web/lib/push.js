@@ -1,0 +1,78 @@
+// This browser's Web Push subscription. It belongs to the session. worker.js shows the messages.
+import { account, call } from "./account.js";
+import { newKey } from "./keys.js";
+import { home } from "./server.js";
+import { site } from "./site.js";
+import { keptStore } from "./store.js";
+import { chosenLanguage, language } from "./texts.js";
+
+/** A worker's URL must outlive releases. Nodes serve the current files under any version, with revalidation. */
+const FOLDER = `${home}app/current/`;
+/** The URL for `register`. The page's policy allows only this Trusted Types policy, which ignores its input. */
+const rules = { createScriptURL: () => `${FOLDER}worker.js?language=${language()}` };
+const policy = globalThis.trustedTypes?.createPolicy("worker", rules) ?? rules;
+const isSupported = Boolean(navigator.serviceWorker && globalThis.PushManager && globalThis.Notification);
+
+/** The endpoint that the cluster knows, or `null` if push is off. */
+export const pushEndpoint = keptStore("push", null);
+
+/** Returns the name of the text that says why push cannot be turned on, if it cannot. */
+export function pushObstacle() {
+  if (!isSupported) return isSecureContext ? "pushUnsupported" : "pushInsecure";
+  return Notification.permission === "denied" ? "pushBlocked" : undefined;
+}
+
+/** Call this in a tap: the browser may ask for permission. */
+export async function setPush(isOn) {
+  if (isOn) return (await Notification.requestPermission()) === "granted" && subscribe();
+  await call("DELETE", "me/push-subscriptions", { query: { endpoint: pushEndpoint.value } });
+  await unsubscribe();
+}
+
+async function subscribe() {
+  const { pushManager } = await activeWorker();
+  const options = { userVisibleOnly: true, applicationServerKey: site.value.push_public_key };
+  const subscription = await pushManager.subscribe(options).catch(async (error) => {
+    // A subscription for another key is in the way.
+    if (!(await (await pushManager.getSubscription())?.unsubscribe())) throw error;
+    return pushManager.subscribe(options);
+  });
+  const { endpoint, keys } = subscription.toJSON();
+  if (endpoint === pushEndpoint.value) return;
+  await call("POST", "me/push-subscriptions", { body: { endpoint, keys }, key: newKey() });
+  pushEndpoint.value = endpoint;
+}
+
+async function unsubscribe() {
+  pushEndpoint.value = null;
+  const registration = await navigator.serviceWorker.getRegistration(FOLDER);
+  for (const shown of (await registration?.getNotifications()) ?? []) shown.close();
+  // This also ends its subscription.
+  await registration?.unregister();
+}
+
+/** `navigator.serviceWorker.ready` would wait forever, because the page is outside the worker's scope. */
+async function activeWorker() {
+  const registration = await navigator.serviceWorker.register(policy.createScriptURL(""));
+  const worker = registration.active ?? registration.waiting ?? registration.installing;
+  while (["parsed", "installing", "installed"].includes(worker.state)) {
+    await new Promise((resolve) => worker.addEventListener("statechange", resolve, { once: true }));
+  }
+  return registration;
+}
+
+/** Gives the worker the language, and replaces a subscription that has expired. The next start repeats a failure. */
+function renew() {
+  const isOn = pushEndpoint.value && account.value && Notification.permission === "granted";
+  if (isOn && site.value?.push_public_key) subscribe().catch(() => {});
+}
+
+if (isSupported) {
+  for (const store of [site, chosenLanguage]) store.follow(renew);
+  renew();
+  // The cluster has dropped the subscription together with the session, even if this fails.
+  account.follow(() => pushEndpoint.value && unsubscribe().catch(() => {}));
+  if (!account.value) pushEndpoint.value = null;
+  navigator.serviceWorker.addEventListener("message", ({ data }) => { location.hash = data.route; });
+  navigator.serviceWorker.startMessages();
+}

@@ -1,0 +1,68 @@
+// A list of videos as a grid, and the same list as a feed.
+import { useEffect, useState } from "preact/hooks";
+
+import { Feed } from "../feed/feed.js";
+import { nameOf, useRecords } from "../lib/records.js";
+import { goBack, rename } from "../lib/route.js";
+import { reachable } from "../lib/server.js";
+import { useIsMissing } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { short, t } from "../lib/texts.js";
+import { AUDIENCES, STATUSES, isVeiled } from "../lib/video.js";
+import { Cover } from "../ui/cover.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { Empty, ListEnd } from "../ui/lists.js";
+
+/** `to(id)` is the route that plays a video. `hasTitles` adds titles and authors. `children` replace an empty grid. */
+export function Grid({ list, to, hasTitles, children }) {
+  useStore(list.changes);
+  useRecords();
+  useEffect(() => { list.refresh(); }, [list]);
+  if (list.isComplete && list.videos.length === 0) return children;
+  return html`
+    <ul class="grid ${hasTitles ? "has-titles" : ""}">
+      ${list.videos.map((video) => html`<${Tile} key=${video.id} video=${video} to=${to} hasTitle=${hasTitles} />`)}
+    </ul>
+    <${ListEnd} isComplete=${list.isComplete} failure=${list.failure} more=${() => list.more()} />
+  `;
+}
+
+function Tile({ video, to, hasTitle }) {
+  const [icon, text] = STATUSES[video.status] ?? (isVeiled(video) ? ["eyeOff", "badge.sensitive"] : []);
+  const audience = video.audience !== "public" && AUDIENCES[video.audience];
+  const [sign, count] = useIsMissing("discovery") ? ["heart", video.like_count] : ["play", video.view_count ?? 0];
+  return html`
+    <li>
+      <a href="#${to(video.id)}" class=${isVeiled(video) ? "is-veiled" : ""}>
+        <${Cover} video=${video} alt=${video.title} loading="lazy" />
+        ${text && html`<strong><${Icon} name=${icon} />${t(text)}</strong>`}
+        <span>
+          <${Icon} name=${sign} />${short(count)}
+          ${audience && html`<i role="img" aria-label=${t(`badge.${video.audience}`)}><${Icon} name=${audience} /></i>`}
+        </span>
+      </a>
+      ${hasTitle && html`
+        <p aria-hidden="true">${video.title}</p>
+        <small><img class="avatar" src=${reachable(video.author.avatar_url)} alt="" /><b>${nameOf(video.author)}</b></small>
+      `}
+    </li>
+  `;
+}
+
+/** Plays the videos of a grid from the id `start` on. `parent` is the grid's route. */
+export function Playlist({ list, start, to, parent }) {
+  const [place, setPlace] = useState(null);
+  useEffect(() => {
+    list.find(start).then((place) => {
+      list.place = Math.max(0, place);
+      setPlace(place);
+    });
+  }, [list, start]);
+  if (place === null) return null;
+  if (place < 0 && !list.failure) return html`<div class="page"><${Empty} title=${t("videoGone")} /></div>`;
+  return html`
+    <button class="leave round" aria-label=${t("back")} onClick=${() => goBack(parent)}><${Icon} name="back" /></button>
+    <${Feed} list=${list} onWatch=${(video) => rename(to(video.id))} />
+  `;
+}

@@ -1,0 +1,147 @@
+// The notifications, and their settings.
+import { useEffect, useRef, useState } from "preact/hooks";
+
+import { account, call, readPage } from "../lib/account.js";
+import { coalesced, useEvents } from "../lib/live.js";
+import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
+import { keepUser, keepVideo, nameOf, useRecords } from "../lib/records.js";
+import { go, goBack, openPanel } from "../lib/route.js";
+import { reachable } from "../lib/server.js";
+import { site, useIsMissing } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { explain, short, t } from "../lib/texts.js";
+import { ago } from "../lib/times.js";
+import { isVeiled } from "../lib/video.js";
+import { Cover } from "../ui/cover.js";
+import { FollowButton } from "../ui/follow_button.js";
+import { Switch, Upgrading } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
+import { say } from "../ui/notice.js";
+import { Preferences } from "../ui/preferences.js";
+
+/** The icon of each kind. Kinds that only a newer release knows are not shown. */
+const KINDS = {
+  like: "heart", comment: "comment", reply: "comment", mention: "at", follow: "person", follow_request: "person",
+  upload: "film", moderation: "shield",
+};
+const PREFERENCES = ["likes", "comments", "replies", "mentions", "follows", "uploads"];
+
+export function Activity() {
+  const isMissing = useIsMissing("notifications");
+  return html`
+    <section class="conversation activity" aria-labelledby="activity-title">
+      <header class="bar">
+        <button class="plain back" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
+          <${Icon} name="back" />
+        </button>
+        <h2 id="activity-title">${t("activity")}</h2>
+        <a class="plain last" href="#/settings/notifications" aria-label=${t("notificationSettings")}>
+          <${Icon} name="settings" />
+        </a>
+      </header>
+      <div class="scroll">${isMissing ? html`<${Upgrading} />` : html`<${List} />`}</div>
+    </section>
+  `;
+}
+
+function List() {
+  const list = usePages("notifications", kept);
+  // Those that were unread during this visit stay highlighted.
+  const fresh = useRef(new Set()).current;
+  for (const item of list.items) if (!item.read) fresh.add(item.id);
+  useRecords();
+  const [reload] = useState(() => coalesced(async () => {
+    // After a failure, the list stays as it is until the next event.
+    const page = await readPage("notifications").catch(() => null);
+    if (page) list.setItems((items) => joined(page.items.map(kept), items));
+  }));
+  useEvents(["notification", "reset"], reload);
+  useEffect(() => {
+    if (document.hidden || list.items.every((item) => item.read)) return;
+    // After a failure, they stay unread.
+    call("PUT", "notifications/read", { body: { up_to: list.items[0].id } }).catch(() => {});
+  }, [list.items]);
+  if (list.isEmpty) return html`<${Empty} icon="bell" title=${t("noActivity")} hint=${t("noActivityHint")} />`;
+  return html`
+    <ul class="rows">
+      ${list.items.filter((item) => KINDS[item.kind]).map((item) => html`
+        <${Row} key=${item.id} item=${item} isFresh=${fresh.has(item.id)} />
+      `)}
+    </ul>
+    <${ListEnd} ...${list} />
+  `;
+}
+
+function kept(item) {
+  return { ...item, actor: item.actor && keepUser(item.actor), video: item.video && keepVideo(item.video) };
+}
+
+function Row({ item, isFresh }) {
+  const { kind, actor, video, comment, created_at } = item;
+  const route = routeOf(item);
+  const openComments = (event) => {
+    event.preventDefault();
+    go(route);
+    openPanel("comments");
+  };
+  return html`
+    <li class=${isFresh ? "is-fresh" : ""}>
+      <a href="#${route}" onClick=${comment && video ? openComments : undefined}>
+        <div class="actor">
+          ${actor
+            ? html`<img class="avatar" src=${reachable(actor.avatar_url)} alt="" />
+              <i class="is-${kind}"><${Icon} name=${KINDS[kind]} /></i>`
+            : html`<div class="avatar symbol"><${Icon} name=${KINDS[kind]} /></div>`}
+        </div>
+        <span>
+          <p>${isFresh && html`<span class="off-screen">${t("newActivity")}</span>`}<${Sentence} ...${item} /></p>
+          ${comment?.text && html`<q>${comment.text}</q>`}
+          <small><time datetime=${created_at}>${ago(created_at)}</time></small>
+        </span>
+        ${video && html`
+          <div class="thumbnail ${isVeiled(video) ? "is-veiled" : ""}"><${Cover} video=${video} alt=${video.title} /></div>
+        `}
+      </a>
+      ${kind === "follow" && actor && item.actor_count === 1 && html`<${FollowButton} user=${actor} />`}
+    </li>
+  `;
+}
+
+/** "Ann and 12 others liked your video." */
+function Sentence({ kind, actor, actor_count, video }) {
+  if (kind === "upload") return t(video?.status === "failed" ? "notified.failed" : "notified.upload");
+  if (kind === "moderation") return t("notified.moderation");
+  const count = actor_count - 1;
+  const others = count > 0 ? t("andOthers", { count, short: short(count) }) : "";
+  return html`<b>${actor ? nameOf(actor) : t("someone")}</b>${others} ${t(`notified.${kind}`)}`;
+}
+
+function routeOf({ kind, actor, actor_count, video }) {
+  if (kind === "moderation") return "/settings/status";
+  if (kind === "follow_request") return "/settings/follow-requests";
+  if (video) return `/video/${video.id}`;
+  return actor && actor_count === 1 ? `/user/${actor.id}` : `/user/${account.value?.id}/followers`;
+}
+
+export function NotificationSettings() {
+  const isOn = Boolean(useStore(pushEndpoint));
+  const [wanted, setWanted] = useState(null);
+  const obstacle = pushObstacle();
+  const change = async (isOn) => {
+    setWanted(isOn);
+    // The browser's own errors have no status.
+    await setPush(isOn).catch((failure) => say(failure.status === undefined ? t("pushFailed") : explain(failure)));
+    setWanted(null);
+  };
+  return html`
+    ${useStore(site)?.push_public_key && html`
+      <div class="sheet">
+        <${Switch} label=${t("push")} hint=${t(obstacle ?? "pushHint")} isOn=${wanted ?? (isOn && !obstacle)}
+          disabled=${Boolean(obstacle) || wanted !== null} onChange=${change} />
+      </div>
+    `}
+    <${Preferences} path="me/notification-preferences" names=${PREFERENCES} />
+  `;
+}

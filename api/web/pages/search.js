@@ -1,0 +1,119 @@
+// Search for videos, people and hashtags, and the page of a hashtag. Without a query, the trending videos are shown.
+import { Grid, Playlist } from "./grid.js";
+import { videosAt } from "../feed/videos.js";
+import { account } from "../lib/account.js";
+import { keepUser, useRecords } from "../lib/records.js";
+import { decoded, go, goBack, query } from "../lib/route.js";
+import { useIsMissing } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { short, t } from "../lib/texts.js";
+import { FollowButton } from "../ui/follow_button.js";
+import { Upgrading } from "../ui/form.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { PersonRow } from "../ui/person.js";
+import { SearchField } from "../ui/search_field.js";
+
+const KINDS = { videos: Videos, users: Users, tags: Tags };
+
+/** `id` is the kind of results, and `tab` the video to play. */
+export function Search({ id, tab: start }) {
+  const kind = Object.hasOwn(KINDS, id) ? id : "videos";
+  const q = new URLSearchParams(useStore(query)).get("q") ?? "";
+  if (useIsMissing("search")) return html`<div class="page narrow"><${Upgrading} /></div>`;
+  if (start) return html`<${Playlist} ...${videosFor(q)} start=${start} parent=${routeOf(kind, q)} />`;
+  const show = (kind, q) => go(routeOf(kind, q), { isReplacing: true });
+  const onTab = (kind) => (event) => {
+    event.preventDefault();
+    show(kind, q);
+  };
+  return html`
+    <div class="page search">
+      <h1 class="off-screen">${t("search")}</h1>
+      <${SearchField} label=${t("searchHint")} value=${q} onSearch=${(q) => show(kind, q)} />
+      <div class="tabs">
+        ${Object.keys(KINDS).map((name) => html`
+          <a href="#${routeOf(name, q)}" aria-current=${name === kind ? "page" : undefined} onClick=${onTab(name)}>
+            ${t(`search.${name}`)}
+          </a>
+        `)}
+      </div>
+      ${q || kind === "videos"
+        ? html`<${KINDS[kind]} q=${q} key=${q} />`
+        : html`<${Empty} icon=${kind === "tags" ? "hash" : "people"} title=${t(`find.${kind}`)}
+            hint=${t(`findHint.${kind}`)} />`}
+    </div>
+  `;
+}
+
+function routeOf(path, q) {
+  return `/search/${path}${q && `?${new URLSearchParams({ q })}`}`;
+}
+
+function videosFor(q) {
+  const list = q ? videosAt("search/videos", { q }) : videosAt("feeds/trending");
+  return { list, to: (id) => routeOf(`videos/${id}`, q) };
+}
+
+function Videos({ q }) {
+  return html`
+    ${!q && html`<h2 class="heading"><${Icon} name="trend" />${t("trendingNow")}</h2>`}
+    <${Grid} ...${videosFor(q)} hasTitles>
+      ${q ? html`<${NoResults} q=${q} />` : html`<${Empty} title=${t("noTrending")} />`}
+    <//>
+  `;
+}
+
+function Users({ q }) {
+  const people = usePages("search/users", keepUser, { q });
+  useRecords();
+  return html`
+    <${Results} q=${q} list=${people} row=${(user) => html`
+      <${PersonRow} key=${user.id} user=${user}
+        detail="${short(user.follower_count)} ${t("followers", { count: user.follower_count })}">
+        ${user.id !== account.value?.id && html`<${FollowButton} user=${user} />`}
+      <//>
+    `} />
+  `;
+}
+
+function Tags({ q }) {
+  const tags = usePages("search/tags", (tag) => ({ ...tag, id: tag.name }), { q });
+  return html`
+    <${Results} q=${q} list=${tags} row=${({ name, video_count: count }) => html`
+      <li key=${name}>
+        <a href="#/tag/${encodeURIComponent(name)}">
+          <i class="avatar symbol"><${Icon} name="hash" /></i>
+          <span><b>${name}</b><small>${t("videoCount", { count, short: short(count) })}</small></span>
+        </a>
+      </li>
+    `} />
+  `;
+}
+
+function Results({ q, list, row }) {
+  if (list.isEmpty) return html`<${NoResults} q=${q} />`;
+  return html`<ul class="rows flush">${list.items.map(row)}</ul><${ListEnd} ...${list} />`;
+}
+
+function NoResults({ q }) {
+  return html`<${Empty} icon="search" title=${t("noResults", { q })} hint=${t("noResultsHint")} />`;
+}
+
+/** `id` is the URL-encoded hashtag, and `tab` the video to play. */
+export function Tag({ id = "", tab: start }) {
+  const name = decoded(id);
+  if (useIsMissing("search")) return html`<div class="page narrow"><${Upgrading} /></div>`;
+  const videos = { list: videosAt(`tags/${encodeURIComponent(name)}/videos`), to: (video) => `/tag/${id}/${video}` };
+  if (start) return html`<${Playlist} ...${videos} start=${start} parent="/tag/${id}" />`;
+  return html`
+    <div class="page hashtag">
+      <header class="bar">
+        <button class="plain" aria-label=${t("back")} onClick=${() => goBack("/search")}><${Icon} name="back" /></button>
+        <h1>#${name}</h1>
+      </header>
+      <${Grid} ...${videos} hasTitles><${Empty} icon="hash" title=${t("noTagged")} /><//>
+    </div>
+  `;
+}

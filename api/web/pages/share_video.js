@@ -1,0 +1,74 @@
+// Shares a video: in a message, or as a link.
+import { useEffect, useMemo, useState } from "preact/hooks";
+
+import { account, call, readPage } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { keepUser, nameOf } from "../lib/records.js";
+import { reachable } from "../lib/server.js";
+import { explain, t } from "../lib/texts.js";
+import { isPublic } from "../lib/video.js";
+import { Dialog } from "../ui/dialog.js";
+import { html } from "../ui/html.js";
+import { Spinner } from "../ui/icon.js";
+import { joined } from "../ui/lists.js";
+import { Options } from "../ui/menu.js";
+import { SearchField } from "../ui/search_field.js";
+import { hasShareSheet, share } from "../ui/share.js";
+
+const PEOPLE = { limit: 20 };
+
+export function ShareVideo({ video }) {
+  const [q, setQuery] = useState("");
+  const link = { icon: "link", text: t(hasShareSheet() ? "shareLink" : "copyLink") };
+  return html`
+    <${Dialog} title=${t("sendTo")} isSheet>
+      ${!isPublic(video) && html`<p class="hint">${t("sharedRestricted")}</p>`}
+      <${SearchField} label=${t("find.users")} value=${q} onSearch=${setQuery} />
+      <div class="recipients"><${Recipients} video=${video} q=${q} key=${q} /></div>
+      <${Options} items=${[{ ...link, run: () => share(video.title, video.share_url) }]} />
+    <//>
+  `;
+}
+
+function Recipients({ video, q }) {
+  const [{ people, failure }, setResult] = useState({});
+  useEffect(() => { findPeople(q).then((people) => setResult({ people }), (failure) => setResult({ failure })); }, []);
+  if (failure) return html`<p class="hint" role="alert">${explain(failure)}</p>`;
+  if (!people) return html`<${Spinner} />`;
+  if (people.length === 0) return html`<p class="hint">${q ? t("noResults", { q }) : t("noRecipients")}</p>`;
+  return html`<ul class="rows">${people.map((user) => html`<${Recipient} user=${user} video=${video} />`)}</ul>`;
+}
+
+/** Without a query: recent conversations, then the people that the user follows. */
+async function findPeople(q) {
+  const own = account.value?.id;
+  const load = async (path, query) => (await readPage(path, undefined, { ...PEOPLE, ...query })).items;
+  const [recent, others] = await Promise.all(
+    q ? [[], load("search/users", { q })] : [load("conversations"), load(`users/${own}/following`)],
+  );
+  const people = joined(recent.map((item) => item.user), others).map(keepUser);
+  return people.filter((user) => user.id !== own && user.name && !user.blocked);
+}
+
+function Recipient({ user, video }) {
+  const [{ step = "send", failure }, setState] = useState({});
+  const key = useMemo(newKey, []);
+  const send = async () => {
+    if (step !== "send") return;
+    setState({ step: "sending" });
+    const request = call("POST", `conversations/${user.id}/messages`, { body: { video_id: video.id }, key });
+    setState(await request.then(() => ({ step: "sent" }), (failure) => ({ failure })));
+  };
+  const label = t(step === "sent" ? "sent" : "send");
+  return html`
+    <li>
+      <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+      <span>
+        <b>${nameOf(user)}</b>
+        ${failure ? html`<small role="alert">${explain(failure, "conversations")}</small>` : html`<small>@${user.name}</small>`}
+      </span>
+      <button class="button small ${step === "send" ? "main" : ""}" aria-label="${label} @${user.name}"
+        aria-disabled=${step !== "send"} aria-live="polite" onClick=${send}>${label}</button>
+    </li>
+  `;
+}

@@ -1,0 +1,53 @@
+// A field that searches while the user types.
+import { useEffect, useRef, useState } from "preact/hooks";
+
+import { html } from "./html.js";
+import { Icon } from "./icon.js";
+import { t } from "../lib/texts.js";
+
+const PAUSE_MS = 250;
+const CHARACTERS_MAX = 64;
+
+/** Calls `onSearch` with the trimmed text after a pause in typing. `value` is the text that was searched for last. */
+export function SearchField({ label, value, onSearch }) {
+  const [text, setText] = useState(value);
+  const field = useRef();
+  const timer = useRef();
+  const searched = useRef(value);
+  const latest = useRef();
+  latest.current = onSearch;
+  useEffect(() => {
+    // Not the echo of a search: the user may have typed more since.
+    if (value !== searched.current) setText(value);
+    searched.current = value;
+  }, [value]);
+  useEffect(() => () => clearTimeout(timer.current), []);
+  const search = (text, delay) => {
+    setText(text);
+    clearTimeout(timer.current);
+    timer.current = setTimeout(() => {
+      searched.current = text.trim();
+      latest.current(text.trim());
+    }, delay);
+  };
+  const submit = (event) => {
+    event.preventDefault();
+    search(text, 0);
+    // Closes a phone's keyboard.
+    if (matchMedia("(pointer: coarse)").matches) field.current.blur();
+  };
+  const clear = () => {
+    search("", 0);
+    field.current.focus();
+  };
+  return html`
+    <form class="field search-field" role="search" onSubmit=${submit}>
+      <${Icon} name="search" />
+      <input type="search" maxlength=${CHARACTERS_MAX} placeholder=${label} aria-label=${label} value=${text} ref=${field}
+        autocapitalize="none" spellcheck=${false} onInput=${(event) => search(event.target.value, PAUSE_MS)} />
+      ${text && html`
+        <button type="button" class="plain" aria-label=${t("clearSearch")} onClick=${clear}><${Icon} name="close" /></button>
+      `}
+    </form>
+  `;
+}
