@@ -149,7 +149,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await away.reads("Choose a new password");
     await away.submit({ "New password": FOURTH });
     await away.link("Edit profile").waitFor();
-    await fay.menu("Messages").click();
+    await fay.menu("Inbox").click();
     await fay.isTold("Your session has ended");
     await fay.button("Log in").click();
     await fay.page.getByRole("dialog").getByText("Your session has ended").waitFor();
@@ -163,11 +163,13 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
 }
 
 /** The browser alters the responses, since all three nodes run the same build. */
-export function upgradeStory({ browser, home, out, step }) {
+export function upgradeStory({ browser, home, out, sample, step }) {
   const headers = { "Access-Control-Allow-Origin": "*" };
   const pretend = async (context) => {
     const site = { ...(await call(home.url, undefined, "GET", "site")), features: [] };
     await context.route("**/v1/site", (route) => route.fulfill({ headers, json: site }));
+    const upgrading = { code: 5008, name: "upgrade_in_progress" };
+    await context.route(/\/v1\/(events|feeds\/for-you)/, (route) => route.fulfill({ headers, status: 503, json: upgrading }));
     await context.route(`${home.url}/v1/**`, (route) => route.fulfill({ status: 404, json: { status_code: 4001 } }));
   };
   return step("in a rolling upgrade, noa's node has no /v1 yet, and the app says what is missing", async () => {
@@ -184,6 +186,10 @@ export function upgradeStory({ browser, home, out, step }) {
     await noa.button("Comments").click();
     await noa.button("Reply").click();
     await noa.isTold("This feature will be available");
+    // Without an event stream, the app polls.
+    await sample.lin.call("POST", `conversations/${sample.noa.id}/messages`, { text: "Still there?" });
+    await noa.page.getByRole("navigation").getByLabel("1 unread").waitFor();
+    assert.equal(await noa.menu("Search").count(), 0);
     noa.hasNoFaults(404);
     await noa.context.close();
   });

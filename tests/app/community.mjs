@@ -4,7 +4,7 @@ import { strict as assert } from "node:assert";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 
-import { DESKTOP, PASSWORD, PHONE, Person } from "./people.mjs";
+import { DESKTOP, PASSWORD, PHONE, Person, loggedIn } from "./people.mjs";
 import { call, logIn, register } from "./sample.mjs";
 import { glanceAt } from "./screens.mjs";
 
@@ -129,7 +129,7 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
   await step("theo reads the reason and appeals, and mira restores the video", async () => {
     await theo.menu("Profile").click();
     await theo.page.locator(".grid").getByText("Taken down").waitFor();
-    await theo.menu("Messages").click();
+    await theo.menu("Inbox").click();
     await theo.link("Account status 1").click();
     await theo.sees("Your video was taken down");
     await theo.reads(REASON);
@@ -169,7 +169,7 @@ async function reportAndMute({ mira, theo, moderator, step }) {
     await theo.choose("Report a message");
     await theo.button("Report message").click();
     await report();
-    await theo.menu("Home").click();
+    await theo.openFeed("Latest");
     await theo.button("Comments").click();
     await theo.button("Options for the comment by emil").click();
     await theo.press("Report comment");
@@ -266,9 +266,4 @@ function operate(...words) {
 
 function configure(settings) {
   return Promise.all(Object.entries(settings).map((setting) => operate("config", "set", ...setting)));
-}
-
-function loggedIn({ id, name, token }) {
-  const store = (account) => localStorage.setItem("yin.account", account);
-  return (context) => context.addInitScript(store, JSON.stringify({ id, name, token }));
 }

@@ -71,6 +71,11 @@ export class Person {
     return this.page.getByRole("navigation").getByRole("link", { name });
   }
 
+  async openFeed(name) {
+    await this.menu("Home").click();
+    await this.page.getByRole("group", { name: "Feeds" }).getByRole("link", { name }).click();
+  }
+
   /** The video on the screen. */
   get video() {
     return this.page.locator("article[tabindex='0']");
@@ -168,4 +173,10 @@ export class Person {
     const isProvoked = (fault) => statuses.some((status) => fault.includes(`status of ${status}`));
     assert.deepEqual(this.faults.filter((fault) => !isProvoked(fault)), []);
   }
+}
+
+/** Returns a `prepare` function for `Person.arrive` that logs in with the session of an API client. */
+export function loggedIn({ id, name, token }) {
+  const store = (account) => localStorage.setItem("yin.account", account);
+  return (context) => context.addInitScript(store, JSON.stringify({ id, name, token }));
 }

@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { PHONE, Person } from "./people.mjs";
+import { until } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
 const HEVC = new URL("../fixtures/hevc.mp4", import.meta.url).pathname;
@@ -68,14 +69,4 @@ async function watchAfterReload(person, video) {
   await person.page.getByLabel("Title").waitFor();
   await person.open(`#/video/${video.id}`);
   await person.watches();
-}
-
-/** Returns the first result of `get` that passes `test`. */
-async function until(get, test) {
-  for (let tries = 0; ; tries++) {
-    const value = await get();
-    if (test(value)) return value;
-    assert.ok(tries < 450, `waited in vain for ${test}`);
-    await sleep(200);
-  }
 }

@@ -6,10 +6,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { PASSWORD } from "./people.mjs";
 
 const VIDEOS = [
-  ["lin", "dunes", "Four friends, no hurry"],
+  ["lin", "dunes", "Four friends, no hurry #travel"],
   ["lin", "city", "Rain at two in the morning. I opened the window and just listened."],
-  ["noa", "sea", "Last boat home"],
-  ["lin", "lanterns", "One wish each. The lake festival, seen from our boat"],
+  ["noa", "sea", "Last boat home, with @lin #boats #travel"],
+  ["lin", "lanterns", "One wish each. The lake festival, seen from our boat #boats"],
 ];
 const COMMENTS = [
   ["emil", "I could watch this all evening."],
@@ -19,8 +19,8 @@ const COMMENTS = [
 
 export async function addSample(node) {
   // A new cluster raises its feature level shortly after its start.
-  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("moderation"); tries++) {
-    assert.ok(tries < 900, "the feature `moderation` stays unavailable");
+  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("notifications"); tries++) {
+    assert.ok(tries < 900, "the feature `notifications` stays unavailable");
     await sleep(100);
   }
   const people = {};
@@ -74,4 +74,14 @@ function clientOf(node, { user, token }) {
     return call(node, token, "POST", "videos", form);
   };
   return { id: user.id, name: user.name, token, call: (...request) => call(node, token, ...request), publish };
+}
+
+/** Returns the first result of `get` that passes `test`. */
+export async function until(get, test) {
+  for (let tries = 0; ; tries++) {
+    const value = await get();
+    if (test(value)) return value;
+    assert.ok(tries < 450, `waited in vain for ${test}`);
+    await sleep(200);
+  }
 }

@@ -32,7 +32,7 @@ const SCREENS = {
     await person.page.locator(".rows li").first().waitFor();
   },
   messages: async (person) => {
-    await person.menu("Messages").click();
+    await person.menu("Inbox").click();
     await person.page.locator(".inbox .rows a").first().waitFor();
   },
   conversation: async (person) => {
@@ -56,7 +56,7 @@ const SCREENS = {
 export async function lookAtScreens(browser, url, storageState, out) {
   const faults = [];
   for (const [size, options] of Object.entries(SIZES)) {
-    const person = await Person.arrive(browser, url, { ...options, storageState });
+    const person = await Person.arrive(browser, `${url}/#/latest`, { ...options, storageState });
     await person.watches();
     for (const [name, lead] of Object.entries(SCREENS)) {
       await lead(person);
@@ -122,7 +122,7 @@ async function putTogether(browser, out) {
     const bytes = await readFile(`${out}/${name}.jpg`);
     return `<img src="data:image/jpeg;base64,${bytes.toString("base64")}">`;
   };
-  const phones = ["feed-phone-dark", "comments-phone-light", "profile-phone-light", "conversation-phone-dark"];
+  const phones = ["for-you", "search-phone-light", "activity-phone-light", "shared-video"];
   const page = await browser.newPage({ viewport: { width: 1280, height: 690 } });
   await page.setContent(`
     <style>

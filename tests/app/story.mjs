@@ -11,6 +11,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { accountStory, upgradeStory } from "./accounts.mjs";
 import { communityStory } from "./community.mjs";
+import { discoveryStory } from "./discovery.mjs";
+import { liveStory } from "./live.mjs";
 import { checkModules, checkTexts } from "./modules.mjs";
 import { DESKTOP, PHONE, Person, openBrowser } from "./people.mjs";
 import { processingStory } from "./processing.mjs";
@@ -76,8 +78,7 @@ await step("ben registers at another node and sees it in his feed", async () => 
   await ben.menu("Profile").click();
   await ben.button("Log in").click();
   await ben.signUp("ben");
-  await ben.menu("Home").click();
-  await ben.menu("Home").click();
+  await ben.openFeed("Latest");
   await ben.sees(title);
   await ben.watches();
 });
@@ -115,9 +116,8 @@ await step("they talk", async () => {
   await ben.sees("Follows you");
   await ben.page.getByRole("link", { name: "Message", exact: true }).click();
   await ben.write("Message…", "Hi Ada! Where was that?");
-  await ada.page.getByRole("navigation").getByLabel("1 unread").waitFor();
-  await ada.menu("Messages").click();
-  await ada.page.getByRole("link", { name: "ben" }).click();
+  await ada.menu("Inbox").click();
+  await ada.page.getByRole("link", { name: /ben.*1 unread/ }).click();
   await ada.sees("Hi Ada! Where was that?");
   await ada.write("Message…", "Just behind my house.");
   await ben.sees("Just behind my house.");
@@ -133,7 +133,7 @@ await step("dora gets many messages from a stranger, and scrolls back to the fir
   await write(sample.lin, "Welcome, Dora!");
   const first = await write(eric, "Note 1");
   for (let number = 2; number <= 70; number++) await write(eric, `Note ${number}`);
-  await dora.menu("Messages").click();
+  await dora.menu("Inbox").click();
   await dora.page.getByRole("navigation").getByLabel("71 unread").waitFor();
   await lookAt(dora, "inbox", out);
   await dora.link("eric").click();
@@ -200,7 +200,7 @@ await step("ben's node dies while he types: nothing is lost, nothing is sent twi
 });
 
 await step("ben's videos play on, too", async () => {
-  await ben.menu("Home").click();
+  await ben.openFeed("Latest");
   await ben.watches();
   await ben.page.keyboard.press("ArrowDown");
   await ben.video.filter({ hasText: "The lake festival" }).waitFor();
@@ -211,7 +211,7 @@ await step("ben's videos play on, too", async () => {
 });
 
 await step("a text that ada had begun is there after a reload", async () => {
-  await ada.menu("Home").click();
+  await ada.openFeed("Latest");
   await ada.watches();
   await ada.button("Comments").click();
   await ada.page.getByRole("textbox", { name: "Add a comment…" }).fill("I was about to say");
@@ -225,6 +225,8 @@ ben.hasNoFaults();
 const account = await ada.context.storageState();
 // Videos that play would slow down the rest.
 for (const { context } of [ada, ben]) await context.close();
+await discoveryStory(stage);
+await liveStory(stage);
 await accountStory(stage);
 await step("every screen looks well, in both themes and sizes", () => lookAtScreens(browser, home.url, account, out));
 await processingStory(stage, account);

@@ -10,6 +10,7 @@ import { account, isLoggedIn } from "../lib/account.js";
 import { like } from "../lib/reactions.js";
 import { useRecords } from "../lib/records.js";
 import { closePanel, openPanel, panel } from "../lib/route.js";
+import { has } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
@@ -110,14 +111,17 @@ function End({ list }) {
     `;
   }
   if (list === following && list.isComplete && list.videos.length === 0) return html`<${NobodyFollowed} />`;
+  // The recommendations omit what the user has seen.
+  const hasSeenAll = list === forYou && !list.failure && account.value && has("discovery");
   const [title, hint] = list.failure
     ? [t("noConnection"), explain(list.failure)]
-    : list.videos.length ? [t("caughtUp"), t("caughtUpHint")] : [t("noVideos"), t("noVideosHint")];
+    : list.videos.length || hasSeenAll ? [t("caughtUp"), t("caughtUpHint")] : [t("noVideos"), t("noVideosHint")];
   const isMissingPage = list.failure && list.videos.length > 0;
   return html`
     <article class="end" aria-label=${title}>
       <h2>${title}</h2>
       <p>${hint}</p>
+      ${hasSeenAll && html`<a class="button main" href="#/latest">${t("watchLatest")}</a>`}
       <button class="button" onClick=${() => (isMissingPage ? list.more() : list.refresh())}>
         ${t(list.failure ? "retry" : "lookForMore")}
       </button>

@@ -1,7 +1,7 @@
 // The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
 // and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
 import { chooseSource, measureBandwidth, usualSource } from "./sources.js";
-import { endView, measureView } from "./views.js";
+import { beginView, measureView } from "./views.js";
 import { change } from "../lib/records.js";
 import { askNodes, currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
 import { Store, keep, keptStore, readKept } from "../lib/store.js";
@@ -207,7 +207,7 @@ export function playerAt(place) {
 export function watch(videos, place) {
   const player = playerAt(place);
   const [next, last] = [playerAt(place + 1), playerAt(place + 2)];
-  endView(videos[place]);
+  beginView(videos[place]);
   current = player;
   upcoming = { player: next, video: videos[place + 1] ?? null };
   // A player that still has another video shows nothing, so that the cover is seen.
@@ -221,7 +221,7 @@ export function watch(videos, place) {
 }
 
 export function pauseAll() {
-  endView();
+  beginView(null);
   for (const player of players) player.element.pause();
 }
 

@@ -187,15 +187,11 @@ function latest() {
   return pageOf("feeds/latest");
 }
 
-/** Falls back to the newest videos during a rolling upgrade, and when nothing is left to recommend. */
-async function recommended() {
-  try {
-    const page = await pageOf("feeds/for-you", RECOMMENDED);
-    return page.videos.length > 0 ? page : latest();
-  } catch (failure) {
-    if (!failure.isUnsupported) throw failure;
-    return latest();
-  }
+/** Falls back to the newest videos during a rolling upgrade. */
+function recommended() {
+  return pageOf("feeds/for-you", RECOMMENDED).catch((failure) => (
+    failure.isUnsupported ? latest() : Promise.reject(failure)
+  ));
 }
 
 async function pageOf(path, query, cursor) {

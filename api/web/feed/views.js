@@ -11,24 +11,25 @@ let current = null;
 let waiting = [];
 let timer = null;
 
-/** Call this whenever the element that plays `video` has advanced. Neither seeking nor stalling counts. */
-export function measureView(video, { currentTime: position, duration, paused }) {
-  if (current?.video !== video) endView();
-  if (document.hidden || !duration) return;
-  const time = performance.now();
-  current ??= { video, watched_ms: 0, position, time };
-  // Videos loop.
-  const played = ((position - current.position + duration) % duration) * 1_000;
-  if (!paused) current.watched_ms += Math.min(played, time - current.time);
-  Object.assign(current, { position, time });
+/** Ends the view in progress, and begins one of `video` unless that is `null`. A skipped video counts as seen. */
+export function beginView(video) {
+  if (current?.video === video) return;
+  if (current) {
+    const { video: { id }, watched_ms } = current;
+    queue([{ video_id: id, watched_ms: Math.round(watched_ms), key: linkKeys.get(id) }]);
+  }
+  current = video && { video, watched_ms: 0 };
 }
 
-/** Ends the view in progress, unless it is one of `video`. */
-export function endView(video) {
-  if (!current || current.video === video) return;
-  const { video: { id }, watched_ms } = current;
-  current = null;
-  if (watched_ms >= 1) queue([{ video_id: id, watched_ms: Math.round(watched_ms), key: linkKeys.get(id) }]);
+/** Call this whenever the element that plays `video` has advanced. Stalls and the distance of a seek do not count. */
+export function measureView(video, { currentTime: position, duration, paused }) {
+  if (document.hidden || paused || !duration) return;
+  beginView(video);
+  const time = performance.now();
+  // Videos loop.
+  const played = ((position - current.position + duration) % duration) * 1_000;
+  if (current.time) current.watched_ms += Math.min(played, time - current.time);
+  Object.assign(current, { position, time });
 }
 
 /** Sends the views that have ended. Never fails. A repeated report is harmless: a user counts once per video. */
@@ -59,6 +60,6 @@ account.follow(forgetViews);
 // This is the last event that a page reliably gets before it is closed.
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden) return;
-  endView();
+  beginView(null);
   reportViews();
 });

@@ -179,6 +179,7 @@ async function bodyOf(url, options) {
     throw new Failure({ detail: error.message });
   }
   nearerNode.value = response.headers.get("X-Yin-Nearest");
+  if (response.status === 201 && response.headers.get("Content-Length") === "0") return {};
   return checked(response.status, await response.json().catch(() => null), response.headers.get("Retry-After"));
 }
 

@@ -128,6 +128,7 @@ const TEXTS = {
   noVideosHint: ["The first one could be yours.", "来发布第一个吧。"],
   caughtUp: ["You’re all caught up", "已经看完啦"],
   caughtUpHint: ["You’ve seen every video.", "所有视频都看过了。"],
+  watchLatest: ["Watch the latest videos", "看看最新视频"],
   lookForMore: ["Check for new videos", "看看有没有新的"],
   noConnection: ["No connection", "没有网络连接"],
   videoFormat: [

@@ -60,8 +60,9 @@ function List() {
   useEvents(["notification", "reset"], reload);
   useEffect(() => {
     if (document.hidden || list.items.every((item) => item.read)) return;
+    const up_to = String(Math.max(...list.items.map((item) => item.id)));
     // After a failure, they stay unread.
-    call("PUT", "notifications/read", { body: { up_to: list.items[0].id } }).catch(() => {});
+    call("PUT", "notifications/read", { body: { up_to } }).catch(() => {});
   }, [list.items]);
   if (list.isEmpty) return html`<${Empty} icon="bell" title=${t("noActivity")} hint=${t("noActivityHint")} />`;
   return html`
