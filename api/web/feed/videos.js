@@ -3,6 +3,7 @@ import { reportViews } from "./views.js";
 import { account, linkKeys, read, readPage } from "../lib/account.js";
 import { keepVideo } from "../lib/records.js";
 import { SILENCE_MS } from "../lib/server.js";
+import { has, site } from "../lib/site.js";
 import { Store } from "../lib/store.js";
 import { isPublic, reloadVideo } from "../lib/video.js";
 
@@ -189,6 +190,7 @@ function latest() {
 
 /** Falls back to the newest videos during a rolling upgrade. */
 function recommended() {
+  if (site.value && !has("discovery")) return latest();
   return pageOf("feeds/for-you", RECOMMENDED).catch((failure) => (
     failure.isUnsupported ? latest() : Promise.reject(failure)
   ));
