@@ -23,6 +23,8 @@ export async function followStream(position, onEvent, signal) {
     } catch (failure) {
       // Every failure is retried. After a 401, the end of the session aborts `signal`.
       restMs = failure.restMs || 0;
+      // The position was rejected.
+      if (failure.status === 400) deliver({ kind: "reset" }, "");
     }
     failures = performance.now() - openedAt > STABLE_MS ? 0 : failures + 1;
     const pause = Math.min(PAUSE_MS * 2 ** Math.floor(failures / nodes.length), PAUSE_MAX_MS);

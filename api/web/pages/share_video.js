@@ -1,7 +1,7 @@
 // Shares a video: in a message, or as a link.
 import { useEffect, useMemo, useState } from "preact/hooks";
 
-import { account, call, readPage } from "../lib/account.js";
+import { account, call, linkKeys, readPage } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { keepUser, nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
@@ -22,7 +22,7 @@ export function ShareVideo({ video }) {
   const link = { icon: "link", text: t(hasShareSheet() ? "shareLink" : "copyLink") };
   return html`
     <${Dialog} title=${t("sendTo")} isSheet>
-      ${!isPublic(video) && html`<p class="hint">${t("sharedRestricted")}</p>`}
+      ${!isPublic(video) && video.audience !== "unlisted" && html`<p class="hint">${t("sharedRestricted")}</p>`}
       <${SearchField} label=${t("find.users")} value=${q} onSearch=${setQuery} />
       <div class="recipients"><${Recipients} video=${video} q=${q} key=${q} /></div>
       <${Options} items=${[{ ...link, run: () => share(video.title, video.share_url) }]} />
@@ -56,7 +56,8 @@ function Recipient({ user, video }) {
   const send = async () => {
     if (step !== "send") return;
     setState({ step: "sending" });
-    const request = call("POST", `conversations/${user.id}/messages`, { body: { video_id: video.id }, key });
+    const body = { video_id: video.id, key: linkKeys.get(video.id) };
+    const request = call("POST", `conversations/${user.id}/messages`, { body, key });
     setState(await request.then(() => ({ step: "sent" }), (failure) => ({ failure })));
   };
   const label = t(step === "sent" ? "sent" : "send");

@@ -86,7 +86,7 @@ addTexts({
   "preference.mentions": ["Mentions", "提及"],
   "preferenceHint.mentions": ["Someone mentions you in a title or a comment.", "有人在标题或评论中提到你"],
   "preference.follows": ["Followers", "新粉丝"],
-  "preferenceHint.follows": ["Someone follows you.", "有人关注了你"],
+  "preferenceHint.follows": ["Someone follows you, or asks to.", "有人关注或请求关注你"],
   "preference.uploads": ["Uploads", "上传"],
   "preferenceHint.uploads": ["Your video has finished processing.", "你的视频处理完毕"],
 
