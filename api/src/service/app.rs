@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use arc_swap::{ArcSwap, Guard};
 use axum::extract::Request;
 use http::HeaderValue;
+use index::search::Search;
 use media::worker::CoverWorker;
 use model::id::NodeId;
 use raft::clock::Clock;
@@ -37,10 +38,12 @@ use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
 use crate::seam::{BlockingExecutor, Random};
 use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
+use crate::service::indexes::Followed;
 use crate::service::listeners::Listeners;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
 use crate::service::logins::Logins;
 use crate::service::password::Hasher;
+use crate::service::views::Views;
 use crate::traces::Traces;
 use crate::upload::picture::Pictures;
 use crate::upload::{UploadParts, Uploads};
@@ -160,6 +163,8 @@ pub(crate) struct AppState {
     pub(crate) bucket: BucketWatch,
     pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
+    pub(crate) views: Views,
+    pub(crate) search: Followed<Search>,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
     pub(crate) listeners: Listeners,
@@ -221,7 +226,9 @@ impl App {
             bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::new(fetcher.clone()),
+            views: Views::new(&parts),
             fetcher,
+            search: Followed::start("search", parts.replica.subscribe(), parts.hashing.clone()),
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             listeners: Listeners::default(),

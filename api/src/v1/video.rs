@@ -1,11 +1,6 @@
 //! Videos and likes.
-use std::collections::BTreeMap;
-
-use axum::extract::{Request, State};
 use axum::response::IntoResponse;
-use bytes::Bytes;
 use http::StatusCode;
-use model::command::Reply;
 use model::deletion::DeleteVideo;
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
@@ -21,16 +16,15 @@ use utoipa::ToSchema;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::part::PartHead;
 use crate::service::call::Call;
 use crate::service::media_access::MediaUrls;
 use crate::service::session::{Caller, Reader};
-use crate::service::video::{UploadForm, checked_title, new_link, publish, with_link};
-use crate::v1::V1;
-use crate::v1::call::{Link, V1Call, created, not_utf8, ok};
+use crate::service::video::{checked_title, new_link, with_link};
+use crate::v1::call::{Link, V1Call, ok};
+use crate::v1::discovery::FeedReason;
 use crate::v1::paging::{Paging, page};
 use crate::v1::privacy::AUDIENCES;
-use crate::v1::scalar::{Id, Names, Time};
+use crate::v1::scalar::{Id, Time};
 use crate::v1::source::{Source, sources};
 use crate::v1::user::{User, follows_viewer};
 
@@ -41,6 +35,10 @@ pub(super) struct Video {
     #[schema(value_type = String)]
     id: Id,
     title: String,
+    /// The hashtags in the title, as written and without `#`.
+    tags: Vec<String>,
+    /// The names that the title mentions, as written and without `@`. They need not exist.
+    mentions: Vec<String>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
     /// This, `width` and `height` are absent until a video from an earlier release or an import has been examined.
@@ -79,6 +77,12 @@ pub(super) struct Video {
     cover_url: String,
     /// The page of this video. That of an unlisted video ends in its `key`.
     share_url: String,
+    /// Each user who has watched it counts once in 6 days, by default. It may lag by a minute.
+    view_count: u64,
+    /// Only in the for-you feed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) reason: Option<FeedReason>,
     like_count: u64,
     /// Includes replies.
     comment_count: u64,
@@ -90,30 +94,6 @@ pub(super) struct Video {
 }
 
 page!(VideoPage of Video);
-
-/// A video to publish. The fields may be in any order.
-#[derive(ToSchema)]
-#[expect(
-    dead_code,
-    reason = "only describes the form, which is parsed as a stream"
-)]
-struct NewVideo {
-    /// MP4, MOV or WebM, of at most the site's `max_upload_bytes` and `max_duration_ms`.
-    #[schema(format = Binary)]
-    file: String,
-    /// One line.
-    #[schema(min_length = 1, max_length = 100)]
-    title: String,
-    /// Default: your `default_audience`. This and the following fields require the feature `privacy`.
-    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
-    audience: Option<String>,
-    #[schema(nullable = false)]
-    comments_enabled: Option<bool>,
-    #[schema(nullable = false)]
-    sensitive: Option<bool>,
-    #[schema(nullable = false)]
-    ai_generated: Option<bool>,
-}
 
 /// Changes to a video. An absent member stays unchanged.
 #[derive(Deserialize, ToSchema)]
@@ -174,7 +154,11 @@ impl Video {
             sources: sources(urls, &item),
             cover_url: urls.url("cover", &item, &item.cover),
             share_url: url::video_page(call.site(), &item),
+            tags: owned(index::search::tags(&item.title)),
+            mentions: owned(model::text::mentions(&item.title)),
             title: item.title,
+            view_count: item.view_count,
+            reason: None,
             like_count: item.favorite_count,
             comment_count: item.comment_count,
             author: User::new(call, item.author, follows_you),
@@ -216,7 +200,7 @@ impl Video {
     }
 
     /// Reads the video `id` after the caller has written it.
-    async fn written(
+    pub(super) async fn written(
         call: &Call,
         caller: Caller,
         written: &Written,
@@ -226,6 +210,10 @@ impl Video {
         let item = video::item(&reader.view, Some(caller.user), id)?.ok_or(Code::VideoNotFound)?;
         Self::of(call, &reader, item)
     }
+}
+
+pub(super) fn owned(texts: Vec<&str>) -> Vec<String> {
+    texts.into_iter().map(str::to_owned).collect()
 }
 
 pub(super) fn label_names(labels: Labels) -> Vec<&'static str> {
@@ -247,91 +235,23 @@ pub(super) fn respond(
     Page { mut items, next }: Page<VideoItem>,
 ) -> HandlerResult {
     let next_cursor = paging.cursor(reader, next);
-    let urls = MediaUrls::of(call, &reader.view, reader.viewer(), &items)?;
     items.retain(|item| is_listed(item, reader.viewer()));
-    let marks = follows_viewer(reader, &items, |item| item.author.id)?;
-    let items = items.into_iter().zip(marks);
-    let items = items
-        .map(|(item, mark)| Video::new(call, &urls, item, mark))
-        .collect();
+    let items = render(call, reader, items)?;
     Ok(ok(&VideoPage { items, next_cursor }))
 }
 
-struct Form {
-    call: Call,
-    texts: BTreeMap<String, Bytes>,
-}
-
-impl Form {
-    fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
-        let text = self.texts.get(name).map(|bytes| str::from_utf8(bytes));
-        text.transpose().map_err(|_| not_utf8(name))
-    }
-
-    fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
-        let text = self.text(name)?.map(str::to_ascii_lowercase);
-        Names(&[("true", true), ("false", false)]).parse(name, text.as_deref())
-    }
-}
-
-impl UploadForm for Form {
-    const FILE: &'static str = "file";
-    const TEXTS: &'static [&'static str] = &["title"];
-    const OPTIONAL: &'static [&'static str] =
-        &["audience", "comments_enabled", "sensitive", "ai_generated"];
-
-    fn call(&self) -> &Call {
-        &self.call
-    }
-
-    fn add(&mut self, head: PartHead, value: Bytes) {
-        let value = head.encoding.decode(value);
-        self.texts.insert(head.name, value);
-    }
-
-    fn title(&self) -> Result<&str, ApiError> {
-        self.text("title")?
-            .ok_or_else(|| ApiError::missing("title"))
-    }
-
-    fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
-        let sharing = Sharing {
-            audience: AUDIENCES.parse("audience", self.text("audience")?)?,
-            comments_off: self.flag("comments_enabled")?.map(|is_on| !is_on),
-            link: 0,
-        };
-        let labels = Labels {
-            is_sensitive: self.flag("sensitive")? == Some(true),
-            is_ai_generated: self.flag("ai_generated")? == Some(true),
-        };
-        Ok((sharing, labels))
-    }
-}
-
-/// Upload and publish a video
-#[utoipa::path(
-    post, path = "/v1/videos", tag = "videos",
-    request_body(content = NewVideo, content_type = "multipart/form-data"),
-    responses((status = 201, description = "The new video", body = Video))
-)]
-pub(super) async fn upload_video(State(api): State<V1>, request: Request) -> HandlerResult {
-    let published = publish(&api.app, request, |head| {
-        let call = Call::of_head(&api.app, head)?;
-        if call.credential.is_missing() {
-            return Err(Code::TokenMissing.into());
-        }
-        Ok(Form {
-            call,
-            texts: BTreeMap::new(),
-        })
-    });
-    let (Form { call, .. }, caller, written) = published.await?;
-    let Reply::Published { video, .. } = written.reply else {
-        return Err(call.unexpected(&written.reply));
-    };
-    Ok(created(
-        &Video::written(&call, caller, &written, video).await?,
-    ))
+/// Converts videos that were read for the viewer of `reader`.
+pub(super) fn render(
+    call: &Call,
+    reader: &Reader,
+    items: Vec<VideoItem>,
+) -> Result<Vec<Video>, ApiError> {
+    let urls = MediaUrls::of(call, &reader.view, reader.viewer(), &items)?;
+    let marks = follows_viewer(reader, &items, |item| item.author.id)?;
+    let items = items.into_iter().zip(marks);
+    Ok(items
+        .map(|(item, mark)| Video::new(call, &urls, item, mark))
+        .collect())
 }
 
 /// Get a video
@@ -436,8 +356,10 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
 pub(super) async fn like_video(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let VideoRef { id: video, link } = call.video()?;
-    call.write_and_respond(caller, with_link(link, Like { video }))
-        .await
+    let like = with_link(link, Like { video });
+    let response = call.write_and_respond(caller, like).await?;
+    call.rank_like(caller.user, video).await;
+    Ok(response)
 }
 
 /// Remove your like from a video

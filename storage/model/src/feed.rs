@@ -1,6 +1,8 @@
-//! The global feed, newest first.
+//! The global feed and the feed of followed users, newest first.
+use std::collections::BinaryHeap;
+
 use crate::error::Fault;
-use crate::id::{UserId, VideoId};
+use crate::id::{SLOT_BITS, UserId, VideoId};
 use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::page::Page;
@@ -9,6 +11,9 @@ use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 use crate::view::View;
 use crate::visibility::{Context, Labels};
+
+/// The feed of followed users covers this many of a user's latest follows. Each costs one seek per page.
+pub const FOLLOWS_MAX: usize = 2_000;
 
 /// Returns up to `limit` videos published strictly before `bound` (no bound: the newest).
 ///
@@ -27,6 +32,23 @@ pub fn before(
     video::page(view, viewer, context, scan(view, bound), limit)
 }
 
+/// Returns a page of those `candidates`, each with its sort key, that a feed may show to `viewer`. They come from
+/// an index, which may be ahead of `view`.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn among(
+    view: &impl View,
+    viewer: Option<UserId>,
+    candidates: impl Iterator<Item = (u64, VideoId)>,
+    limit: usize,
+) -> Result<Page<VideoItem>, Fault> {
+    let count = view.read(&key::Watermarks {})?.unwrap_or_default().videos;
+    let stored = candidates.filter(|(_, video)| video.0 >> SLOT_BITS <= count);
+    let context = Context::Feed(hidden_labels(view, viewer)?);
+    video::page(view, viewer, context, stored.map(Ok), limit)
+}
+
 /// Returns whether the feed of `viewer` has all of these videos from a guest's feed, which have `labels`
 /// among them. If so, the two pages differ only in what the viewer likes and follows.
 ///
@@ -41,6 +63,46 @@ pub fn is_like_guests(
     let barriers = marks::barriers(view, viewer, authors)?;
     Ok(!barriers.iter().any(|it| it.separates() || it.mutes)
         && (labels == Labels::default() || !labels.intersects(hidden_labels(view, Some(viewer))?)))
+}
+
+/// Returns the videos of the users that `viewer` follows, newest first. The sort key is the video's id.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn following(
+    view: &impl View,
+    viewer: UserId,
+    after: Option<VideoId>,
+    limit: usize,
+) -> Result<Page<VideoItem>, Fault> {
+    let next = |author, after| Ok(previous_by(view, author, after)?.map(|video| (video, author)));
+    let mut heads = BinaryHeap::new();
+    for entry in view.list::<key::Following>(viewer, None).take(FOLLOWS_MAX) {
+        heads.extend(next(entry?.1, after)?);
+    }
+    let merged = std::iter::from_fn(|| {
+        let (video, author) = heads.pop()?;
+        let refilled = next(author, Some(video)).map(|next| heads.extend(next));
+        Some(refilled.map(|()| (video.0, video)))
+    });
+    let context = Context::Following(hidden_labels(view, Some(viewer))?);
+    video::page(view, Some(viewer), context, merged, limit)
+}
+
+/// Returns the newest video of `author` that is older than `after`, whether or not it is hidden.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn previous_by(
+    view: &impl View,
+    author: UserId,
+    after: Option<VideoId>,
+) -> Result<Option<VideoId>, Fault> {
+    let key = |video| key::PublishedBy { author, video };
+    let first = view
+        .list(author, after.map(Newest).map(key).as_ref())
+        .next();
+    Ok(first.transpose()?.map(|(key, ())| key.video.0))
 }
 
 fn hidden_labels(view: &impl View, viewer: Option<UserId>) -> Result<Labels, Fault> {
@@ -117,9 +179,9 @@ impl Head {
         Ok(head)
     }
 
-    /// Like [`scan`], for a covered view whose latest publish time is `newest`. It reads the view only
-    /// beyond the end of this head.
-    fn scan<'a>(
+    /// Lists the feed before `bound`, including hidden videos, for a covered view whose latest publish time is
+    /// `newest`. It reads the view only beyond the end of this head.
+    pub fn scan<'a>(
         &'a self,
         view: &'a impl View,
         newest: Timestamp,

@@ -4,7 +4,9 @@ mod deletion;
 mod media;
 mod moderation;
 mod privacy;
+mod push;
 mod site;
+mod uploads;
 
 use harness::rng::Rng;
 use model::account::{
@@ -105,6 +107,9 @@ impl Steps {
         };
         let mut operation = if is_next(rng, level::COMMUNITY, 150) {
             self.privacy_operation(rng, oracle, me)
+        } else if is_next(rng, level::VIEWS, 40) {
+            let video = video(rng, oracle);
+            oracle.views_operation(rng, video)
         } else if is_next(rng, level::COMMUNITY, 170) {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {
@@ -112,6 +117,10 @@ impl Steps {
         } else if is_next(rng, level::NOTIFICATIONS, 50) {
             let (to, video) = (user(rng, oracle), video(rng, oracle));
             super::notifications::operation(rng, to, video)
+        } else if is_next(rng, level::NOTIFICATIONS, 40) {
+            push::operation(rng, me)
+        } else if is_next(rng, level::RESUMABLE_UPLOADS, 100) {
+            self.upload_operation(rng, oracle, me)
         } else if is_next(rng, level::ACCOUNTS, 350) {
             self.level_7_operation(rng, oracle, me)
         } else if is_next(rng, level::RENDITIONS, 350) {

@@ -4,10 +4,12 @@ use model::key::TABLE;
 /// The kinds of keys whose content is exported, by the path that `README.txt` names.
 #[rustfmt::skip]
 const EXPORTED: &[(&str, &str)] = &[
-    ("account.json", "UserById RecoveryOf StoredBy UsedToday"),
+    ("account.json", "UserById FeedOf RecoveryOf StoredBy UsedToday"),
     ("avatar.jpg", "AvatarOf"),
     ("sessions.json", "SessionOf SessionStart"),
+    ("push.json", "PushOf"),
     ("likes.json", "FavoriteBy"),
+    ("history.json", "ViewBatch"),
     ("comments.json", "CommentOn CommentBy"),
     ("following.json", "Following"),
     ("followers.json", "Follower"),
@@ -25,12 +27,14 @@ const EXPORTED: &[(&str, &str)] = &[
 /// so every kind must be listed.
 #[rustfmt::skip]
 const EXEMPT: &[(&str, &str)] = &[
-    ("names no user", "Watermarks Founded Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
+    ("names no user", "ViewProgress Watermarks Founded Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
         Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
         Invited NamesIndexed VideosCounted WebhookOf Erasure"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
         ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd"),
+    ("an unfinished upload, which expires", "UploadOf UploadExpiry"),
     ("a secret", "AccountOf"),
+    ("ids of exported data that await a push", "PushQueue QueuedPush"),
     ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox"),
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
     ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \

@@ -239,6 +239,10 @@ impl<V: View> Step<'_, '_, V> {
     fn profile(&mut self, user: UserId) -> Ended {
         let record = self.referenced(&key::UserById { user })?;
         self.at.db.put(&key::UserById { user }, &record.stub());
+        if self.at.db.has(&key::FeedOf { user })? {
+            self.at.db.delete(&key::FeedOf { user });
+        }
+        crate::upload::forget(&mut self.at.db, user)?;
         self.at.db.delete(&key::RecoveryOf { user });
         notification::forget_user(self.at, user)?;
         crate::quota::forget_user(self.at, user)?;

@@ -185,7 +185,10 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::erasure::report());
     operations.extend(crate::moderation::operations());
     operations.extend(crate::site::operations());
+    operations.extend(crate::viewing::operations());
     operations.extend(crate::notifications::operations());
+    operations.extend(crate::push::operations());
+    operations.extend(crate::upload::operations());
     operations
 }
 
@@ -574,6 +577,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend(crate::privacy::REJECTIONS);
     all.extend(crate::moderation::REJECTIONS);
     all.extend(crate::site::rejections());
+    all.extend(crate::upload::REJECTIONS);
     all
 }
 

@@ -9,7 +9,9 @@ mod linger;
 mod names;
 mod settings;
 pub(crate) mod stage;
+mod uploads;
 mod videos;
+mod views;
 mod visibility;
 
 use std::collections::BTreeMap;
@@ -146,7 +148,10 @@ impl Client {
                 continue;
             };
             match self.rng.below(26) {
-                0..=2 => self.like(node).await,
+                0..=2 => {
+                    self.like(node).await;
+                    self.view(node).await;
+                }
                 3..=4 => self.follow(node).await,
                 5..=8 => self.comment(node).await,
                 9 => self.uncomment(node).await,
@@ -154,6 +159,7 @@ impl Client {
                 13..=14 => self.read_likes(node).await,
                 15 => self.read_follows(node).await,
                 16..=17 => self.read_comments(node).await,
+                18 if self.rng.below(3) == 0 => self.upload().await.unwrap_or_default(),
                 18 => self.publish(node).await,
                 19 => self.read_published(node).await,
                 20 => self.claim_name(node).await,

@@ -1,0 +1,178 @@
+//! Gathers views and likes in memory, and moves them to the log in batches. A crash loses what was gathered.
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use index::feed::FeedIndex;
+use model::error::Fault;
+use model::id::{UserId, VideoId};
+use model::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
+use model::{level, time};
+use parking_lot::Mutex;
+use raft::interface::{Consistency, Error, Reading};
+use storage::state::SharedView;
+use tokio::sync::Notify;
+
+use crate::http::error::{ApiError, Code};
+use crate::service::app::{App, NodeParts};
+use crate::service::call::Call;
+use crate::service::indexes::Followed;
+
+/// The most signals that wait for the next flush, in all and per user.
+const WAITING_MAX: usize = 4 * BATCH_MAX;
+const USER_WAITING_MAX: usize = 1_000;
+/// The most commands in one run of the counting job.
+const COUNTS_MAX: usize = 10;
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+type Signals = Vec<(VideoId, Signal)>;
+
+/// The feed index of this node, and the signals that it does not have yet.
+pub(crate) struct Views {
+    pub(crate) index: Followed<FeedIndex>,
+    buffer: Mutex<Buffer>,
+    filled: Notify,
+}
+
+#[derive(Default)]
+struct Buffer {
+    waiting: BTreeMap<UserId, Group>,
+    /// The number of signals in `waiting`.
+    size: usize,
+    /// Those of the last flush. They are kept until the next one, for readers whose view is older.
+    sent: BTreeMap<UserId, Group>,
+    /// Whether `sent` has yet to be committed.
+    is_unconfirmed: bool,
+}
+
+/// The work of the background jobs for views.
+#[derive(Clone)]
+pub struct ViewRecorder(pub(crate) App);
+
+impl Views {
+    pub(crate) fn new(parts: &NodeParts) -> Self {
+        Self {
+            index: Followed::start("feed", parts.replica.subscribe(), parts.hashing.clone()),
+            buffer: Mutex::default(),
+            filled: Notify::new(),
+        }
+    }
+
+    /// Returns the user's signals that the index may lack, oldest first.
+    pub(crate) fn recent(&self, user: UserId, generation: u16) -> Signals {
+        let buffer = self.buffer.lock();
+        let groups = [&buffer.sent, &buffer.waiting].map(|it| it.get(&user));
+        let groups = groups.into_iter().flatten();
+        let current = groups.filter(|it| it.generation == generation);
+        current.flat_map(|it| it.signals.clone()).collect()
+    }
+
+    pub(crate) fn add(
+        &self,
+        view: &SharedView,
+        user: UserId,
+        new: Signals,
+    ) -> Result<(), ApiError> {
+        let generation = viewing::preferences(view, user)?.generation;
+        let Buffer { waiting, size, .. } = &mut *self.buffer.lock();
+        if *size >= WAITING_MAX {
+            return Err(Code::Overloaded.into());
+        }
+        let empty = Group::new(user, generation, Vec::new());
+        let group = waiting.entry(user).or_insert_with(|| empty.clone());
+        if group.generation != generation {
+            *group = empty;
+        }
+        if group.signals.len() >= USER_WAITING_MAX {
+            return Err(Code::TooOften.into());
+        }
+        // An empty group needs memory too.
+        *size += new.len().max(1);
+        for signal in new {
+            if !group.signals.contains(&signal) {
+                group.signals.push(signal);
+            }
+        }
+        if *size >= BATCH_MAX {
+            self.filled.notify_one();
+        }
+        Ok(())
+    }
+}
+
+impl Call {
+    /// Lets a committed like count for trends and the user's taste. A failure does not affect the like.
+    pub(crate) async fn rank_like(&self, user: UserId, video: VideoId) {
+        let (views, like) = (&self.app.views, vec![(video, Signal::Liked)]);
+        let added = self.read_locally().await.and_then(|reader| {
+            let has_level = level::of(&reader.view)? >= level::VIEWS;
+            has_level
+                .then(|| views.add(&reader.view, user, like))
+                .transpose()
+        });
+        if let Err(error) = added {
+            tracing::debug!(?error, "a like does not count for the feeds");
+        }
+    }
+}
+
+impl ViewRecorder {
+    /// Commits the gathered signals, without the repeats that the index knows. Calls must not overlap.
+    ///
+    /// # Errors
+    /// If the log is unavailable. The next call sends the same signals again, which cannot count them twice.
+    pub async fn flush(&self) -> Result<(), Error> {
+        let (views, replica) = (&self.0.views, self.0.parts.replica.for_node());
+        let mut groups: Vec<Group> = {
+            let buffer = &mut *views.buffer.lock();
+            if !buffer.is_unconfirmed {
+                (buffer.sent, buffer.size) = (std::mem::take(&mut buffer.waiting), 0);
+            }
+            buffer.is_unconfirmed = !buffer.sent.is_empty();
+            buffer.sent.values().cloned().collect()
+        };
+        if groups.is_empty() {
+            return Ok(());
+        }
+        let position = replica.read(Consistency::Local, TIMEOUT).await?.position;
+        let filter = |index: &FeedIndex| groups.iter_mut().for_each(|it| index.retain_new(it));
+        views.index.read(position, filter).await;
+        groups.retain(|it| !it.signals.is_empty());
+        while !groups.is_empty() {
+            let mut size = 0;
+            let fits = |it: &&Group| {
+                size += it.signals.len();
+                size <= BATCH_MAX
+            };
+            let groups = groups
+                .drain(..groups.iter().take_while(fits).count())
+                .collect();
+            let batch = RecordViews { groups }.into();
+            replica.propose(batch, TIMEOUT).await?;
+        }
+        views.buffer.lock().is_unconfirmed = false;
+        Ok(())
+    }
+
+    /// Returns once a full batch is waiting. Cancel safe.
+    pub async fn filled(&self) {
+        self.0.views.filled.notified().await;
+    }
+
+    /// Adds the stored views to the counts of their videos, as far as that is due.
+    ///
+    /// # Errors
+    /// If the log is unavailable or the state cannot be read.
+    pub async fn count(&self) -> Result<(), Error> {
+        let (index, replica) = (&self.0.views.index, self.0.parts.replica.for_node());
+        for _ in 0..COUNTS_MAX {
+            let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
+            let now = time::request_time(&view).map_err(|Fault(why)| Error::Stopped { why })?;
+            let Some(Some(counts)) = index.read(position, |it| it.due_counts(now)).await else {
+                break;
+            };
+            // A rejection means that another leader has counted them.
+            replica.propose(counts.into(), TIMEOUT).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,173 @@
+//! Resumable uploads: the tus protocol, broken and concurrent requests, and cleanup.
+use futures_util::StreamExt as _;
+use model::time::{AdvanceClock, Timestamp};
+use reqwest::header::{HeaderMap, HeaderName};
+use storage::blob::{Blobs as _, ByteRange};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use super::{Api, start};
+use crate::contract::sweep::sweeper;
+use crate::support::client::{Got, now_ms};
+use crate::support::clip::H264;
+use crate::support::node::{Cluster, WITHIN};
+
+const USUAL: &str = "Tus-Resumable: 1.0.0; Content-Type: application/offset+octet-stream";
+
+/// Three nodes, a user, and the id of her upload.
+struct Tus(Cluster, Api, String);
+
+impl Tus {
+    async fn begin(length: usize, first: &[u8]) -> Self {
+        let (cluster, guest) = start(3).await;
+        let mut tus = Self(cluster, guest.register("anna").await, String::new());
+        let length = format!("Upload-Length: {length}");
+        let created = tus.send(0, "POST /uploads", &length, b"").await;
+        tus.2 = created.header("location").unwrap().replace("uploads/", "");
+        tus.patch(0, 0, first).await.is(204);
+        tus
+    }
+
+    async fn send(&self, node: usize, route: &str, headers: &str, body: &[u8]) -> Got {
+        let (mut api, mut all) = (self.1.clone(), HeaderMap::new());
+        api.client = self.0.nodes[node % 3].client();
+        let lines = USUAL.split("; ").chain(headers.split("; "));
+        for (name, value) in lines.filter_map(|it| it.split_once(": ")) {
+            all.insert(name.parse::<HeaderName>().unwrap(), value.parse().unwrap());
+        }
+        let request = api.request(&route.replace("ID", &self.2)).headers(all);
+        api.client.send(request.body(body.to_vec())).await
+    }
+
+    async fn patch(&self, node: usize, offset: usize, body: &[u8]) -> Got {
+        let offset = format!("Upload-Offset: {offset}");
+        self.send(node, "PATCH /uploads/ID", &offset, body).await
+    }
+
+    fn pieces(&self) -> Vec<String> {
+        let keys = self.0.blobs.keys().into_iter();
+        keys.filter(|key| key.contains("/u/")).collect()
+    }
+
+    /// Waits until the upload consists of one piece with these bytes.
+    async fn has(&self, expected: &[u8]) {
+        let offset = expected.len().to_string();
+        let head = || self.send(1, "HEAD /uploads/ID", "", b"");
+        let is_there = |got: Got| got.header("upload-offset") == Some(&offset);
+        let settled = async { while !is_there(head().await) || self.pieces().len() > 1 {} };
+        tokio::time::timeout(WITHIN, settled).await.unwrap();
+        let piece = self.0.blobs.read(&self.pieces()[0], ByteRange::Whole).await;
+        let stored = piece.unwrap().stream.map(|it| it.unwrap().to_vec());
+        assert_eq!(stored.concat().await, expected);
+    }
+
+    /// Sends the start of a request with three more bytes to come.
+    async fn stall(&self, offset: usize, body: &str) -> TcpStream {
+        let (id, token) = (&self.2, &self.1.user.as_ref().unwrap().token);
+        let (usual, size) = (USUAL.replace("; ", "\r\n"), body.len() + 3);
+        let start = format!(
+            "PATCH /v1/uploads/{id} HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer {token}\r\n{usual}\r\n\
+             Upload-Offset: {offset}\r\nContent-Length: {size}\r\n\r\n{body}"
+        );
+        let mut phone = TcpStream::connect(self.0.first().address).await.unwrap();
+        phone.write_all(start.as_bytes()).await.unwrap();
+        phone
+    }
+}
+
+#[tokio::test]
+async fn the_protocol_plays_as_written() {
+    let (cluster, guest) = start(3).await;
+    let (anna, bob) = (guest.register("anna").await, guest.register("bob").await);
+    let mut tus = Tus(cluster, guest.clone(), String::new());
+    let lines = include_str!("uploads.txt").lines();
+    for (node, line) in lines
+        .filter(|it| !it.is_empty() && !it.starts_with('#'))
+        .enumerate()
+    {
+        let cells: Vec<_> = line.split('|').map(str::trim).collect();
+        let (who, route) = cells[0].split_once(' ').unwrap();
+        let known = [("anna", &anna), ("bob", &bob), ("guest", &guest)];
+        tus.1 = known.iter().find(|it| it.0 == who).unwrap().1.clone();
+        let body = match cells[2] {
+            "CLIP" => H264.to_vec(),
+            "TEXT" => vec![b'a'; 10_000],
+            text => text.replace("ID", &tus.2).into(),
+        };
+        let got = tus.send(node, route, cells[1], &body).await;
+        if let Some(location) = got.header("location") {
+            tus.2 = location.replace("uploads/", "");
+        }
+        let (pieces, all) = (tus.pieces().len(), tus.0.blobs.keys().len());
+        let headers = format!("{:?}", got.headers).replace('"', "");
+        let (status, text, blobs) = (got.status, got.text, all - pieces);
+        let outcome = format!("{status} {headers} {text} pieces: {pieces} blobs: {blobs}");
+        let is_met = cells[3].split("; ").all(|part| outcome.contains(part));
+        assert!(is_met, "{line}\n{outcome}");
+    }
+}
+
+#[tokio::test]
+async fn a_silent_or_broken_request_keeps_its_bytes_and_blocks_nobody() {
+    let tus = Tus::begin(20, b"a").await;
+    let mut in_tunnel = tus.stall(1, "bc").await;
+    tus.has(b"abc").await;
+    tus.patch(2, 3, b"DE").await.is(204);
+    in_tunnel.write_all(b"def").await.unwrap();
+    let mut status = [0; 12];
+    in_tunnel.read_exact(&mut status).await.unwrap();
+    assert_eq!(&status, b"HTTP/1.1 423");
+    drop(tus.stall(5, "fg").await);
+    tus.has(b"abcDEfg").await;
+}
+
+#[tokio::test]
+async fn of_two_concurrent_requests_at_two_nodes_one_wins() {
+    let (tus, mut expected) = (Tus::begin(1_000, b"a").await, b"a".to_vec());
+    for round in 0..30 {
+        let bodies = [vec![round; 3], vec![!round; 2]];
+        let send = |node: usize| tus.patch(node + 1, expected.len(), &bodies[node]);
+        let (one, two) = tokio::join!(send(0), send(1));
+        match (one.status.as_u16(), two.status.as_u16()) {
+            (204, 409 | 423) => expected.extend(&bodies[0]),
+            (409 | 423, 204) => expected.extend(&bodies[1]),
+            other => panic!("{other:?}"),
+        }
+        tus.has(&expected).await;
+    }
+
+    let tus = Tus::begin(H264.len(), H264).await;
+    let body = format!(r#"{{"upload_id": "{}", "title": "t"}}"#, tus.2);
+    let json = "Content-Type: application/json";
+    let publish = |node| tus.send(node, "POST /videos", json, body.as_bytes());
+    let (one, two) = tokio::join!(publish(1), publish(2));
+    assert_eq!(one.is(201)["id"], two.is(201)["id"]);
+    assert_eq!(tus.0.blobs.keys().len(), 2);
+}
+
+#[tokio::test]
+async fn an_outage_pauses_an_upload_and_corruption_ends_it() {
+    let tus = Tus::begin(5, b"abc").await;
+    let (blobs, key) = (&tus.0.blobs, &tus.pieces()[0]);
+    blobs.set_down(true);
+    let paused = tus.patch(0, 3, b"de").await;
+    paused.problem(423, "blobs_unavailable", "");
+    blobs.set_down(false);
+    blobs.delete(key).await.unwrap();
+    blobs.put(key, "text/plain", "abx".into()).await.unwrap();
+    tus.patch(0, 3, b"de").await.is(404);
+    assert!(tus.pieces().is_empty());
+}
+
+#[tokio::test]
+async fn pieces_are_swept_when_their_upload_expires() {
+    let tus = Tus::begin(5, b"abc").await;
+    let sweeper = sweeper(&tus.0, &tus.0.blobs).await;
+    assert_eq!(sweeper.sweep().await.unwrap().deleted, 0);
+    let (to, is_ordered) = (Timestamp(now_ms() + 24 * 3_600_000), false);
+    tus.0.propose(AdvanceClock { to, is_ordered }.into()).await;
+    tus.patch(0, 3, b"de").await.is(404);
+    assert_eq!(sweeper.audit().await.unwrap().orphaned, 1);
+    sweeper.sweep().await.unwrap();
+    assert!(tus.pieces().is_empty());
+}
