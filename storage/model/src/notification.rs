@@ -159,12 +159,13 @@ pub(crate) fn liked(
     }
     let topic = Kind::Like.about(Some(video), 0);
     let group = at.db.read(&topic.key(author))?;
-    if group.is_some_and(|it| it.counted_likes.is_some())
+    if group.as_ref().is_some_and(|it| it.counted_likes.is_some())
         || at.db.has(&key::FavoriteEnded { video, user })?
     {
         return Ok(());
     }
-    add(at, author, topic, Some((user, None)))
+    // A deleted user's video cannot be liked.
+    join(at, author, topic, Some((user, None)), group)
 }
 
 /// `follower` has just followed `followee`, or requested it. Repeating that does not notify again.
@@ -239,24 +240,32 @@ pub(crate) fn add(
     topic: Topic,
     actor: Option<(UserId, Option<CommentId>)>,
 ) -> Result<(), Fault> {
-    if !is_enabled(at) {
+    if !is_enabled(at) || visibility::standing(&at.db, user)?.state == UserState::Deleted {
         return Ok(());
     }
+    let group = at.db.read(&topic.key(user))?;
+    join(at, user, topic, actor, group)
+}
+
+/// Like [`add`], for a user who is not deleted. `group` is the unread one with this topic.
+fn join(
+    at: &mut Transaction<'_, impl View>,
+    user: UserId,
+    topic: Topic,
+    actor: Option<(UserId, Option<CommentId>)>,
+    group: Option<Notification>,
+) -> Result<(), Fault> {
     let mut summary = settings(&at.db, user)?;
-    let is_unwanted = match actor {
-        Some((actor, _)) => {
-            let barrier = block::between(&at.db, actor, user)?;
-            actor == user || barrier.separates() || barrier.is_muted || !summary.wants(topic.kind)
+    // An upload has no actor. It is stored even if it is turned off, because event streams report it.
+    if let Some((actor, _)) = actor {
+        let barrier = block::between(&at.db, actor, user)?;
+        if actor == user || barrier.separates() || barrier.is_muted || !summary.wants(topic.kind) {
+            return Ok(());
         }
-        // An upload is stored even if it is turned off, because event streams report it.
-        None => false,
-    };
-    if is_unwanted || visibility::standing(&at.db, user)?.state == UserState::Deleted {
-        return Ok(());
     }
 
     let (key, sequence) = (topic.key(user), at.next_sequence());
-    let mut group = at.db.read(&key)?.unwrap_or(Notification {
+    let mut group = group.unwrap_or(Notification {
         id: sequence,
         sequence,
         created: at.stamp,
