@@ -24,7 +24,7 @@ pub(super) struct Notification {
     /// Known values: `like`, `comment`, `reply`, `mention`, `follow`, `follow_request`, `upload` (the processing of
     /// your video has ended), `moderation`.
     kind: &'static str,
-    /// One of the users who acted. Absent for `upload` and `moderation`, and rarely for `like`.
+    /// One of the users who acted. Absent for `upload` and `moderation`, and if all users that it remembers are hidden.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     actor: Option<User>,
@@ -123,7 +123,7 @@ impl From<notification::Summary> for NotificationPreferences {
 
 /// List your notifications
 ///
-/// At least the latest 100 are kept.
+/// About 100 are kept.
 #[utoipa::path(
     get, path = "/v1/notifications", tag = "notifications", params(Paging),
     responses((status = 200, description = "Latest first", body = NotificationPage))

@@ -164,6 +164,7 @@ async fn a_stream_resumes_after_every_event_at_any_node() {
     let route = format!("POST {video}/comments");
     for text in ["@ann 1", "@ann 2", "@ann 3"] {
         cat.send(&route, json!({"text": text})).await.is(201);
+        ann.call("PUT /notifications/read").await.is(204);
     }
     let mut whole = ann.events(&last_id, "ping").await;
     for id in &expected {
@@ -190,6 +191,7 @@ async fn a_stream_resumes_after_every_event_at_any_node() {
     for number in 0..=model::notification::STORED_MAX {
         let text = json!({"text": format!("@ann {number}!")});
         bob.send(&route, text).await.is(201);
+        ann.call("PUT /notifications/read").await.is(204);
     }
     let mut late = ann.events(&last_id, "ping").await;
     assert_eq!(late.any().await.unwrap()["kind"], "reset");

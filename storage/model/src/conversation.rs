@@ -22,6 +22,8 @@ use crate::visibility::{self, Viewpoint};
 pub const MARK_SCAN_MAX: u64 = 1_000;
 /// Maximum number of conversations that [`unread_total`] and [`messages_since`] read.
 pub const CONVERSATIONS_MAX: usize = 200;
+/// Maximum number of messages from which [`messages_since`] selects the first.
+pub const BACKLOG_MAX: usize = 500;
 
 /// The actor marks the messages from `peer` as read. The mark never moves backwards.
 ///
@@ -110,7 +112,8 @@ pub fn head(view: &impl View) -> Result<MessageId, Fault> {
 }
 
 /// Returns the first `limit` messages from and to `user` with ids above `after`, in the order in which they were
-/// sent. `None` if more than [`CONVERSATIONS_MAX`] conversations have such messages.
+/// sent. `None` if more than [`CONVERSATIONS_MAX`] conversations have such messages, or if their first `limit`
+/// messages add up to more than [`BACKLOG_MAX`].
 ///
 /// # Errors
 /// [`Fault`] if the state cannot be read.
@@ -125,15 +128,15 @@ pub fn messages_since(
         let (key, peer) = entry?;
         if key.last.0 <= after {
             break;
-        } else if index == CONVERSATIONS_MAX {
+        } else if index == CONVERSATIONS_MAX || messages.len() > BACKLOG_MAX {
             return Ok(None);
         } else if is_listed(view, user, peer)? {
             let part = Part::Since(after);
             messages.extend(message::between(view, user, peer, part, limit)?.unwrap_or_default());
-            messages.sort_by_key(|it: &ChatMessage| it.id);
-            messages.truncate(limit);
         }
     }
+    messages.sort_by_key(|it| it.id);
+    messages.truncate(limit);
     Ok(Some(messages))
 }
 

@@ -8,6 +8,8 @@
 //! [`level::NOTIFICATIONS`] and during an import.
 mod query;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 pub use self::query::{NotificationItem, changed_since, get, head, list, settings, unread_count};
@@ -24,7 +26,7 @@ use crate::view::View;
 use crate::visibility::{self, Context, UserState};
 use crate::{block, level, record, text, user};
 
-/// Maximum number of notifications of one user. One more removes the oldest, down to [`KEPT`].
+/// Maximum number of notifications of one user. One more removes old ones, down to [`KEPT`].
 pub const STORED_MAX: u64 = 128;
 /// The difference to [`STORED_MAX`] spreads the cost of finding the oldest over many notifications.
 pub const KEPT: usize = 100;
@@ -52,7 +54,7 @@ pub enum Kind {
 pub struct Topic {
     pub kind: Kind,
     pub video: Option<VideoId>,
-    /// The thread of a reply, the comment of a mention, or a moderator's action; otherwise zero.
+    /// The thread of a reply, a moderator's action, or 1 for mentions in comments; otherwise zero.
     pub detail: u64,
 }
 
@@ -159,9 +161,12 @@ pub(crate) fn liked(
     }
     let topic = Kind::Like.about(Some(video), 0);
     let group = at.db.read(&topic.key(author))?;
-    if group.as_ref().is_some_and(|it| it.counted_likes.is_some())
-        || at.db.has(&key::FavoriteEnded { video, user })?
-    {
+    // If likes were removed since, the counter would not show this one.
+    let is_counted = match group.as_ref().and_then(|it| it.counted_likes) {
+        Some(counted) => query::like_count(&at.db, topic)? > counted,
+        None => false,
+    };
+    if is_counted || at.db.has(&key::FavoriteEnded { video, user })? {
         return Ok(());
     }
     // A deleted user's video cannot be liked.
@@ -201,7 +206,7 @@ pub(crate) fn commented(
     let about = |kind: Kind, detail| kind.about(Some(video), detail);
     let mut all = Vec::from_iter(answered.iter().map(|&it| (it, about(Kind::Reply, thread))));
     let named = mentioned(&at.db, video, &comment.text)?;
-    all.extend(named.into_iter().map(|it| (it, about(Kind::Mention, id.0))));
+    all.extend(named.into_iter().map(|it| (it, about(Kind::Mention, 1))));
     let record = crate::video::record(&at.db, video)?;
     all.extend(record.map(|it| (it.author, about(Kind::Comment, 0))));
     let mut told = Vec::new();
@@ -214,7 +219,7 @@ pub(crate) fn commented(
     Ok(())
 }
 
-/// A stored video may have become visible to more users. Notifies those whom its title mentions, once.
+/// A stored video was published, processed or approved. Notifies those whom its title mentions, once.
 pub(crate) fn shown(
     at: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -264,7 +269,12 @@ fn join(
         }
     }
 
-    let (key, sequence) = (topic.key(user), at.next_sequence());
+    let (key, sequence, was_stored) = (topic.key(user), at.next_sequence(), group.is_some());
+    // A hidden group is replaced, so that this action is reported as new.
+    let group = match group {
+        Some(it) if query::visible_actors(&at.db, user, &it, 1)?.is_some() => Some(it),
+        _ => None,
+    };
     let mut group = group.unwrap_or(Notification {
         id: sequence,
         sequence,
@@ -286,7 +296,7 @@ fn join(
     }
     at.db.put(&key, &group);
     let (id, is_new) = (group.id, group.id == sequence);
-    if is_new {
+    if !was_stored {
         up(&mut summary.count)?;
         if summary.count > STORED_MAX {
             trim(at, user, &mut summary, KEPT)?;
@@ -332,14 +342,27 @@ fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>
     Ok(users)
 }
 
-/// Removes all but the latest `kept` notifications.
+/// Removes all but `kept` notifications. The kinds with the most lose their oldest first, so that a flood of one kind
+/// cannot remove the others.
 fn trim(
     at: &mut Transaction<'_, impl View>,
     user: UserId,
     summary: &mut Summary,
     kept: usize,
 ) -> Result<(), Fault> {
-    for (old, is_read) in query::stored(&at.db, user)?.into_iter().skip(kept) {
+    let (mut all, mut newer) = (query::stored(&at.db, user)?, BTreeMap::new());
+    let mut rank = |kind: Kind| {
+        *newer
+            .entry(kind as u64)
+            .and_modify(|it| *it += 1)
+            .or_insert(0)
+    };
+    let ranks: BTreeMap<_, u64> = all
+        .iter()
+        .map(|(it, _)| (it.id, rank(it.topic.kind)))
+        .collect();
+    all.sort_by_key(|(it, _)| ranks[&it.id]);
+    for (old, is_read) in all.into_iter().skip(kept) {
         if is_read {
             let id = Newest(old.id);
             at.db.delete(&key::ReadNotification { user, id });

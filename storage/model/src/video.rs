@@ -259,7 +259,8 @@ pub(crate) fn set_access(
     at.db.put(&key::VideoById { video }, record);
     moderation::track(at, video, record)?;
     at.emit(Event::VideoAccessChanged { video, old, new });
-    if old.state == VideoState::Held || old.audience != new.audience {
+    // Not for a new audience: with edits of the title, that would be spam without a quota.
+    if old.state == VideoState::Held && new.state == VideoState::Live {
         notification::shown(at, video, record)?;
     }
     Ok(())

@@ -164,6 +164,10 @@ impl Cursor {
         let mut unread = self.unread.unwrap_or_default();
         if self.awaits_messages {
             self.messages(call, reader)?;
+            if self.awaits_messages {
+                // The rest waits until the backlog is sent.
+                return Ok(std::mem::take(&mut self.batch));
+            }
             unread.messages = conversation::unread_total(view, user)?;
         }
         if self.awaits_notifications && may_scan {

@@ -215,7 +215,7 @@ impl FileReport {
     }
 }
 
-/// Returns the text of a message. Blocks are ignored, so that a sender cannot prevent a report.
+/// Returns the text of a message, with the path of a shared video. Blocks are ignored, so that a sender cannot prevent a report.
 fn received(
     view: &impl View,
     from: UserId,
@@ -230,5 +230,8 @@ fn received(
     let number = message::first_with(view, pair, head, |other, _| other >= id)?;
     let found = view.read(&pair.message(number))?;
     let found = found.filter(|it| is_stored && it.id == id && it.from == from);
-    Ok(found.map(|it| it.text))
+    Ok(found.map(|it| match it.video {
+        Some(VideoRef { id, link }) => format!("{} /v/{id}?key={:x}", it.text, link.unwrap_or(0)),
+        None => it.text,
+    }))
 }

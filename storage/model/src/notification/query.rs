@@ -142,7 +142,7 @@ pub(super) fn others(view: &impl View, group: &Notification) -> Result<u64, Faul
 }
 
 /// Returns up to `limit` of the named actors that `user` may see; `None` if the whole group is hidden.
-fn visible_actors(
+pub(super) fn visible_actors(
     view: &impl View,
     user: UserId,
     group: &Notification,
@@ -161,9 +161,10 @@ fn visible_actors(
     }
     let is_shown = match group.topic.kind {
         Kind::Upload | Kind::Moderation => true,
-        // The first likes must not hide the thousands that followed them.
-        Kind::Like if actors.is_empty() => others(view, group)? > 0,
-        _ => !actors.is_empty(),
+        // Requests are accepted or declined, so the unnamed ones have probably gone too.
+        Kind::FollowRequest => !actors.is_empty(),
+        // A few hidden actors must not hide the many that are only counted.
+        _ => !actors.is_empty() || others(view, group)? > 0,
     };
     Ok(is_shown.then_some(actors))
 }

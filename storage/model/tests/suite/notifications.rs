@@ -1,6 +1,7 @@
 //! Notifications: samples, script syntax, and the bounds that are too high for a script.
 use model::command::Operation;
 use model::comment::AddComment;
+use model::deletion::ForceDelete;
 use model::favorite::Like;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::memory::Memory;
@@ -101,6 +102,8 @@ fn is_notification(key: &[u8]) -> bool {
 /// Returns how many notification keys are stored after `likes` likes, and how many of the likes wrote one.
 fn go_viral(likes: u64, read_every: u64) -> (usize, usize) {
     let ((mut world, ann, video), mut writers) = (start(), 0);
+    world.register("friend");
+    world.run("friend", model::relation::Follow { user: ann }.into());
     for number in 1..=likes {
         let name = format!("fan{number}");
         world.register(&name);
@@ -111,7 +114,8 @@ fn go_viral(likes: u64, read_every: u64) -> (usize, usize) {
             world.run("ann", ReadNotifications { up_to: None }.into());
         }
     }
-    let latest = notification::list(&world.memory, ann, None, 1).unwrap();
+    let latest = notification::list(&world.memory, ann, None, 999).unwrap();
+    assert_eq!(latest.last().unwrap().kind, Kind::Follow);
     assert_eq!(latest[0].actor_count, likes.min(read_every));
     assert_eq!(world.recount().differences, []);
     let keys = world.memory.pairs().filter(|it| is_notification(it.0));
@@ -121,7 +125,7 @@ fn go_viral(likes: u64, read_every: u64) -> (usize, usize) {
 #[test]
 fn a_viral_video_leaves_a_bounded_number_of_records() {
     let likes = std::env::var_os("YIN_LONG").map_or(1_000, |_| 100_000);
-    assert_eq!(go_viral(likes, u64::MAX), (2, LIKERS_MAX));
+    assert_eq!(go_viral(likes, u64::MAX), (3, LIKERS_MAX));
     // The author reads after every fifth like. One key is the summary.
     let records = go_viral(likes, 5).0 as u64 - 1;
     assert!((KEPT as u64..=STORED_MAX).contains(&records), "{records}");
@@ -138,6 +142,11 @@ fn a_group_counts_the_actors_that_it_no_longer_names() {
     }
     let expected = "1 unread\n1 comment by 15: fan14, viral, second";
     assert_eq!(query(&world.memory, ann), expected);
+    for number in 7..15 {
+        let user = model::user::named(&world.memory, &format!("fan{number}"));
+        world.run("", ForceDelete::Account(user.unwrap().unwrap()).into());
+    }
+    assert_eq!(query(&world.memory, ann), "1 unread\n1 comment by 7: viral");
 }
 
 #[test]
@@ -148,8 +157,18 @@ fn messages_since_an_id_come_from_a_bounded_number_of_conversations() {
         world.register(&text);
         world.run(&text.clone(), SendMessage { to, text }.into());
     }
-    let since = |id| conversation::messages_since(&world.memory, to, MessageId(id), 2).unwrap();
-    assert_eq!(since(0), None);
-    let texts = since(2047).unwrap().into_iter().map(|it| it.text);
+    let since = |world: &World, id, limit| {
+        conversation::messages_since(&world.memory, to, MessageId(id), limit).unwrap()
+    };
+    assert_eq!(since(&world, 0, 2), None);
+    let texts = since(&world, 2047, 2)
+        .unwrap()
+        .into_iter()
+        .map(|it| it.text);
     assert!(texts.eq(["fan1", "fan2"]));
+    for _ in 0..conversation::BACKLOG_MAX {
+        let text = "more".to_owned();
+        world.run("fan1", SendMessage { to, text }.into());
+    }
+    assert!(since(&world, 2047, 2).is_some() && since(&world, 2047, 999).is_none());
 }
