@@ -10,7 +10,7 @@ const PERCENT: (u64, u64, &str) = (0, 50, "%");
 /// In the order in which [`Tuning::read`] reads them.
 #[rustfmt::skip]
 pub static SETTINGS: [SettingSpec; 9] = [
-    spec("feed.half_life_short_s", HALF_LIFE, "3600", "The shortest of the three half-lives of a view in the trend."),
+    spec("feed.half_life_short_s", HALF_LIFE, "7200", "The shortest of the three half-lives of a view in the trend."),
     spec("feed.half_life_medium_s", HALF_LIFE, "86400", "The second half-life of a view in the trend."),
     spec("feed.half_life_long_s", HALF_LIFE, "604800", "The longest half-life of a view in the trend."),
     spec("feed.half_life_similar_s", HALF_LIFE, "172800", "The half-life of the link between videos that one user watched."),
