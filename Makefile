@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-before bench-delivery bench-depth bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-before bench-delivery bench-depth bench-discovery bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy rocksdb release-rocksdb deps demo-deps test-deps long-deps clean-data
 
@@ -60,7 +60,11 @@ bench: release-rocksdb ## runs the benchmark suite (ROUNDS=, SECONDS=, SCALE=, O
 		$(if $(NODES),--nodes $(NODES)) $(if $(CONNECTIONS),--connections $(CONNECTIONS)) \
 		$(if $(DEPTH),--depth $(DEPTH)) $(if $(LASTING),--lasting $(LASTING)) \
 		$(if $(filter 1,$(HIQLITE)),--hiqlite $(HIQLITE_TARGET)/release/hiqlite-peer)
-	@$(if $(ONLY),,$(MAKE) --no-print-directory bench-delivery)
+	@$(if $(ONLY),,$(MAKE) --no-print-directory bench-delivery bench-discovery)
+
+bench-discovery: release-rocksdb ## measures the "for you" feed, search and views with 100,000 videos; part of `make bench`
+	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
+	@$(ENV); exec "$$CARGO_TARGET_DIR/release/bench" discovery --yin "$$CARGO_TARGET_DIR/release/yin" --dir $(DATA)/bench
 
 bench-delivery: release-rocksdb ## compares video delivery with nginx's cache; part of `make bench` (ROUNDS=, SECONDS=)
 	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
@@ -128,10 +132,13 @@ foreign-s3: build ## tests the error messages for common bucket misconfiguration
 stores: build ## tests five third-party S3 servers; needs Go, Java with Maven, and Node.js (ONLY=)
 	@tests/stores/run.sh $(ONLY)
 
-clients: build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, and nginx, HAProxy and Caddy
+clients: build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, tus and event stream clients, Web Push, and nginx, HAProxy and Caddy
 	@$(ENV); source tests/scripts/seed.sh; tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
+	@$(ENV); tests/clients/tus.py --yin "$${YIN_RELEASE:-$$CARGO_TARGET_DIR/debug/yin}"
 	@$(ENV); tests/clients/proxies.py --yin "$$CARGO_TARGET_DIR/debug/yin"
+	@$(ENV); tests/clients/events.py --yin "$$CARGO_TARGET_DIR/debug/yin"
+	@$(ENV); tests/clients/push.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 
 sim: build ## runs the deterministic cluster simulator (SEEDS=300, FROM=, PROFILE=, SECS=)
 	@$(ENV); exec "$$CARGO_TARGET_DIR/debug/sim" --seed $(or $(FROM),$$(date +%s)000) --count $(or $(SEEDS),300) \

@@ -8,26 +8,31 @@ mod comment;
 mod conversation;
 mod discovery;
 mod docs;
+mod event;
 mod export;
 mod feed;
 mod invite;
 mod me;
 mod moderation;
+mod notification;
 mod openapi;
 mod paging;
 mod privacy;
 pub(crate) mod problem;
+mod publish;
+mod push;
 mod report;
 mod scalar;
 mod search;
 mod session;
 mod site;
 mod source;
+pub(crate) mod upload;
 mod user;
 mod video;
 
 use std::net::IpAddr;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use http::Method;
 use utoipa_axum::routes;
@@ -50,6 +55,8 @@ pub(crate) struct V1State {
     first_pages: feed::FirstPages,
     /// Exports that are being sent.
     downloads: Pool<IpAddr>,
+    streams: Pool<IpAddr>,
+    push_key: OnceLock<String>,
     reporters: SlowLimit<LimitKey>,
     census: moderation::LatestCensus,
 }
@@ -80,6 +87,8 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Login,  Public,   routes!(session::create_session)),
     endpoint(Read,   Required, routes!(session::list_sessions)),
     endpoint(Write,  Required, routes!(session::delete_session)),
+    endpoint(Write,  Required, routes!(push::subscribe_to_push)),
+    endpoint(Write,  Required, routes!(push::unsubscribe_from_push)),
     endpoint(Read,   Optional, routes!(user::find_users)),
     endpoint(Read,   Optional, routes!(user::get_user)),
     endpoint(Read,   Optional, routes!(user::list_followers)),
@@ -97,7 +106,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required, routes!(privacy::accept_follow_request)),
     endpoint(Write,  Required, routes!(privacy::decline_follow_request)),
     endpoint(Write,  Required, routes!(privacy::remove_follower)),
-    endpoint(Upload, Required, routes!(video::upload_video)),
+    endpoint(Upload, Required, routes!(publish::upload_video)),
     endpoint(Read,   Optional, routes!(video::get_video)),
     endpoint(Write,  Required, routes!(video::update_video)),
     endpoint(Write,  Required, routes!(video::delete_video)),
@@ -140,6 +149,12 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Required, routes!(conversation::list_messages)),
     endpoint(Write,  Required, routes!(conversation::send_message)),
     endpoint(Write,  Required, routes!(conversation::mark_read)),
+    endpoint(Read,   Required, routes!(event::stream_events)).tag(Tag::Events),
+    endpoint(Read,   Required, routes!(notification::list_notifications)),
+    endpoint(Write,  Required, routes!(notification::read_notifications)),
+    endpoint(Read,   Required, routes!(notification::get_unread)),
+    endpoint(Read,   Required, routes!(notification::get_notification_preferences)),
+    endpoint(Write,  Required, routes!(notification::update_notification_preferences)),
 ]);
 
 pub(crate) fn routes() -> Vec<Row<V1>> {
@@ -148,7 +163,8 @@ pub(crate) fn routes() -> Vec<Row<V1>> {
         row(File, Method::GET, "/v1/docs", docs::serve),
         row(File, Method::GET, "/v1/exports/{id}", export::download),
     ];
-    ENDPOINTS.iter().map(Endpoint::row).chain(files).collect()
+    let endpoints = ENDPOINTS.iter().map(Endpoint::row);
+    endpoints.chain(upload::routes()).chain(files).collect()
 }
 
 pub(crate) fn state(app: App) -> V1 {
@@ -156,6 +172,8 @@ pub(crate) fn state(app: App) -> V1 {
         app,
         first_pages: feed::FirstPages::default(),
         downloads: Pool::new(export::DOWNLOADS_MAX),
+        streams: Pool::new(event::STREAMS_MAX),
+        push_key: OnceLock::new(),
         reporters: SlowLimit::new(REPORTS, report::RATE),
         census: moderation::LatestCensus::default(),
     })

@@ -40,6 +40,7 @@ impl Operation {
                 |name| match self.schema["properties"][name]["type"].as_str() {
                     Some("integer") => (name, json!(0)),
                     Some("boolean") => (name, json!(true)),
+                    _ if name == "keys" => (name, json!({})),
                     _ => (name, json!("plausible text")),
                 },
             )
@@ -107,7 +108,8 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
         let name = parameter["name"].as_str().unwrap();
         let mut values = vec!["%ff"];
         // Names and keys are free text, and session ids are not numbers.
-        if !["name", "key", "q", "tag"].contains(&name) && !route.contains("/sessions/") {
+        if !["name", "key", "q", "tag", "endpoint"].contains(&name) && !route.contains("/sessions/")
+        {
             values.extend([
                 "-1",
                 "1.5",

@@ -27,9 +27,8 @@ enum Kind {
 }
 
 /// Every route with a cursor, below `/v1`.
-const LISTS: [(&str, Kind); 13] = [
+const LISTS: [(&str, Kind); 12] = [
     ("/search/videos?q=clip", Kind::Video),
-    ("/tags/{tag}/videos", Kind::Video),
     ("/feeds/latest", Kind::Video),
     ("/users/{id}/videos", Kind::Video),
     ("/users/{id}/likes", Kind::Like),
@@ -43,7 +42,8 @@ const LISTS: [(&str, Kind); 13] = [
     ("/me/sessions", Kind::Session),
 ];
 /// Lists whose items never move. `lists_with_fixed_keys_are_paged_completely` walks them.
-const FIXED: [&str; 8] = [
+const FIXED: [&str; 9] = [
+    "/notifications",
     "/me/blocks",
     "/me/mutes",
     "/me/follow-requests",
@@ -97,7 +97,6 @@ impl World {
         route
             .replace("/users/{id}", &format!("/users/{}", self.owner.id()))
             .replace("/videos/{id}", &self.videos[0])
-            .replace("{tag}", "clip")
             .replace("{comment_id}", &self.thread)
             .replace("{user_id}", &self.others[0].id())
     }
@@ -135,7 +134,7 @@ impl World {
     async fn add(&mut self, kind: Kind) -> Option<String> {
         let other = self.others.choose(&mut self.rng).unwrap().id();
         match kind {
-            Kind::Video => self.videos.push(self.owner.publish("a #clip").await),
+            Kind::Video => self.videos.push(self.owner.publish("a clip").await),
             Kind::Like => {
                 let video = self.videos.choose(&mut self.rng).unwrap();
                 self.relate(kind, "PUT", video.trim_start_matches("/videos/"))
@@ -182,7 +181,7 @@ impl World {
             Kind::Video => {
                 // An edit must not move the video.
                 let route = format!("PATCH /videos/{key}");
-                let title = json!({"title": "edited #clip"});
+                let title = json!({"title": "edited clip"});
                 self.owner.send(&route, title).await.is(200);
                 return false;
             }
@@ -263,7 +262,10 @@ async fn every_list_is_covered() {
     let lists: BTreeSet<_> = lists.map(|(path, _)| &path["/v1".len()..]).collect();
     let covered = LISTS.map(|(route, _)| route.split('?').next().unwrap());
     // `search.rs` pages through these.
-    let covered = covered.into_iter().chain(["/search/users", "/search/tags"]);
+    let covered =
+        covered
+            .into_iter()
+            .chain(["/search/users", "/search/tags", "/tags/{tag}/videos"]);
     let covered = covered.chain(FIXED).chain(DISCOVERY).collect();
     assert_eq!(lists, covered, "add the new list to LISTS");
 }
@@ -324,7 +326,7 @@ async fn cursors_neither_skip_nor_repeat_while_lists_change() {
     let mut world = World {
         rng: StdRng::seed_from_u64(seed),
         nodes: nodes.collect(),
-        videos: vec![owner.publish("a #clip").await],
+        videos: vec![owner.publish("a clip").await],
         owner,
         others,
         thread: String::new(),

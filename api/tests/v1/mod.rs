@@ -5,11 +5,14 @@ mod cursors;
 mod deletion;
 mod discovery;
 mod export;
+mod live;
 mod moderation;
+mod push;
 mod renditions;
 mod search;
 mod site;
 mod stories;
+mod uploads;
 mod visibility;
 
 use model::level;

@@ -170,10 +170,20 @@ commands! {
     viewing::TuneFeed since VIEWS,
 
     // Notifications.
+    notification::ReadNotifications since NOTIFICATIONS,
+    notification::SetNotifications since NOTIFICATIONS,
+    message::SendVideo since NOTIFICATIONS,
 
     // Web Push.
+    push::SubscribePush since NOTIFICATIONS,
+    push::UnsubscribePush since NOTIFICATIONS,
+    push::SettlePushes since NOTIFICATIONS,
 
     // Resumable uploads.
+    upload::CreateUpload since RESUMABLE_UPLOADS,
+    upload::AppendUpload since RESUMABLE_UPLOADS,
+    upload::EndUpload since RESUMABLE_UPLOADS,
+    upload::PublishUpload since RESUMABLE_UPLOADS,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

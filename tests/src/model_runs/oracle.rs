@@ -6,8 +6,10 @@ mod deletion;
 mod media;
 mod moderation;
 mod privacy;
+mod push;
 mod site;
 mod social;
+mod uploads;
 mod viewing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,6 +125,7 @@ pub(super) struct Oracle {
     pub(super) site: site::Site,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
+    pub(super) uploads: BTreeMap<(UserId, u64), uploads::Upload>,
     processing: media::Processing,
     batches: viewing::Batches,
     moderation: moderation::Moderation,
@@ -237,11 +240,20 @@ impl Oracle {
                 actor.and_then(|me| self.unfollow(me, it.user, (me, it.user)))
             }
             Operation::SendMessage(it) => self.send(actor?, it, stamp),
+            Operation::SendVideo(it) => {
+                self.usable(actor.clone()?, it.video)?;
+                self.send(actor?, &it.message, stamp)
+            }
+            Operation::ReadNotifications(_) | Operation::SetNotifications(_) => {
+                actor.map(|_| Reply::Done)
+            }
             Operation::RetireBlob(it) => Ok(self.retire(&it.key)),
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
             Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
+                .or_else(|| push::act(other, &actor))
+                .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
                 .or_else(|| self.act_on_views(command, now, request_time))
                 .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
@@ -337,6 +349,7 @@ impl Oracle {
     /// Expired requests first, then tokens of both kinds; oldest first.
     fn sweep(&mut self, limit: u32, now: u64, request_time: u64) -> Reply {
         self.end_suspensions(now);
+        self.uploads.retain(|_, it| it.expires > now);
         let limit = limit as usize;
         let due = self.remembered.keys();
         let due: Vec<_> = due
@@ -417,6 +430,9 @@ fn is_same(one: &Operation, other: &Operation) -> bool {
                 },
                 one.labels,
             ) == (&other.edit, other.sharing, other.labels)
+        }
+        (Operation::CreateUpload(one), Operation::CreateUpload(other)) => {
+            one.length == other.length
         }
         (Operation::SetAvatar(one), Operation::SetAvatar(other)) => {
             one.image.as_ref().map(|it| it.sha256) == other.image.as_ref().map(|it| it.sha256)

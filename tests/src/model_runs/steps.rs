@@ -4,7 +4,9 @@ mod deletion;
 mod media;
 mod moderation;
 mod privacy;
+mod push;
 mod site;
+mod uploads;
 
 use harness::rng::Rng;
 use model::account::{
@@ -112,6 +114,13 @@ impl Steps {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {
             self.site_operation(rng, oracle)
+        } else if is_next(rng, level::NOTIFICATIONS, 50) {
+            let (to, video) = (user(rng, oracle), video(rng, oracle));
+            super::notifications::operation(rng, to, video)
+        } else if is_next(rng, level::NOTIFICATIONS, 40) {
+            push::operation(rng, me)
+        } else if is_next(rng, level::RESUMABLE_UPLOADS, 100) {
+            self.upload_operation(rng, oracle, me)
         } else if is_next(rng, level::ACCOUNTS, 350) {
             self.level_7_operation(rng, oracle, me)
         } else if is_next(rng, level::RENDITIONS, 350) {

@@ -7,6 +7,7 @@ const EXPORTED: &[(&str, &str)] = &[
     ("account.json", "UserById FeedOf RecoveryOf StoredBy UsedToday"),
     ("avatar.jpg", "AvatarOf"),
     ("sessions.json", "SessionOf SessionStart"),
+    ("push.json", "PushOf"),
     ("likes.json", "FavoriteBy"),
     ("history.json", "ViewBatch"),
     ("comments.json", "CommentOn CommentBy"),
@@ -17,6 +18,7 @@ const EXPORTED: &[(&str, &str)] = &[
     ("blocks.json", "BarrierOf"),
     ("reports.json", "ReportBy ReportById CaseById"),
     ("decisions.json", "Notice ActionById AppealOf"),
+    ("notifications.json", "NotificationSummary UnreadNotification ReadNotification"),
     ("messages/", "Inbox MessageIn UnreadFrom"),
     ("videos/", "PublishedBy VideoById VideoCount"),
 ];
@@ -30,7 +32,9 @@ const EXEMPT: &[(&str, &str)] = &[
         Invited NamesIndexed VideosCounted WebhookOf Erasure"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
         ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd"),
+    ("an unfinished upload, which expires", "UploadOf UploadExpiry"),
     ("a secret", "AccountOf"),
+    ("ids of exported data that await a push", "PushQueue QueuedPush"),
     ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox"),
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
     ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \

@@ -356,6 +356,8 @@ impl Player {
                 let record = video::record(&self.world.memory, video).unwrap();
                 let author = record.map_or(UserId(999), |it| it.author);
                 super::media::operation(word, args, video, author)
+                    .or_else(|| crate::push::operation(word, args, self.user(name)))
+                    .or_else(|| crate::upload::operation(word, args))
                     .or_else(|| crate::privacy::operation(word, args, self.user(name), video))
                     .or_else(|| crate::viewing::operation(word, args, video))
                     .or_else(|| super::moderation::operation(word, args, self.subject(args)))
@@ -363,6 +365,10 @@ impl Player {
                         super::deletion::operation(word, args, self.user(name), video, author)
                     })
                     .or_else(|| crate::site::operation(word, args, self.user(name)))
+                    .or_else(|| {
+                        let shared = self.video(args.option("video").unwrap_or_default());
+                        crate::notifications::operation(word, args, self.user(name), shared)
+                    })
                     .unwrap_or_else(|| self.cluster_operation(word, args))
             }
         }
@@ -495,6 +501,7 @@ impl Player {
                 token::sessions(view, self.user(args.word(0)), None, 9).ok(),
                 |it| format!("{it:?}"),
             ),
+            "notifications" => crate::notifications::query(view, self.user(args.word(0))),
             "bucket" => self.bucket(),
             "cluster" => self.cluster(),
             "tickets" => list(cluster::tickets(view).ok(), |it| format!("{it:?}")),

@@ -1,0 +1,29 @@
+//! Checks resumable uploads and their index by expiry time.
+use super::Audit;
+use crate::error::Fault;
+use crate::key::{self, Key as _};
+use crate::read::Read;
+use crate::upload::{PIECE_BYTES_MIN, Upload, expiry};
+use crate::view::View;
+
+pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::UploadOf { user, .. }, it): (_, Upload) = entry?;
+        let mut earlier = it.pieces.iter().rev().skip(1);
+        let is_valid = it.length.is_none_or(|length| it.offset() <= length)
+            && earlier.all(|piece| piece.bytes >= PIECE_BYTES_MIN);
+        let what = || key::describe(&key.encode()) + " is valid";
+        audit.compare(what, &is_valid, &true);
+        audit.expect(&key, &expiry(&key, it.expires), ())?;
+        audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
+    }
+    for entry in audit.view.list::<key::UploadExpiry>((), None) {
+        let (key, ()) = entry?;
+        let (expires, user, upload) = (key.expires, key.user, key.upload);
+        let stored = key::UploadOf { user, upload };
+        audit.expect_that(&key, &stored, "this expiry", move |it| {
+            it.expires == expires
+        })?;
+    }
+    Ok(())
+}
