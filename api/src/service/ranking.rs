@@ -5,6 +5,7 @@ use model::id::{UserId, VideoId};
 use model::media::Status;
 use model::page::SKIPPED_MAX;
 use model::read::Read as _;
+use model::time::Timestamp;
 use model::video::{self, VideoItem};
 use model::{feed, key, time, viewing};
 
@@ -23,6 +24,15 @@ const FOLLOWED_MAX: usize = 200;
 const FOLLOWED_TRIES: usize = 3;
 const FOLLOWED_AGE_MS_MAX: u64 = 7 * 86_400_000;
 
+/// The content of a cursor. Ranks change between pages, so it lists the videos shown so far.
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Walk {
+    shown: Vec<VideoId>,
+    last_author: Option<UserId>,
+    /// The latest videos down to this publish time have been shown or skipped.
+    bound: Option<Timestamp>,
+}
+
 type Ranked = (VideoItem, Reason);
 
 /// The videos of a feed in order, each once, before the visibility rule is applied.
@@ -34,21 +44,22 @@ struct Candidates<'a, L> {
     skip: VideoSet,
     ranked: std::vec::IntoIter<(VideoId, Reason)>,
     latest: L,
+    bound: Option<Timestamp>,
     newest: Vec<VideoId>,
     followed: Vec<UserId>,
 }
 
-/// Returns the next page and whether more may follow, and adds the page to the videos shown so far.
+/// Returns the next page and whether more may follow, and advances `walk`.
 /// Unless `is_for_you`, the order is that of the trend.
 pub(crate) async fn page(
     app: &App,
     reader: &Reader,
     is_for_you: bool,
-    (shown, last_author): &mut (Vec<VideoId>, UserId),
+    walk: &mut Walk,
     limit: usize,
 ) -> Result<(Vec<Ranked>, bool), Fault> {
     let (view, mut viewer, mut followed) = (&reader.view, None, Vec::new());
-    let mut skip: VideoSet = shown.iter().copied().collect();
+    let mut skip: VideoSet = walk.shown.iter().copied().collect();
     if let Some(user) = reader.viewer().filter(|_| is_for_you) {
         let preferences = viewing::preferences(view, user)?;
         let recent = app.views.recent(user, preferences.generation);
@@ -67,16 +78,17 @@ pub(crate) async fn page(
     let ranked = app.views.index.read(reader.position, rank).await;
     let head = app.newest_videos.covering(view)?;
     let time = feed::newest(view)?.unwrap_or_default();
-    let latest = || head.scan(view, time, None).map(|it| Ok(it?.1));
-    let newest = latest().take(if is_for_you { NEWEST } else { 0 });
+    let newest = head.scan(view, time, None).map(|it| Ok(it?.1));
+    let newest = newest.take(if is_for_you { NEWEST } else { 0 });
     let mut candidates = Candidates {
         reader,
         random: &*app.parts.random,
         tuning: Tuning::read(view)?,
-        position: shown.len() as u64,
+        position: walk.shown.len() as u64,
         skip,
         ranked: ranked.unwrap_or_default().into_iter(),
-        latest: latest(),
+        latest: head.scan(view, time, walk.bound),
+        bound: walk.bound,
         newest: newest.collect::<Result<_, Fault>>()?,
         followed,
     };
@@ -84,37 +96,40 @@ pub(crate) async fn page(
     let (mut scanned, mut has_more) = (0, true);
     while page.len() < limit {
         let next = match is_for_you {
-            true => next_author(&pool, *last_author, !has_more),
+            true => next_author(&pool, walk.last_author, !has_more),
             false => (!pool.is_empty()).then_some(0),
         };
         if next.is_none() && has_more && pool.len() < LOOKAHEAD_MAX && scanned < SKIPPED_MAX {
             let count = (limit - page.len()).max(pool.len());
             has_more = candidates.resolve(count, &mut pool)?;
             scanned += count;
+            pool.retain(|it| !(is_for_you && it.0.is_favorite));
         } else if pool.is_empty() {
             break;
         } else {
             let (item, reason) = pool.remove(next.unwrap_or(0));
-            *last_author = item.author.id;
-            shown.push(item.id);
+            walk.last_author = Some(item.author.id);
+            walk.shown.push(item.id);
             page.push((item, reason));
         }
     }
-    let is_full = page.len() == limit && shown.len() < SHOWN_MAX;
-    let has_more = is_full && (!pool.is_empty() || candidates.next()?.is_some());
+    if pool.is_empty() {
+        walk.bound = candidates.bound;
+    }
+    has_more = walk.shown.len() < SHOWN_MAX && (!pool.is_empty() || candidates.next()?.is_some());
     Ok((page, has_more))
 }
 
 /// Returns the position of the first video that is not by `last`. If the pool holds all remaining videos, an author
 /// with more than half of them goes first, because the others are needed to separate those.
-fn next_author(pool: &[Ranked], last: UserId, is_all: bool) -> Option<usize> {
-    let authors = || pool.iter().map(|it| it.0.author.id);
+fn next_author(pool: &[Ranked], last: Option<UserId>, is_all: bool) -> Option<usize> {
+    let authors = || pool.iter().map(|it| Some(it.0.author.id));
     let is_most = |author| is_all && 2 * authors().filter(|it| *it == author).count() > pool.len();
     let most = authors().position(|it| it != last && is_most(it));
     most.or_else(|| authors().position(|it| it != last))
 }
 
-impl<L: Iterator<Item = Result<VideoId, Fault>>> Candidates<'_, L> {
+impl<L: Iterator<Item = Result<(u64, VideoId), Fault>>> Candidates<'_, L> {
     /// Appends those of the next `count` candidates that the viewer may see. Returns whether there were that many.
     fn resolve(&mut self, count: usize, pool: &mut Vec<Ranked>) -> Result<bool, Fault> {
         let next = std::iter::from_fn(|| self.next().transpose()).take(count);
@@ -153,8 +168,9 @@ impl<L: Iterator<Item = Result<VideoId, Fault>>> Candidates<'_, L> {
         if let Some(found) = self.ranked.find(|it| self.skip.insert(it.0)) {
             return Ok(Some(found));
         }
-        for video in &mut self.latest {
-            let video = video?;
+        for entry in &mut self.latest {
+            let (published, video) = entry?;
+            self.bound = Some(Timestamp(published));
             if self.skip.insert(video) {
                 return Ok(Some((video, Reason::Latest)));
             }

@@ -85,11 +85,10 @@ impl Views {
         if group.signals.len() >= USER_WAITING_MAX {
             return Err(Code::TooOften.into());
         }
-        // An empty group needs memory too.
-        *size += new.len().max(1);
         for signal in new {
             if !group.signals.contains(&signal) {
                 group.signals.push(signal);
+                *size += 1;
             }
         }
         if *size >= BATCH_MAX {

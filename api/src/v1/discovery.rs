@@ -7,14 +7,16 @@ use index::feed::{FeedIndex, Reason, Tuning};
 use model::id::{UserId, VideoId};
 use model::page::Page;
 use model::viewing::{self, Signal, TuneFeed};
-use model::visibility::{self, Context, VideoRef};
+use model::visibility::{self, Context, UserState, VideoRef};
 use model::{feed, level};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::service::ranking;
+use crate::limits::rate_limit::LimitScope;
+use crate::service::ranking::{self, Walk};
+use crate::service::session::Caller;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, invalid_cursor};
 use crate::v1::scalar::{Id, parse_id};
@@ -66,8 +68,8 @@ struct FeedPreferences {
 
 /// Report watch times
 ///
-/// Repeats are harmless. Reports without a token, and those of videos that you cannot see, are ignored. Requires the
-/// feature `discovery`.
+/// Repeats are harmless. Reports of guests and suspended users, and of videos that you cannot see, are ignored.
+/// Requires the feature `discovery`.
 #[utoipa::path(
     post, path = "/v1/views", tag = "feeds", request_body = ViewReports,
     responses((status = 202, description = "The views will be stored within about a second"))
@@ -80,9 +82,11 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         return Err(ApiError::invalid(Code::BodyMalformed, "views", message));
     }
     call.require_level(level::VIEWS).await?;
-    let Some(user) = reader.viewer() else {
-        return Ok(StatusCode::ACCEPTED.into_response());
+    let accepted = Ok(StatusCode::ACCEPTED.into_response());
+    let Some(caller @ Caller { user, .. }) = reader.caller else {
+        return accepted;
     };
+    call.limit_user(LimitScope::WritePerUser, caller)?;
     let (view, mut signals) = (&reader.view, Vec::with_capacity(views.len()));
     let least_ms = Tuning::read(view)?.watched_ms_min;
     for report in views {
@@ -97,8 +101,10 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
             });
         }
     }
-    call.app.views.add(view, user, signals)?;
-    Ok(StatusCode::ACCEPTED.into_response())
+    if !signals.is_empty() && visibility::standing(view, user)?.state == UserState::Active {
+        call.app.views.add(view, user, signals)?;
+    }
+    accepted
 }
 
 /// List recommended videos
@@ -123,15 +129,14 @@ pub(super) async fn trending_feed(call: V1Call) -> HandlerResult {
     ranked_feed(&call, false).await
 }
 
-/// Ranks change between pages, so the cursor lists the videos shown so far. Its sort key is the last author.
 async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
     let paging = Paging::of(call)?;
-    let mut shown = (Vec::new(), UserId(paging.after.unwrap_or(0)));
+    let mut walk = Walk::default();
     if paging.after.is_some() {
-        shown.0 = postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?;
+        walk = postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?;
     }
     let reader = paging.read().await?;
-    let page = ranking::page(&call.app, &reader, is_for_you, &mut shown, paging.limit);
+    let page = ranking::page(&call.app, &reader, is_for_you, &mut walk, paging.limit);
     let (ranked, has_more) = page.await?;
     let (items, reasons): (Vec<_>, Vec<_>) = ranked.into_iter().unzip();
     call.app.fetcher.warm(&items);
@@ -156,8 +161,8 @@ async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
             title,
         });
     }
-    let payload = postcard::to_stdvec(&shown.0).expect("numbers can be encoded");
-    let next_cursor = has_more.then(|| paging.encode(shown.1.0, reader.position.index, &payload));
+    let payload = postcard::to_stdvec(&walk).expect("numbers can be encoded");
+    let next_cursor = has_more.then(|| paging.encode(0, reader.position.index, &payload));
     Ok(ok(&VideoPage { items, next_cursor }))
 }
 
@@ -205,7 +210,7 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
 
 /// Clear your history
 ///
-/// The for-you feed also forgets what you have seen and liked. View counts stay.
+/// The for-you feed also forgets your taste and what you have seen. View counts stay.
 #[utoipa::path(
     delete, path = "/v1/me/history", tag = "feeds",
     responses((status = 204, description = "The history is empty"))

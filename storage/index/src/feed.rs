@@ -27,7 +27,7 @@ const LINKED: usize = 8;
 /// The links of one video. A new one replaces the weakest.
 const LINKS_MAX: usize = 64;
 /// A user's further signals are dropped while this many are stored.
-const USER_SIGNALS_MAX: usize = 20_000;
+const USER_SIGNALS_MAX: usize = 10_000;
 /// The weight of a view at the epoch. Weights grow with time instead of fading.
 const UNIT: f64 = (1 << 24) as f64;
 /// The epoch advances after this many of the shortest half-life, so that no counter overflows.
@@ -54,7 +54,7 @@ pub struct FeedIndex {
     /// The first views in each batch after `counted`.
     uncounted: VecDeque<(Timestamp, Vec<VideoId>)>,
     /// The best trends, computed on demand after each change.
-    trending: OnceLock<Vec<(f64, u32)>>,
+    trending: OnceLock<Vec<(f64, (u32, VideoId))>>,
 }
 
 /// The settings and the epoch, which determine the weight of a signal.
@@ -115,9 +115,10 @@ impl FeedIndex {
             let mut entries = self.users.remove(&group.user).unwrap_or_default();
             for &(video, signal) in &group.signals {
                 let (slot, generation) = (self.slot(video), group.generation);
-                let old = position(&entries, slot, signal).map(|at| entries.remove(at));
-                if let Some(old) = old {
-                    old.count(&mut self.videos, scale, u64::wrapping_sub);
+                if let Some(at) = position(&entries, slot, signal) {
+                    entries[at].count(&mut self.videos, scale, u64::wrapping_sub);
+                    // It has no weight now, but is still stored, and so counts against the user's limit.
+                    entries[at].signal = Signal::Skipped;
                 } else if signal == Signal::Watched {
                     viewed.push(video);
                     let previous = entries.iter().rev().take(8 * LINKED);
@@ -224,7 +225,9 @@ impl FeedIndex {
         let half_lives = tuning.half_lives_s.into_iter();
         let shortest_ms = 1_000 * half_lives.fold(tuning.similar_half_life_s, u64::min);
         let epoch = Timestamp(now.0 - now.0 % (shortest_ms * EPOCH_HALF_LIVES));
-        if (tuning, epoch) == (self.tuning, self.epoch) {
+        let weights = |it: Tuning| (it.half_lives_s, it.like_weight);
+        if (weights(tuning), epoch) == (weights(self.tuning), self.epoch) {
+            self.tuning = tuning;
             return;
         }
         let fading = growth(self.epoch, epoch, tuning.similar_half_life_s).min(UNIT) as f32;
@@ -280,7 +283,7 @@ impl Entry {
 
 fn position(entries: &[Entry], slot: u32, signal: Signal) -> Option<usize> {
     let is_same = |it: &Entry| it.slot == slot && it.signal == signal;
-    entries.iter().position(is_same)
+    entries.iter().rposition(is_same)
 }
 
 /// Returns the weight of a signal at `time`, relative to one at `epoch`.

@@ -36,7 +36,7 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
         let operation = match step {
             0 => model::level::raise(model::level::VIEWS),
             1 => set("erasure.deadline_s", "600"),
-            700 => set("feed.half_life_short_s", "5"),
+            700 => set("feed.half_life_short_s", "60"),
             1_400 => set("feed.like_weight", "7"),
             _ if rng.in_thousand(100) => Sweep { limit: 99 }.into(),
             _ => RecordViews { groups }.into(),
@@ -62,4 +62,17 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
         assert!(!is_view || (until == Some(progress.last)) == is_first);
     }
     assert!(viewing::progress(&state).unwrap().stored < 200);
+}
+
+#[test]
+fn clearing_the_history_does_not_lift_the_limit_per_user() {
+    let (mut index, mut stored) = (FeedIndex::build(&Memory::default()).unwrap(), 0);
+    for generation in 0..150 {
+        let signals = (0..100).map(|it| (VideoId(it), Signal::Watched));
+        let mut group = Group::new(UserId(1), generation, signals.collect());
+        index.retain_new(&mut group);
+        stored += group.signals.len();
+        index.add(Timestamp(generation.into()), &[group]);
+    }
+    assert_eq!(stored, 10_000);
 }

@@ -6,7 +6,7 @@ use model::viewing::{Preferences, Signal};
 use super::{FeedIndex, growth};
 
 const TRENDING_MAX: usize = 1_000;
-/// The number of videos that one query returns.
+/// The number of videos that one query sorts by their score.
 const RANKED_MAX: usize = 200;
 /// Taste derives from this many of the latest watched or liked videos, and as many dismissed ones.
 const SOURCES_MAX: usize = 16;
@@ -43,8 +43,8 @@ struct Match {
 }
 
 impl FeedIndex {
-    /// Returns up to 200 videos that are not in `skip`, the best first. Without a viewer, that is the trend.
-    /// It adds the videos that the viewer has seen to `skip`.
+    /// Returns the best 200 videos that are not in `skip`; without a viewer, by their trend. All trending videos
+    /// follow unfiltered, in case many are hidden. It adds the videos that the viewer has seen to `skip`.
     pub fn rank(&self, viewer: Option<&Viewer>, skip: &mut VideoSet) -> Vec<(VideoId, Reason)> {
         let mut matches = viewer.map_or_else(HashMap::new, |viewer| self.taste(viewer, skip));
         matches.retain(|slot, _| !skip.contains(&self.id(*slot)));
@@ -58,11 +58,12 @@ impl FeedIndex {
             let similar = (found.sum > 0.0).then(|| Reason::Similar(self.id(found.strongest.1)));
             scored.push((score, (self.id(slot), similar.unwrap_or(Reason::Trending))));
         }
-        let is_open = |slot| !matches.contains_key(&slot) && !skip.contains(&self.id(slot));
-        let trending = self.trending().iter().filter(|it| is_open(it.1));
-        let trending = trending.map(|it| (base * it.0, (self.id(it.1), Reason::Trending)));
+        let is_open = |(slot, id)| !matches.contains_key(&slot) && !skip.contains(&id);
+        let entry = |it: &(f64, (u32, VideoId))| (base * it.0, (it.1.1, Reason::Trending));
+        let trending = self.trending().iter().filter(|it| is_open(it.1)).map(entry);
         scored.extend(trending.take(RANKED_MAX));
         keep_best(&mut scored, RANKED_MAX, |it| it.0);
+        scored.extend(self.trending().iter().map(entry));
         scored.into_iter().map(|it| it.1).collect()
     }
 
@@ -105,12 +106,12 @@ impl FeedIndex {
         matches
     }
 
-    fn trending(&self) -> &[(f64, u32)] {
+    fn trending(&self) -> &[(f64, (u32, VideoId))] {
         self.trending.get_or_init(|| {
             let (factors, slots) = (self.factors(), (0..).take(self.videos.len()));
-            let scored = slots.map(|slot| (self.trend(slot, factors), slot));
+            let scored = slots.map(|slot| (self.trend(slot, factors), (slot, self.id(slot))));
             let mut scored: Vec<_> = scored.filter(|it| it.0 > 0.0).collect();
-            keep_best(&mut scored, TRENDING_MAX, |slot| self.id(*slot));
+            keep_best(&mut scored, TRENDING_MAX, |it| it.1);
             scored
         })
     }

@@ -4,7 +4,7 @@ use model::setting::{SettingKind, SettingSpec};
 use model::site;
 use model::view::View;
 
-const HALF_LIFE: (u64, u64, &str) = (1, 365 * 86_400, "s");
+const HALF_LIFE: (u64, u64, &str) = (60, 365 * 86_400, "s");
 const PERCENT: (u64, u64, &str) = (0, 50, "%");
 
 /// In the order in which [`Tuning::read`] reads them.
