@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use super::{Actor, Kind, Notification, Summary, Topic};
 use crate::comment::CommentItem;
 use crate::error::Fault;
-use crate::id::UserId;
+use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
 use crate::page::Page;
 use crate::read::Read;
@@ -128,10 +128,8 @@ pub(super) fn stored(view: &impl View, user: UserId) -> Result<Vec<(Notification
 }
 
 pub(super) fn like_count(view: &impl View, topic: Topic) -> Result<u64, Fault> {
-    let counts = topic
-        .video
-        .map(|video| view.read(&key::VideoCount { video }));
-    let counts = counts.transpose()?.flatten();
+    let video = topic.video.unwrap_or(VideoId(0));
+    let counts = view.read(&key::VideoCount { video })?;
     Ok(counts.unwrap_or_default().favorite_count)
 }
 
@@ -144,7 +142,7 @@ pub(super) fn others(view: &impl View, group: &Notification) -> Result<u64, Faul
 }
 
 /// Returns up to `limit` of the named actors that `user` may see; `None` if the whole group is hidden.
-fn visible_actors(
+pub(super) fn visible_actors(
     view: &impl View,
     user: UserId,
     group: &Notification,
@@ -163,9 +161,10 @@ fn visible_actors(
     }
     let is_shown = match group.topic.kind {
         Kind::Upload | Kind::Moderation => true,
-        // The first likes must not hide the thousands that followed them.
-        Kind::Like if actors.is_empty() => others(view, group)? > 0,
-        _ => !actors.is_empty(),
+        // Requests are accepted or declined, so the unnamed ones have probably gone too.
+        Kind::FollowRequest => !actors.is_empty(),
+        // A few hidden actors must not hide the many that are only counted.
+        _ => !actors.is_empty() || others(view, group)? > 0,
     };
     Ok(is_shown.then_some(actors))
 }
