@@ -30,7 +30,7 @@ class PushService(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         received[self.path].append(Request(time.monotonic(), self.headers, body))
-        if self.path == "/slow":
+        if self.path == "/slow" and len(received["/moved"]) < 2:
             # Until the node gives up.
             self.rfile.read()
             return
@@ -75,7 +75,7 @@ def story(cluster, origin, device_key):
     until("a follow", lambda: v1(cluster.urls[new], ann, "PUT", f"/users/{away['user_id']}/follow") is None)
     until("its push", lambda: len(received["/ok"]) == len(received["/moved"]) == 2)
     assert len(received["/gone"]) == 1, "the dead subscription was kept"
-    # The queue keeps an entry until /slow has failed, too.
+    # The queue keeps an entry until /slow has been retried.
     until("an empty queue", lambda: "no such record" in cluster.ask("show key", new, "QueuedPush"))
     assert json.loads(cluster.ask("verify", new, "--output", "json"))["difference_count"] == 0
     print(f"push: the next leader pushed after {received['/ok'][0].time - began:.1f} s; requests by path: {counts}")

@@ -15,6 +15,8 @@ const isSupported = Boolean(navigator.serviceWorker && globalThis.PushManager &&
 
 /** The endpoint that the cluster knows, or `null` if push is off. */
 export const pushEndpoint = keptStore("push", null);
+/** The cluster may have dropped the subscription, for example in a restore, so each start sends it again. */
+let isConfirmed = false;
 
 /** Returns the name of the text that says why push cannot be turned on, if it cannot. */
 export function pushObstacle() {
@@ -38,8 +40,9 @@ async function subscribe() {
     return pushManager.subscribe(options);
   });
   const { endpoint, keys } = subscription.toJSON();
-  if (endpoint === pushEndpoint.value) return;
+  if (isConfirmed && endpoint === pushEndpoint.value) return;
   await call("POST", "me/push-subscriptions", { body: { endpoint, keys }, key: newKey() });
+  isConfirmed = true;
   pushEndpoint.value = endpoint;
 }
 

@@ -1,6 +1,7 @@
 //! Sends push messages (RFC 8030) to URLs that users chose.
 //!
 //! Each user and each push service has its own concurrency limit, so that a slow one does not delay the others.
+//! Anybody can set up any number of slow services, so all unknown ones share a small pool.
 use std::collections::HashMap;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use model::id::UserId;
 use model::push::Subscription;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
-use reqwest::{Client, ClientBuilder, RequestBuilder, redirect};
+use reqwest::{Client, ClientBuilder, RequestBuilder, Url, redirect};
 use ring::hmac;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -23,17 +24,22 @@ use tokio::time::{sleep, timeout};
 use super::Payload;
 use super::encryption::encrypt;
 
-/// Concurrent requests per user, per push service, and in total.
-const REQUESTS_MAX: [usize; 3] = [4, 32, 256];
-/// Maximum number of unfinished messages per user. Further ones are dropped.
+/// The hosts of the browsers' push services, and their subdomains.
+const KNOWN_HOSTS: &str =
+    "fcm.googleapis.com push.services.mozilla.com push.apple.com notify.windows.com";
+/// Concurrent requests per user.
+const USER_REQUESTS_MAX: usize = 4;
+/// Maximum number of unfinished messages per user, and for all unknown services. Further ones are dropped.
 const USER_BACKLOG_MAX: usize = 100;
-/// Concurrent DNS lookups. Each occupies a thread, even after its request has timed out.
-const LOOKUPS_MAX: usize = 64;
+const UNKNOWN_BACKLOG_MAX: usize = 2_000;
+/// Concurrent DNS lookups per pool. Each occupies a thread, even after its request has timed out.
+const LOOKUPS_MAX: usize = 32;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delays before the retries, in seconds.
 const RETRY_DELAYS_S: [u64; 2] = [2, 8];
-/// The time for one message, including its retries and the waits for its turn.
-const DEADLINE: Duration = Duration::from_secs(30);
+/// The time for one message, with its retries and waits. A known service that responds within 750 ms can be sent
+/// the largest backlog in this time.
+const DEADLINE: Duration = Duration::from_secs(60);
 /// How long a push service keeps a message for a device that is offline, in seconds.
 const TTL_S: u32 = 24 * 3_600;
 /// Maximum number of cached `Authorization` headers.
@@ -43,13 +49,21 @@ pub(super) struct Sender {
     key: VapidKey,
     trusted_origins: Vec<String>,
     trusted: Client,
-    /// Connects only to public addresses.
-    guarded: Client,
+    /// For the browsers' services and the trusted origins.
+    known: Pool,
+    unknown: Pool,
     users: HashMap<UserId, Arc<Semaphore>>,
     services: HashMap<String, Arc<Semaphore>>,
-    total: Arc<Semaphore>,
     /// By origin, contact and expiry time. Apple asks for at most one new token per hour.
     tokens: HashMap<(String, String, i64), String>,
+}
+
+struct Pool {
+    /// Connects only to public addresses.
+    guarded: Client,
+    /// Concurrent requests per service. The pool allows twice as many.
+    service_max: usize,
+    total: Arc<Semaphore>,
 }
 
 /// Resolves names to their public addresses. The connection uses this very result, so a second lookup cannot
@@ -58,16 +72,14 @@ struct PublicResolver(Arc<Semaphore>);
 
 impl Sender {
     pub(super) fn new(key: VapidKey, trusted_origins: Vec<String>) -> Result<Self> {
-        let resolver = PublicResolver(Arc::new(Semaphore::new(LOOKUPS_MAX)));
         Ok(Self {
             key,
             trusted_origins,
             trusted: client().build()?,
-            // A proxy would resolve the name itself.
-            guarded: client().no_proxy().dns_resolver(resolver).build()?,
+            known: Pool::new(128)?,
+            unknown: Pool::new(16)?,
             users: HashMap::new(),
             services: HashMap::new(),
-            total: Arc::new(Semaphore::new(REQUESTS_MAX[2])),
             tokens: HashMap::new(),
         })
     }
@@ -118,13 +130,17 @@ impl Sender {
         let endpoint = Endpoint::parse(&device.endpoint, &self.trusted_origins);
         let Endpoint { url, is_trusted } = endpoint.map_err(|why| anyhow!("the endpoint {why}"))?;
         let origin = url.origin().ascii_serialization();
-        let limit = |index: usize| Arc::new(Semaphore::new(REQUESTS_MAX[index]));
-        let own = self.users.entry(user).or_insert_with(|| limit(0));
-        if Arc::strong_count(own) > USER_BACKLOG_MAX {
-            bail!("too many messages for this user are waiting");
+        let is_known = is_trusted || is_browser_service(&url);
+        let pool = if is_known { &self.known } else { &self.unknown };
+        let own = self.users.entry(user);
+        let own = own.or_insert_with(|| Arc::new(Semaphore::new(USER_REQUESTS_MAX)));
+        let is_full = !is_known && Arc::strong_count(&pool.total) > UNKNOWN_BACKLOG_MAX;
+        if is_full || Arc::strong_count(own) > USER_BACKLOG_MAX {
+            bail!("too many messages are waiting for this user, or for unknown push services");
         }
         let service = self.services.entry(origin.clone());
-        let limits = [&*own, service.or_insert_with(|| limit(1)), &self.total].map(Arc::clone);
+        let service = service.or_insert_with(|| Arc::new(Semaphore::new(pool.service_max)));
+        let limits = [&*own, &*service, &pool.total].map(Arc::clone);
 
         let expires_s = (jiff::Timestamp::now().as_second() / 3_600 + 12) * 3_600;
         let claims = (origin.clone(), device.site.clone(), expires_s);
@@ -139,7 +155,7 @@ impl Sender {
         let body = encrypt(device, &serde_json::to_vec(payload)?);
         let is_urgent = payload.kind == "message";
         let trusted = is_trusted.then_some(&self.trusted);
-        let request = (trusted.unwrap_or(&self.guarded))
+        let request = (trusted.unwrap_or(&pool.guarded))
             .post(url)
             .header(AUTHORIZATION, token.as_str())
             .header(CONTENT_ENCODING, "aes128gcm")
@@ -150,6 +166,26 @@ impl Sender {
             .body(body.map_err(|_| anyhow!("encryption failed"))?);
         Ok((request, limits))
     }
+}
+
+impl Pool {
+    fn new(service_max: usize) -> Result<Self> {
+        let resolver = PublicResolver(Arc::new(Semaphore::new(LOOKUPS_MAX)));
+        Ok(Self {
+            // A proxy would resolve the name itself.
+            guarded: client().no_proxy().dns_resolver(resolver).build()?,
+            service_max,
+            total: Arc::new(Semaphore::new(2 * service_max)),
+        })
+    }
+}
+
+fn is_browser_service(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default();
+    let mut prefixes = KNOWN_HOSTS
+        .split(' ')
+        .filter_map(|it| host.strip_suffix(it));
+    url.port().is_none() && prefixes.any(|it| it.is_empty() || it.ends_with('.'))
 }
 
 fn client() -> ClientBuilder {
@@ -203,11 +239,19 @@ impl Resolve for PublicResolver {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn only_the_browsers_services_are_known() {
+        let hosts = "fcm.googleapis.com web.push.apple.com web.push.apple.com:81 xpush.apple.com push.apple.com.test";
+        let urls = hosts.split(' ').map(|it| format!("https://{it}/"));
+        let known = urls.map(|it| super::is_browser_service(&it.parse().unwrap()));
+        assert_eq!(Vec::from_iter(known), [true, true, false, false, false]);
+    }
+
     #[tokio::test]
     async fn a_name_with_a_private_address_is_not_contacted() {
         harness::client::provide_tls();
         let sender = super::Sender::new(super::VapidKey::of(&[2; 32]), Vec::new()).unwrap();
-        let response = sender.guarded.post("https://localhost:1").send().await;
+        let response = sender.known.guarded.post("https://localhost").send().await;
         assert!(format!("{response:?}").contains("no public address"));
         // All subscriptions would stop working if the derivation changed. The value is from OpenSSL.
         assert_eq!(&sender.key.public_key()[..24], "BFyv6qjvvuYfCxFxBJaAmdcj");
