@@ -4,6 +4,7 @@
 //! nothing between requests, so any node can continue any upload.
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use model::upload::{self, AppendUpload, EndUpload, Piece, Upload};
 use tokio::time;
@@ -15,7 +16,7 @@ use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::upload::body::{UploadBody, UploadBodyError};
 use crate::upload::picture::{SNIFF_BYTES, sniff};
-use crate::upload::pieces::Pieces;
+use crate::upload::pieces::{Buffer, Pieces};
 use crate::upload::video::{IncomingVideo, ReceivedVideo};
 
 /// Received bytes are stored when there are this many. It bounds a request's memory, and the loss if its node dies.
@@ -70,21 +71,21 @@ impl<'a> Resumable<'a> {
 
     /// Appends `body`. If it breaks off, what has arrived is kept.
     pub(crate) async fn append(&mut self, mut body: UploadBody) -> Result<(), ApiError> {
-        let mut buffer = Vec::new();
+        let mut buffer = Buffer::new(PIECE_BYTES)?;
         loop {
             let Ok(next) = time::timeout(SILENCE, body.next()).await else {
                 self.store(&mut buffer).await?;
                 continue;
             };
             match next {
-                Some(Ok(chunk)) => {
-                    self.check_size(self.state.length, (buffer.len() + chunk.len()) as u64)?;
-                    if buffer.len() + chunk.len() > PIECE_BYTES {
-                        self.store(&mut buffer).await?;
+                Some(Ok(mut chunk)) => {
+                    self.check_size(self.state.length, (buffer.len + chunk.len()) as u64)?;
+                    while !chunk.is_empty() {
+                        if buffer.len == PIECE_BYTES {
+                            self.store(&mut buffer).await?;
+                        }
+                        chunk = buffer.fill(chunk);
                     }
-                    // One allocation. Pages that stay untouched use no memory.
-                    buffer.reserve_exact(PIECE_BYTES.saturating_sub(buffer.len()));
-                    buffer.extend_from_slice(&chunk);
                 }
                 Some(Err(UploadBodyError::TooLarge)) => return Err(Code::TooLarge.into()),
                 Some(Err(_)) => {
@@ -120,7 +121,11 @@ impl<'a> Resumable<'a> {
         let options = app.options().upload.clone();
         let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, true)?;
         for piece in &upload.state.pieces {
-            video.write(upload.read(*piece).await?.into()).await?;
+            let bytes = upload.read(*piece).await?;
+            // The spool copies whatever it is given.
+            for chunk in bytes.chunks(256 << 10) {
+                video.write(bytes.slice_ref(chunk)).await?;
+            }
         }
         video.end().await
     }
@@ -136,21 +141,25 @@ impl<'a> Resumable<'a> {
     }
 
     /// Makes the bytes in `buffer` a part of the upload, and empties it.
-    async fn store(&mut self, buffer: &mut Vec<u8>) -> Result<(), ApiError> {
-        let mut bytes = std::mem::take(buffer);
-        if bytes.is_empty() {
+    async fn store(&mut self, buffer: &mut Buffer) -> Result<(), ApiError> {
+        if buffer.len == 0 {
             return Ok(());
         }
+        let mut bytes = std::mem::replace(buffer, Buffer::new(PIECE_BYTES)?).freeze();
         let (offset, tail) = (self.state.offset(), self.state.tail());
         if let Some(tail) = tail {
-            bytes = [self.read(tail).await?, bytes].concat();
+            let earlier = self.read(tail).await?;
+            let mut both = Buffer::new(earlier.len() + bytes.len())?;
+            both.fill(earlier);
+            both.fill(bytes);
+            bytes = both.freeze();
         }
         // The sender of another kind of file learns it now, and not after the last byte.
         if offset < SNIFF_BYTES as u64 && bytes.len() >= SNIFF_BYTES {
             sniff(&bytes)?;
         }
         let bucket_wait = Duration::from_millis(self.call.app.options().upload.bucket_wait_ms);
-        let put = self.pieces.put(bytes.into(), bucket_wait);
+        let put = self.pieces.put(bytes, bucket_wait);
         let piece = self.call.trace.time_bucket("bucket write", put).await?;
         let committed = self.commit(None, Some(piece)).await;
         let unlisted = match committed {
@@ -182,7 +191,7 @@ impl<'a> Resumable<'a> {
     }
 
     /// Reads a piece. If the bucket has lost it, ends the upload, so that the client starts again.
-    async fn read(&self, piece: Piece) -> Result<Vec<u8>, ApiError> {
+    async fn read(&self, piece: Piece) -> Result<Bytes, ApiError> {
         if let Some(bytes) = self.pieces.get(piece).await? {
             return Ok(bytes);
         }

@@ -1,10 +1,12 @@
 //! The pieces of resumable uploads in the bucket, under `{cluster}/u/{user}/{upload}/{tag}`.
 //!
 //! They are the client's own bytes, with all private metadata. No route serves them, and no backup copies them.
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
+use memmap2::MmapMut;
 use model::id::UserId;
 use model::upload::Piece;
 use sha2::{Digest as _, Sha256};
@@ -20,6 +22,31 @@ use crate::upload::{Uploads, video};
 pub(crate) struct Pieces<'a> {
     uploads: &'a Uploads,
     folder: String,
+}
+
+/// Memory for a piece, in pages of its own. An allocator would keep such large blocks after their use.
+pub(crate) struct Buffer {
+    pages: MmapMut,
+    pub(crate) len: usize,
+}
+
+impl Buffer {
+    pub(crate) fn new(capacity: usize) -> io::Result<Self> {
+        MmapMut::map_anon(capacity).map(|pages| Self { pages, len: 0 })
+    }
+
+    /// Appends as much as fits, and returns the rest.
+    pub(crate) fn fill(&mut self, mut bytes: Bytes) -> Bytes {
+        let free = &mut self.pages[self.len..];
+        let count = free.len().min(bytes.len());
+        free[..count].copy_from_slice(&bytes[..count]);
+        self.len += count;
+        bytes.split_off(count)
+    }
+
+    pub(crate) fn freeze(self) -> Bytes {
+        Bytes::from_owner(self.pages).slice(..self.len)
+    }
 }
 
 /// Returns the user and the upload that the key of a piece names.
@@ -49,18 +76,18 @@ impl<'a> Pieces<'a> {
     }
 
     /// Returns the bytes of a piece; `None` if it is missing or corrupt.
-    pub(crate) async fn get(&self, piece: Piece) -> Result<Option<Vec<u8>>, ApiError> {
+    pub(crate) async fn get(&self, piece: Piece) -> Result<Option<Bytes>, ApiError> {
         let key = self.key(piece);
         let mut stream = match self.uploads.parts.blobs.read(&key, ByteRange::Whole).await {
             Ok(download) if download.bytes == piece.bytes => download.stream,
             Ok(_) | Err(blob::Error::NotFound { .. }) => return Ok(None),
             Err(error) => return Err(error.into()),
         };
-        let mut bytes = Vec::with_capacity(usize::try_from(piece.bytes).unwrap_or_default());
+        let mut buffer = Buffer::new(usize::try_from(piece.bytes).unwrap_or(usize::MAX))?;
         while let Some(chunk) = stream.try_next().await? {
-            bytes.extend_from_slice(&chunk);
+            buffer.fill(chunk);
         }
-        Ok(Some(bytes).filter(|bytes| checksum(bytes) == piece.checksum))
+        Ok(Some(buffer.freeze()).filter(|bytes| checksum(bytes) == piece.checksum))
     }
 
     /// Deletes a piece that the state does not list, and never will.

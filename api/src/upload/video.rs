@@ -29,7 +29,7 @@ use crate::upload::picture::{Container, Cover, SNIFF_BYTES, sniff};
 use crate::upload::spool::{SpoolWriter, SpooledFile};
 use crate::upload::{Uploads, blob_key};
 
-const COPY_BYTES: usize = 1 << 20;
+const COPY_BYTES: usize = 256 << 10;
 /// The pause before the bucket is asked again.
 const RETRY_EVERY: Duration = Duration::from_millis(500);
 /// An upload checks the free disk space after this many bytes.

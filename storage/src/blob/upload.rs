@@ -57,7 +57,12 @@ impl BucketUpload {
 
     async fn take(&mut self, mut chunk: Bytes) -> Result<(), Error> {
         let part_bytes = self.bucket.config().part_bytes;
+        let places = self.bucket.config().parts_in_flight;
         while !chunk.is_empty() {
+            // A part is filled only when it can be sent, which saves the memory of one part.
+            if let Some(parts) = &mut self.parts {
+                parts.wait_until_at_most(places - 1).await?;
+            }
             let room = part_bytes - self.filling.content_length();
             // Copied, since a chunk may be a small piece of a large buffer and would keep that in
             // memory.
@@ -70,16 +75,14 @@ impl BucketUpload {
         Ok(())
     }
 
-    /// Sends the filled part. If too many parts are in flight, it waits first.
+    /// Sends the filled part.
     async fn send(&mut self) -> Result<(), Error> {
-        let places = self.bucket.config().parts_in_flight;
         if self.parts.is_none() {
             self.parts = Some(self.begin().await?);
         }
         let Some(parts) = &mut self.parts else {
             return Ok(());
         };
-        parts.wait_until_at_most(places - 1).await?;
         let payload = std::mem::replace(&mut self.filling, filling()).freeze();
         let bytes = payload.content_length() as u64;
         self.sent_bytes += bytes;

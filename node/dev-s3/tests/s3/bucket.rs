@@ -408,7 +408,7 @@ async fn an_upload_that_waits_holds_little_in_memory() {
     {
         taken += chunk.len();
         assert!(
-            taken <= 3 * PART,
+            taken <= 2 * PART,
             "took {taken} bytes while nothing was sent"
         );
     }
