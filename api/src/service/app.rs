@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use arc_swap::{ArcSwap, Guard};
 use axum::extract::Request;
 use http::HeaderValue;
+use index::search::Search;
 use media::worker::CoverWorker;
 use model::id::NodeId;
 use raft::clock::Clock;
@@ -37,10 +38,12 @@ use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
 use crate::seam::{BlockingExecutor, Random};
 use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
+use crate::service::indexes::Followed;
+use crate::service::listeners::Listeners;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
 use crate::service::logins::Logins;
-use crate::service::long_poll::LongPolls;
 use crate::service::password::Hasher;
+use crate::service::views::Views;
 use crate::traces::Traces;
 use crate::upload::picture::Pictures;
 use crate::upload::{UploadParts, Uploads};
@@ -89,7 +92,7 @@ pub struct NodeParts {
     pub traces: Traces,
 }
 
-/// Counts the requests in flight. Clones share the counter.
+/// Counts the requests in flight, without event streams. Clones share the counter.
 #[derive(Clone, Debug, Default)]
 pub struct Load(Arc<AtomicU64>);
 
@@ -160,9 +163,11 @@ pub(crate) struct AppState {
     pub(crate) bucket: BucketWatch,
     pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
+    pub(crate) views: Views,
+    pub(crate) search: Followed<Search>,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
-    pub(crate) long_polls: LongPolls,
+    pub(crate) listeners: Listeners,
     pub(crate) failures: LogThrottle,
     proxy_hints: ProxyHints,
 }
@@ -221,10 +226,12 @@ impl App {
             bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::new(fetcher.clone()),
+            views: Views::new(&parts),
             fetcher,
+            search: Followed::start("search", parts.replica.subscribe(), parts.hashing.clone()),
             meters: Meters::default(),
             health: Health::new(&options, &parts),
-            long_polls: LongPolls::default(),
+            listeners: Listeners::default(),
             failures: LogThrottle::default(),
             proxy_hints: ProxyHints::default(),
             live: ArcSwap::from_pointee(LiveOptions::new(options, cdn, routes)?),
@@ -299,6 +306,15 @@ impl App {
                 _of_kind: of_kind,
             }),
             _ => Err(ApiError::from(Code::Overloaded).by(REQUESTS_MAX)),
+        }
+    }
+
+    /// Waits until this node drains.
+    pub(crate) async fn drains(&self) {
+        let mut draining = self.parts.draining.clone();
+        if draining.wait_for(|is_draining| *is_draining).await.is_err() {
+            // The sender is gone, so nothing will come.
+            std::future::pending::<()>().await;
         }
     }
 

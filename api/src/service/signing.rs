@@ -9,15 +9,19 @@ use crate::http::error::{ApiError, Code};
 
 /// An HMAC-SHA-256 key for one purpose.
 #[derive(Clone)]
-pub(crate) struct SigningKey(hmac::Key);
+pub(crate) struct SigningKey(pub(crate) hmac::Key);
 
 impl SigningKey {
     /// Derives the key from the cluster's identity. A signature is not valid for another `purpose`.
     pub(crate) fn of(view: &impl View, purpose: &str) -> Result<Self, ApiError> {
         let identity = cluster::identity(view)?.ok_or(Code::Unavailable)?;
-        let master = hmac::Key::new(hmac::HMAC_SHA256, &identity.position_key);
+        Ok(Self::derive(&identity.position_key, purpose))
+    }
+
+    pub(crate) fn derive(secret: &[u8; 32], purpose: &str) -> Self {
+        let master = hmac::Key::new(hmac::HMAC_SHA256, secret);
         let derived = hmac::sign(&master, format!("signing key for {purpose}").as_bytes());
-        Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref())))
+        Self(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref()))
     }
 
     /// Returns the signature of `message`: 43 characters that need no escaping in a URL.

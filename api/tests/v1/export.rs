@@ -144,11 +144,19 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     anna.call(&format!("PUT {other}/like")).await.is(204);
     let comment = post(&anna, &format!("{other}/comments"), "\"nice\" 好").await;
     post(&friend, &format!("{own}/comments"), "not anna's").await;
+    let keys =
+        json!({"p256dh": guest.get("/site").await["push_public_key"], "auth": "A".repeat(22)});
+    let device = json!({"endpoint": "https://a.example/", "keys": keys});
+    anna.send("POST /me/push-subscriptions", device).await;
     relate([&anna, &friend, &pest, &shy]).await;
     anna.send(&format!("PATCH {own}"), json!({"audience": "private"}))
         .await
         .is(200);
 
+    for user in [&anna, &friend] {
+        user.watch(&[&other], 9_000).await;
+    }
+    super::discovery::settle(&cluster).await;
     let url = anna.export_url("secret-anna").await;
     let export = Export::of(&Api::new(cluster.nodes[1].client()), &url).await;
 
@@ -174,11 +182,13 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let expires = &anna.get("/me/sessions").await["items"][0]["expires_at"];
     for (path, pointer, expected) in [
         ("sessions.json", "/expires_at", json!([expires])),
+        ("push.json", "/endpoint", json!(["https://a.example/"])),
         (
             "likes.json",
             "/video_id",
             json!([other.strip_prefix("/videos/")]),
         ),
+        ("history.json", "/kind", json!(["liked", "watched"])),
         ("comments.json", "/id", json!([id(&comment)])),
         ("comments.json", "/text", json!(["\"nice\" 好"])),
         ("following.json", "/name", json!(["friend"])),
@@ -187,6 +197,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
         ("requests-received.json", "/name", json!(["shy"])),
         ("blocks.json", "/id", json!([])),
         ("mutes.json", "/name", json!(["friend"])),
+        ("notifications.json", "/actor/name", json!(["shy"])),
         (&with_friend, "/text", json!(["hi", "ho"])),
         (&with_friend, "/from/name", json!([null, "friend"])),
         (&with_pest, "/to", json!([{"id": pest.id(), "name": null}])),

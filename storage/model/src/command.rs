@@ -165,10 +165,19 @@ commands! {
     outbox::AckEvents since COMMUNITY,
 
     // Views and feeds.
+    viewing::RecordViews since VIEWS,
+    viewing::CountViews since VIEWS,
+    viewing::TuneFeed since VIEWS,
 
     // Notifications.
+    notification::ReadNotifications since NOTIFICATIONS,
+    notification::SetNotifications since NOTIFICATIONS,
+    message::SendVideo since NOTIFICATIONS,
 
     // Web Push.
+    push::SubscribePush since NOTIFICATIONS,
+    push::UnsubscribePush since NOTIFICATIONS,
+    push::SettlePushes since NOTIFICATIONS,
 
     // Resumable uploads.
     upload::CreateUpload since RESUMABLE_UPLOADS,

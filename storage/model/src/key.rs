@@ -26,9 +26,11 @@ use crate::journal::JournalEntry;
 use crate::moderation::action::{Action, Appeal};
 use crate::moderation::report::{Case, Report};
 use crate::moderation::{FileHash, Progress};
+use crate::notification::{Notification, Summary};
 use crate::outbox::{QueuedEvent, Webhook};
 use crate::profile::AvatarId;
 use crate::purge::{Part, Pending};
+use crate::push::{PushBounds, PushEntry, Subscriptions};
 use crate::quota::DailyUse;
 use crate::record::{
     Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
@@ -403,10 +405,28 @@ keys! {
     0x98 Outbox { hook: u64, number: u64 } => QueuedEvent;
 
     // Views and feeds.
+    /// Which batches of views are stored and counted; absent: there never was one.
+    0xa0 ViewProgress {} => crate::viewing::Progress;
+    /// The views that one node gathered in about a second, oldest first.
+    0xa1 ViewBatch { id: Timestamp } => crate::viewing::Batch;
+    /// A user's feed preferences; absent: the defaults.
+    0xa2 FeedOf { user: UserId } => crate::viewing::Preferences;
 
     // Notifications.
+    /// The number of a user's notifications, and the kinds that are turned off; absent: none.
+    0xb0 NotificationSummary { user: UserId } => Summary;
+    /// An unread notification, by its topic.
+    0xb1 UnreadNotification { user: UserId, kind: u64, video: VideoId, detail: u64 } => Notification;
+    /// A notification that was marked as read, latest first.
+    0xb2 ReadNotification { user: UserId, id: Newest<u64> } => Notification;
 
     // Web Push.
+    /// A user's push subscriptions; absent: none.
+    0xb8 PushOf { user: UserId } => Subscriptions;
+    /// The bounds of the push queue.
+    0xb9 PushQueue {} => PushBounds;
+    /// A message or notification that is pushed if it stays unread, oldest first.
+    0xba QueuedPush { number: u64 } => PushEntry;
 
     // Resumable uploads.
     /// A resumable upload, by its random id.

@@ -4,6 +4,7 @@ mod deletion;
 mod media;
 mod moderation;
 mod privacy;
+mod push;
 mod site;
 mod uploads;
 
@@ -106,10 +107,18 @@ impl Steps {
         };
         let mut operation = if is_next(rng, level::COMMUNITY, 150) {
             self.privacy_operation(rng, oracle, me)
+        } else if is_next(rng, level::VIEWS, 40) {
+            let video = video(rng, oracle);
+            oracle.views_operation(rng, video)
         } else if is_next(rng, level::COMMUNITY, 170) {
             self.moderation_operation(rng, oracle)
         } else if is_next(rng, level::COMMUNITY, 100) {
             self.site_operation(rng, oracle)
+        } else if is_next(rng, level::NOTIFICATIONS, 50) {
+            let (to, video) = (user(rng, oracle), video(rng, oracle));
+            super::notifications::operation(rng, to, video)
+        } else if is_next(rng, level::NOTIFICATIONS, 40) {
+            push::operation(rng, me)
         } else if is_next(rng, level::RESUMABLE_UPLOADS, 100) {
             self.upload_operation(rng, oracle, me)
         } else if is_next(rng, level::ACCOUNTS, 350) {

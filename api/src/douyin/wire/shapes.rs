@@ -165,6 +165,7 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
             published: Timestamp(1),
             favorite_count: counts.0,
             comment_count: counts.1,
+            view_count: 0,
             is_favorite: counts.2,
             media: None,
             access: Default::default(),
@@ -222,6 +223,7 @@ proptest! {
         prop_assert_eq!(written(&friend), serde_json::to_vec(&shape).unwrap());
 
         let message = ChatMessage {
+            video: None,
             id: MessageId(numbers.0),
             to: UserId(numbers.1),
             from: UserId(numbers.2),

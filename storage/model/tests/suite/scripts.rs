@@ -170,10 +170,12 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", display_name: \"\", bio: \"\", avatar: None",
         ", reply_to: None, reply_count: 0",
         ", media: None",
+        ", view_count: 0",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
     ];
-    unset
-        .iter()
-        .fold(lines.join("\n") + "\n", |out, it| out.replace(it, ""))
+    unset.iter().fold(
+        lines.join("\n").replace("), video: None }", ") }") + "\n",
+        |out, it| out.replace(it, ""),
+    )
 }

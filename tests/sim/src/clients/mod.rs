@@ -11,6 +11,7 @@ mod settings;
 pub(crate) mod stage;
 mod uploads;
 mod videos;
+mod views;
 mod visibility;
 
 use std::collections::BTreeMap;
@@ -147,7 +148,10 @@ impl Client {
                 continue;
             };
             match self.rng.below(26) {
-                0..=2 => self.like(node).await,
+                0..=2 => {
+                    self.like(node).await;
+                    self.view(node).await;
+                }
                 3..=4 => self.follow(node).await,
                 5..=8 => self.comment(node).await,
                 9 => self.uncomment(node).await,

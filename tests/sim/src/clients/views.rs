@@ -1,0 +1,29 @@
+//! Reports the same few views again and again, at any node. No fault may count a user twice.
+use checkers::visibility::requests::Request;
+use serde_json::{Value, json};
+
+use super::Client;
+use crate::doors::Heard;
+
+impl Client {
+    pub(super) async fn view(&mut self, node: u64) {
+        let Some(id) = self.rng.pick(&self.stage.videos).map(u64::to_string) else {
+            return;
+        };
+        let mut request = Request {
+            method: "POST",
+            path: "/v1/views".to_owned(),
+            token: Some(self.me.token.clone()),
+            body: json!({"views": [{"video_id": id, "watched_ms": 9_000}]}).to_string(),
+        };
+        self.send(node, &request).await;
+        (request.method, request.path) = ("GET", format!("/v1/videos/{id}"));
+        if let Heard::Answer(answer) = self.send(node, &request).await {
+            let video: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+            let count = video["view_count"].as_u64().unwrap_or(0);
+            self.lobby.watch.count(|it| it.views = it.views.max(count));
+            let judged = (count <= self.stage.users.len() as u64).then_some(());
+            self.judge("a user counts once", judged.ok_or(format!("{count} views")));
+        }
+    }
+}
