@@ -105,7 +105,6 @@ codes! {
     3094 UploadOffset          200 409 "Upload-Offset is not the upload's offset: get it with HEAD, and continue there";
     3095 UploadLength          200 413 "the length of an upload cannot be changed or exceeded: start a new one";
     3096 UploadIncomplete      200 409 "the upload is incomplete: send its length and its remaining bytes first";
-    3097 TooManyUploads        200 403 "you have too many unfinished uploads: finish or delete one, or wait until they expire";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
@@ -271,7 +270,6 @@ impl From<Rejection> for ApiError {
             Rejection::UploadNotFound => Code::UploadNotFound,
             Rejection::UploadOffset { .. } => Code::UploadOffset,
             Rejection::UploadLength => Code::UploadLength,
-            Rejection::TooManyUploads => Code::TooManyUploads,
             Rejection::RequestExpired => Code::RequestExpired,
             Rejection::KeyReused => Code::IdempotencyKeyReused,
             Rejection::InvalidCode => Code::InvalidCode,

@@ -16,5 +16,4 @@ addTexts({
   "upload.discard": ["Discard this upload", "放弃此次上传"],
   "upload.unreadable": ["This video can’t be read any more. Choose it again to continue.", "无法读取该视频，请重新选择以继续。"],
   error3093: ["This upload has expired. Post it again.", "上传已过期，请重新发布。"],
-  error3097: ["You have too many unfinished uploads. Try again tomorrow.", "未完成的上传过多，请明天再试。"],
 });

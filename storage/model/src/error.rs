@@ -136,8 +136,6 @@ pub enum Rejection {
     UploadOffset { offset: u64 },
     #[error("the length of an upload cannot be changed or exceeded")]
     UploadLength,
-    #[error("you have too many unfinished uploads: finish or delete one")]
-    TooManyUploads,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -48,6 +48,9 @@ pub struct Piece {
 }
 
 /// The actor begins an upload. The reply is `Recorded` with its id.
+///
+/// The actor's oldest uploads end if [`UPLOADS_MAX`] or the storage quota requires it. Otherwise abandoned uploads,
+/// whose ids are lost, would lock their owner out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateUpload {
     /// A random number from the entry node.
@@ -207,16 +210,19 @@ impl CreateUpload {
         if at.db.has(&key)? {
             return Err(Rejection::RequestExpired.into());
         }
-        quota::check_upload(&at.db, user, self.length.unwrap_or(0), at.now)?;
-        let own = list(&at.db, user)?;
-        if own.len() >= UPLOADS_MAX {
-            let ended = own
-                .iter()
-                .filter(|(_, it)| it.published.is_some() || it.expires <= at.now);
-            let oldest = ended.min_by_key(|(_, it)| it.expires);
-            let (key, oldest) = oldest.ok_or(Rejection::TooManyUploads)?;
-            remove(&mut at.db, key, oldest.expires);
+        let (mut own, bytes) = (list(&at.db, user)?, self.length.unwrap_or(0));
+        own.sort_by_key(|(_, it)| (it.is_unfinished(), it.expires));
+        for (place, (key, old)) in own.iter().enumerate() {
+            let fits = match quota::check_storage(&at.db, user, bytes, at.now) {
+                Err(Error::Fault(fault)) => return Err(fault.into()),
+                checked => checked.is_ok(),
+            };
+            if own.len() - place >= UPLOADS_MAX || (!fits && old.is_unfinished()) {
+                remove(&mut at.db, key, old.expires);
+            }
         }
+        // A rejection also undoes the removals.
+        quota::check_upload(&at.db, user, bytes, at.now)?;
 
         let record = Upload {
             expires: Timestamp(at.now.0.saturating_add(self.lifetime_ms)),
@@ -232,6 +238,7 @@ impl CreateUpload {
 
 impl AppendUpload {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        at.active_actor()?;
         let (key, old) = own(at, self.upload)?;
         let new = old.after(self)?;
         if new.reserved() > old.reserved() {

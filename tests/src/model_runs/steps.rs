@@ -338,7 +338,11 @@ impl Steps {
     }
 
     fn publish(&mut self, rng: &mut Rng) -> Publish {
-        let (mut video, cover) = (self.blob(rng), self.blob(rng));
+        let (mut video, mut cover) = (self.blob(rng), self.blob(rng));
+        // A node never gives both files the same key.
+        if cover.key == video.key {
+            cover.key.push('c');
+        }
         // Some uploads are copies, so that barred files occur.
         video.sha256[0] = 1 + rng.below(16).to_le_bytes()[0];
         let title = format!("{}", rng.below(1000));

@@ -14,11 +14,10 @@ use crate::samples::{self, publish_video};
 use crate::scripts::line::Args;
 use crate::world::World;
 
-pub(crate) const REJECTIONS: [Rejection; 4] = [
+pub(crate) const REJECTIONS: [Rejection; 3] = [
     Rejection::UploadNotFound,
     Rejection::UploadOffset { offset: 300 },
     Rejection::UploadLength,
-    Rejection::TooManyUploads,
 ];
 /// One of each command. `bytes` is the size of the piece.
 #[rustfmt::skip]
@@ -57,7 +56,7 @@ pub(crate) fn operation(word: &str, args: &Args) -> Option<Operation> {
 }
 
 #[test]
-fn only_unfinished_uploads_count_against_the_limit() {
+fn beyond_the_limit_published_uploads_end_first_and_then_the_oldest() {
     let mut world = World::at(1_000);
     world.run("", level::raise(level::LATEST));
     world.register("alice");
@@ -66,9 +65,14 @@ fn only_unfinished_uploads_count_against_the_limit() {
     for id in 0..UPLOADS_MAX as u64 {
         assert_eq!(run(0, id), Reply::Recorded { id });
     }
-    assert_eq!(run(0, 100), Reply::Rejected(Rejection::TooManyUploads));
     assert!(matches!(run(3, 5), Reply::Published { .. }));
-    assert_eq!(run(0, 100), Reply::Recorded { id: 100 });
-    assert_eq!(run(0, 101), Reply::Rejected(Rejection::TooManyUploads));
+    for id in [100, 101] {
+        assert_eq!(run(0, id), Reply::Recorded { id });
+    }
+    let gone = Reply::Rejected(Rejection::UploadNotFound);
+    assert_eq!(
+        [run(3, 5), run(2, 0), run(2, 1)],
+        [gone.clone(), gone, Reply::Done]
+    );
     assert_eq!(world.recount().differences, []);
 }

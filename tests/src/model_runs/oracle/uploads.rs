@@ -71,7 +71,14 @@ impl Oracle {
         }
         // The daily quota is checked now, and spent by the publication.
         let spent = self.site.actions.len();
-        self.spend_upload(me, it.length.unwrap_or(0))?;
+        let (before, bytes) = (self.uploads.clone(), it.length.unwrap_or(0));
+        // There are two ids, so at most one other upload can make room.
+        if self.check_storage(me, bytes).is_err() {
+            self.uploads
+                .retain(|key, it| key.0 != me || it.published.is_some());
+        }
+        self.spend_upload(me, bytes)
+            .inspect_err(|_| self.uploads = before)?;
         self.site.actions.truncate(spent);
         let upload = Upload {
             expires: now + it.lifetime_ms,
@@ -83,7 +90,7 @@ impl Oracle {
     }
 
     fn append(&mut self, me: UserId, it: &AppendUpload) -> Expected {
-        let mut upload @ Upload { offset, .. } = self.unfinished(me, it.upload)?;
+        let mut upload @ Upload { offset, .. } = self.unfinished(self.active(me)?, it.upload)?;
         let end = it.piece.map_or(offset, |piece| piece.bytes);
         let length = upload.length.or(it.length);
         if it.offset != offset || (it.piece.is_some() && end <= offset) {
