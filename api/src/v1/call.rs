@@ -29,7 +29,7 @@ use crate::v1::scalar::parse_id;
 const QUOTED_CHARACTERS_MAX: usize = 200;
 
 pub(super) struct V1Call {
-    shared: Call,
+    pub(super) shared: Call,
     pub(super) api: V1,
     /// The path parameters. `None` if one is not UTF-8.
     pub(super) path: Option<RawPathParams>,
@@ -64,6 +64,13 @@ impl V1Call {
             query: form::decode(head.uri.query().unwrap_or_default().as_bytes()),
             body,
         })
+    }
+
+    /// Returns what a long response still needs, without the request's slot and its buffers.
+    pub(super) fn into_waiting(mut self) -> Call {
+        self.shared.release_slot();
+        self.shared.user_agent = None;
+        self.shared
     }
 
     /// Returns the path parameter `name`.

@@ -39,6 +39,8 @@ impl Operation {
             .map(
                 |name| match self.schema["properties"][name]["type"].as_str() {
                     Some("integer") => (name, json!(0)),
+                    Some("boolean") => (name, json!(true)),
+                    _ if name == "keys" => (name, json!({})),
                     _ => (name, json!("plausible text")),
                 },
             )
@@ -71,6 +73,7 @@ async fn operations(caller: &Api) -> Vec<Operation> {
                 path: vec![
                     ("id", object.unwrap_or(&peer).to_owned()),
                     ("user_id", peer.clone()),
+                    ("tag", "cats".to_owned()),
                     ("comment_id", id(&comment).to_owned()),
                 ],
                 description: description.clone(),
@@ -105,7 +108,8 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
         let name = parameter["name"].as_str().unwrap();
         let mut values = vec!["%ff"];
         // Names and keys are free text, and session ids are not numbers.
-        if !["name", "key"].contains(&name) && !route.contains("/sessions/") {
+        if !["name", "key", "q", "tag", "endpoint"].contains(&name) && !route.contains("/sessions/")
+        {
             values.extend([
                 "-1",
                 "1.5",

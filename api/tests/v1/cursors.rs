@@ -27,7 +27,8 @@ enum Kind {
 }
 
 /// Every route with a cursor, below `/v1`.
-const LISTS: [(&str, Kind); 11] = [
+const LISTS: [(&str, Kind); 12] = [
+    ("/search/videos?q=clip", Kind::Video),
     ("/feeds/latest", Kind::Video),
     ("/users/{id}/videos", Kind::Video),
     ("/users/{id}/likes", Kind::Like),
@@ -41,7 +42,8 @@ const LISTS: [(&str, Kind); 11] = [
     ("/me/sessions", Kind::Session),
 ];
 /// Lists whose items never move. `lists_with_fixed_keys_are_paged_completely` walks them.
-const FIXED: [&str; 8] = [
+const FIXED: [&str; 9] = [
+    "/notifications",
     "/me/blocks",
     "/me/mutes",
     "/me/follow-requests",
@@ -50,6 +52,13 @@ const FIXED: [&str; 8] = [
     "/moderation/reports",
     "/moderation/actions",
     "/invites",
+];
+/// Lists that `discovery.rs` walks.
+const DISCOVERY: [&str; 4] = [
+    "/feeds/for-you",
+    "/feeds/trending",
+    "/feeds/following",
+    "/me/history",
 ];
 const WALKS_PER_LIST: usize = 4;
 /// The changes during one walk. With the initial items, all lists fit into one page of 100.
@@ -172,7 +181,7 @@ impl World {
             Kind::Video => {
                 // An edit must not move the video.
                 let route = format!("PATCH /videos/{key}");
-                let title = json!({"title": "edited"});
+                let title = json!({"title": "edited clip"});
                 self.owner.send(&route, title).await.is(200);
                 return false;
             }
@@ -252,7 +261,12 @@ async fn every_list_is_covered() {
     });
     let lists: BTreeSet<_> = lists.map(|(path, _)| &path["/v1".len()..]).collect();
     let covered = LISTS.map(|(route, _)| route.split('?').next().unwrap());
-    let covered = covered.into_iter().chain(FIXED).collect();
+    // `search.rs` pages through these.
+    let covered =
+        covered
+            .into_iter()
+            .chain(["/search/users", "/search/tags", "/tags/{tag}/videos"]);
+    let covered = covered.chain(FIXED).chain(DISCOVERY).collect();
     assert_eq!(lists, covered, "add the new list to LISTS");
 }
 

@@ -12,6 +12,7 @@ use crate::key::{self, Key as _, Newest};
 use crate::marks;
 use crate::media::{self, Media, Status};
 use crate::moderation;
+use crate::notification;
 use crate::page::Page;
 use crate::privacy::Sharing;
 use crate::quota;
@@ -61,6 +62,7 @@ pub struct VideoItem {
     pub published: Timestamp,
     pub favorite_count: u64,
     pub comment_count: u64,
+    pub view_count: u64,
     pub is_favorite: bool,
     /// `None` until the file has been cleaned.
     pub media: Option<Media>,
@@ -214,6 +216,7 @@ pub(crate) fn named_items(
                 published: record.published,
                 favorite_count: counts.favorite_count,
                 comment_count: counts.comment_count,
+                view_count: counts.view_count,
                 is_favorite,
                 media: record.media,
                 access: record.access,
@@ -256,6 +259,9 @@ pub(crate) fn set_access(
     at.db.put(&key::VideoById { video }, record);
     moderation::track(at, video, record)?;
     at.emit(Event::VideoAccessChanged { video, old, new });
+    if old.state == VideoState::Held || old.audience != new.audience {
+        notification::shown(at, video, record)?;
+    }
     Ok(())
 }
 
@@ -336,6 +342,7 @@ impl Publish {
         } else {
             moderation::track(at, video, &record)?;
         }
+        notification::shown(at, video, &record)?;
         Ok((video, published))
     }
 }

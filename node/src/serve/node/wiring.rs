@@ -27,6 +27,7 @@ use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
 use crate::serve::leadership::PlaceLeader;
 use crate::serve::media_cache;
 use crate::serve::membership_jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
+use crate::serve::push::Push;
 use crate::serve::webhooks::Deliver;
 use crate::telemetry::traffic::report::{self, ReportTraffic};
 
@@ -151,12 +152,17 @@ impl RunningNode {
         ];
         jobs.extend(self.media_jobs(config, http_api));
         jobs.push(jobs::freshness::job(replica()));
+        jobs.extend(jobs::views::jobs(
+            http_api.tuner.views(),
+            Duration::from_secs(1),
+        ));
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
         jobs.push(Box::new(Backfill { replica: replica() }));
         let settings = &self.services.settings;
         jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
+        jobs.push(Push::job(replica(), settings.clone()));
         jobs.push(community::metrics_job(replica()));
         jobs.extend(self.cache.clone().map(|it| media_cache::job(it, replica())));
         let moved = self.tasks.moved.clone();

@@ -36,6 +36,7 @@ fn world() -> World {
     crate::site::prepare(&mut world);
     let names = ["alice", "bob", "carol"];
     let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
+    world.run("alice", crate::push::subscribe("e"));
     let mut videos = Vec::new();
     for name in names {
         videos.push(world.publish(name, &format!("{name}-1")));
@@ -55,6 +56,10 @@ fn world() -> World {
             world.run(name, Operation::AddComment(AddComment { video, text }));
         }
     }
+    world.run(
+        "bob",
+        model::notification::ReadNotifications { up_to: None }.into(),
+    );
     take_back_and_do_again(&mut world, videos[0], users[0]);
     world.run("", Operation::ReportTraffic(report_traffic()));
     let again = Idempotent {
@@ -69,8 +74,10 @@ fn world() -> World {
         registered: Timestamp(900),
     })];
     world.run("", Operation::Import(Import { records }));
+    world.run("alice", crate::upload::operations()[0].clone());
     add_level_7_data(&mut world, videos[5]);
     add_level_8_data(&mut world, users[2], videos[5]);
+    crate::viewing::add_data(&mut world);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
     crate::moderation::populate(&mut world, users[0], videos[1]);
@@ -237,9 +244,11 @@ const ALONE: &[&str] = &[
 /// Kinds that may be absent, and whose first number is stored only once.
 const OPTIONAL: &[&str] = &[
     "CopiedText",
+    "FeedOf",
     "InForce",
     "Invited",
     "LegalHold",
+    "PushOf",
     "RecoveryOf",
     "ServiceAccount",
     "SessionStart",
@@ -310,6 +319,7 @@ fn every_changed_number_is_found() {
     let unknown = [
         "Comment",
         "SettingChange",
+        "crate::viewing::Batch",
         "Account",
         "Node",
         "()",
@@ -320,6 +330,7 @@ fn every_changed_number_is_found() {
         "KeyedReply",
         "Job",
         "Pending",
+        "PushEntry",
         "QueuedEvent",
     ];
     for (key, value) in memory.pairs() {
@@ -451,6 +462,7 @@ fn differences_are_told_in_words() {
     let likes = VideoCounts {
         favorite_count: 2,
         comment_count: 3,
+        view_count: 0,
     };
     memory.commit(Changes::from([
         (key::UserCount { user }.encode(), Some(counts.encode())),
@@ -478,6 +490,7 @@ fn one_damaged_counter_is_one_difference() {
     let wrong = VideoCounts {
         favorite_count: 7,
         comment_count: 3,
+        view_count: 0,
     };
     memory.commit(Changes::from([(
         key::VideoCount { video }.encode(),

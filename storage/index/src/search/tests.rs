@@ -1,0 +1,203 @@
+//! Runs commands, and compares the index that follows them with one that is built afterwards.
+use std::collections::BTreeSet;
+
+use harness::rng::Rng;
+use model::command::{Command, Operation, Reply, RequestId};
+use model::deletion::{DeleteVideo, ForceDelete};
+use model::favorite::{Like, Unlike};
+use model::memory::Memory;
+use model::profile::EditProfile;
+use model::time::Timestamp;
+use model::token::TokenHash;
+use model::user::Register;
+use model::video::{BlobRef, EditVideo, Publish};
+
+use super::*;
+
+struct World {
+    state: Memory,
+    index: Search,
+    commands: u128,
+}
+
+impl World {
+    /// The users are numbered from 0. The first publishes the videos.
+    fn new(names: &[&str], titles: &[&str]) -> (Self, Vec<VideoId>) {
+        let mut world = Self {
+            state: Memory::default(),
+            index: Search::build(&Memory::default()).unwrap(),
+            commands: 0,
+        };
+        world.run(None, model::level::raise(model::level::LATEST));
+        for (number, name) in (0..).zip(names) {
+            let register = Register {
+                name: (*name).to_owned(),
+                password_hash: String::new(),
+                token: TokenHash([number; 32]),
+            };
+            world.run(None, register);
+        }
+        let videos = titles.iter().map(|it| world.publish(it)).collect();
+        (world, videos)
+    }
+
+    fn run(&mut self, user: Option<u8>, operation: impl Into<Operation>) -> Reply {
+        self.commands += 1;
+        let command = Command {
+            request: RequestId(self.commands.to_be_bytes()),
+            issued: Timestamp(1),
+            stamp: Timestamp(1),
+            actor: user.map(|user| TokenHash([user; 32])),
+            operation: operation.into(),
+        };
+        let outcome = model::apply::apply(&self.state, command).unwrap();
+        assert!(!matches!(outcome.reply, Reply::Rejected(_)), "{outcome:?}");
+        self.state.commit(outcome.changes);
+        self.index.update(&self.state, &outcome.events).unwrap();
+        outcome.reply
+    }
+
+    fn publish(&mut self, title: &str) -> VideoId {
+        let [video, cover] = ["v", "c"].map(|kind| BlobRef {
+            key: format!("{kind}{}", self.commands),
+            ..BlobRef::default()
+        });
+        let publish = Publish {
+            title: title.to_owned(),
+            video,
+            cover,
+        };
+        match self.run(Some(0), publish) {
+            Reply::Published { video, .. } => video,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Returns the titles, the names and the tags that `words` finds.
+    fn find(&self, words: &str) -> [String; 3] {
+        let (query, state) = (Query::new(words), &self.state);
+        let title = |(_, id)| video::record(state, id).unwrap().unwrap().title;
+        let name = |(_, user)| state.read(&key::UserById { user }).unwrap().unwrap().name;
+        let spelling = |it: &Tag| it.name(state).unwrap().unwrap();
+        let tag = |(_, it)| format!("{} {}", spelling(&it), it.video_count);
+        let [followed, built] = [&self.index, &Search::build(state).unwrap()].map(|it| {
+            let videos = Vec::from_iter(it.videos(&query, None, 9).into_iter().map(title));
+            let users = Vec::from_iter(it.users(&query, None, 9).into_iter().map(name));
+            let tags = Vec::from_iter(it.tags(&query, None, 9).into_iter().map(tag));
+            [videos, users, tags].map(|it| it.join("|"))
+        });
+        assert_eq!(followed, built, "{words}");
+        followed
+    }
+}
+
+#[test]
+fn texts_are_found_as_people_type() {
+    for line in include_str!("matches.txt")
+        .lines()
+        .filter(|it| !it.starts_with("//"))
+    {
+        let [kind, text, found, missed] = Vec::from_iter(line.split(" ; "))[..] else {
+            panic!("{line}");
+        };
+        let (world, _) = World::new(&[text], &[text]);
+        if kind == "tags" {
+            assert_eq!(tags(text).join("|"), found);
+            continue;
+        }
+        for (queries, expected) in [(found, text), (missed, "")] {
+            for query in queries.split('|') {
+                let found = world.find(query);
+                assert_eq!(found[usize::from(kind == "name")], expected, "{query}");
+            }
+        }
+    }
+}
+
+#[test]
+fn results_follow_likes_edits_and_deletions() {
+    let titles = ["#貓", "猫1", "#猫粮", "#猫#貓"];
+    let (mut world, videos) = World::new(&["猫王", "猫"], &titles);
+    let check = |world: &World, words, found| assert_eq!(world.find(words).join(";"), found);
+    check(&world, "猫", "#猫#貓|#貓|#猫粮|猫1;猫|猫王;猫 2|猫粮 1");
+    for &video in &videos[..3] {
+        world.run(Some(1), Like { video });
+    }
+    world.run(Some(1), Unlike { video: videos[2] });
+    check(&world, "猫", "#貓|#猫#貓|猫1|#猫粮;猫|猫王;貓 2|猫粮 1");
+    let (_, user) = world.index.users(&Query::new("猫王"), None, 1)[0];
+    world.run(Some(1), model::relation::Follow { user });
+    check(&world, "mao", ";猫王|猫;貓 2|猫粮 1");
+
+    let (video, title) = (videos[2], Some("#狗".to_owned()));
+    world.run(Some(0), EditVideo { video, title });
+    world.run(Some(0), DeleteVideo { video: videos[0] });
+    let (display_name, bio) = (Some("小狗".to_owned()), None);
+    world.run(Some(1), EditProfile { display_name, bio });
+    check(&world, "猫", "#猫#貓|猫1;猫|猫王;猫 1");
+    check(&world, "狗", "#狗;猫;狗 1");
+    world.run(None, ForceDelete::Account(user));
+    check(&world, "猫", ";猫;");
+}
+
+#[test]
+fn the_oldest_videos_make_room() {
+    let (mut world, videos) = World::new(&["a"], &["#first", "#first too"]);
+    (1..CAPACITY).for_each(|_| _ = world.publish("x"));
+    let (video, title) = (videos[0], Some("#first again".to_owned()));
+    world.run(Some(0), EditVideo { video, title });
+    assert_eq!(world.find("first"), ["#first too", "", "first 1"]);
+}
+
+/// `YIN_TITLES` names a file with real titles, each at the start of a line. Otherwise they are random.
+#[test]
+fn pages_have_every_title_that_a_scan_finds() {
+    let mut rng = Rng::new(harness::tier::seed());
+    let text = match std::env::var_os("YIN_TITLES") {
+        Some(path) => std::fs::read_to_string(path).unwrap(),
+        None => {
+            let letters: Vec<_> = "的一是猫貓狗乾干发髮學校好看视频#，a1 \n".chars().collect();
+            (0..8_000).map(|_| *rng.choose(&letters).unwrap()).collect()
+        }
+    };
+    let cut = |line: &str| {
+        line.chars()
+            .take_while(|it| *it != '\t')
+            .take(100)
+            .collect()
+    };
+    let titles: Vec<String> = text.lines().map(cut).collect();
+    let (world, videos) = World::new(&["a"], &Vec::from_iter(titles.iter().map(|it| &it[..])));
+    let letters: Vec<_> = titles.join(" ").chars().collect();
+    let random = |_| {
+        let length = 1 + rng.index(4);
+        let part = &letters[rng.index(letters.len() - length)..][..length];
+        let is_chinese = part.iter().all(|it| ('\u{4e00}'..='\u{9fff}').contains(it));
+        is_chinese.then(|| String::from_iter(part))
+    };
+    let (mut queries, mut scanned) = (0, 0);
+    for words in (0..100_000).filter_map(random).take(1_000) {
+        let (query, mut found, mut after) = (Query::new(&words), BTreeSet::new(), None);
+        while let page @ [.., (last, _)] = &world.index.videos(&query, after, 100)[..] {
+            assert!(
+                page.iter().all(|(_, id)| found.insert(*id)),
+                "{words} repeats"
+            );
+            after = Some(*last);
+        }
+        for (title, id) in titles
+            .iter()
+            .zip(&videos)
+            .filter(|it| it.0.contains(&words))
+        {
+            assert!(found.contains(id), "{words} misses {title}");
+            scanned += 1;
+        }
+        queries += 1;
+    }
+    assert_eq!(queries, 1_000);
+    println!(
+        "{} titles, {queries} queries: found all {scanned} matches",
+        titles.len()
+    );
+}

@@ -1,0 +1,45 @@
+//! Sends a resumable upload byte by byte, each request to any node.
+use std::time::Duration;
+
+use http::{HeaderMap, Method};
+use http_body_util::Full;
+
+use super::{Client, header, request};
+use crate::doors::Heard;
+
+impl Client {
+    pub(super) async fn upload(&mut self) -> Option<()> {
+        let created = self.tus(Method::POST, "uploads", 0).await?;
+        let (path, mut acknowledged) = (header(&created, "location")?, 0);
+        for method in [Method::PATCH, Method::HEAD].into_iter().cycle().take(6) {
+            let headers = self.tus(method, path, acknowledged).await;
+            let offset = headers.and_then(|it| header(&it, "upload-offset")?.parse().ok());
+            let offset = offset.unwrap_or(acknowledged);
+            let lost = format!("{path} has {offset} of {acknowledged} acknowledged bytes");
+            let judged = (offset >= acknowledged).then_some(()).ok_or(lost);
+            self.judge("an upload keeps its bytes", judged);
+            acknowledged = offset;
+        }
+        Some(())
+    }
+
+    async fn tus(&mut self, method: Method, path: &str, offset: u64) -> Option<HeaderMap> {
+        let body = if method == Method::PATCH { "a" } else { "" };
+        let mut request = request(method, &format!("/v1/{path}"), None).map(|_| Full::from(body));
+        for (name, value) in [
+            ("authorization", format!("Bearer {}", self.me.token)),
+            ("tus-resumable", "1.0.0".to_owned()),
+            ("content-type", "application/offset+octet-stream".to_owned()),
+            ("upload-length", "3".to_owned()),
+            ("upload-offset", offset.to_string()),
+        ] {
+            request.headers_mut().insert(name, value.try_into().ok()?);
+        }
+        let patience = Duration::from_millis(self.lobby.shape.write_timeout_ms + 1_000);
+        let node = self.node()?;
+        match self.lobby.doors.ask(node, request, patience).await {
+            Heard::Answer(answer) => Some(answer.headers),
+            Heard::Refused | Heard::Nothing => None,
+        }
+    }
+}
