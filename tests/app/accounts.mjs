@@ -149,8 +149,9 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await away.reads("Choose a new password");
     await away.submit({ "New password": FOURTH });
     await away.link("Edit profile").waitFor();
-    await fay.menu("Inbox").click();
+    // Only her event stream can tell.
     await fay.isTold("Your session has ended");
+    await fay.menu("Inbox").click();
     await fay.button("Log in").click();
     await fay.page.getByRole("dialog").getByText("Your session has ended").waitFor();
     // Her name is filled in.
@@ -198,7 +199,7 @@ export function upgradeStory({ browser, home, out, sample, step }) {
 /** Browsers trust loopback addresses like HTTPS. This removes what they would withhold, and records what is copied. */
 function asOverPlainHttp(context) {
   return context.addInitScript(() => {
-    for (const name of ["clipboard", "share"]) delete Navigator.prototype[name];
+    for (const name of ["clipboard", "share", "locks", "serviceWorker"]) delete Navigator.prototype[name];
     document.addEventListener("copy", () => {
       const { value, selectionStart, selectionEnd } = document.activeElement;
       globalThis.copied = value.slice(selectionStart, selectionEnd);

@@ -61,7 +61,9 @@ export async function discoveryStory({ browser, home, third, out, step }) {
     // A view counts after 3 s.
     await gil.video.locator("video").evaluate((video) => { Object.assign(video, { currentTime: 0, playbackRate: 1 }); });
     await gil.page.waitForFunction(() => document.querySelector("article[tabindex='0'] video").currentTime > 4);
-    await gil.open("#/settings/history");
+    await gil.open("#/settings");
+    await until(() => items("me/history"), (videos) => videos.length > 0);
+    await gil.link("Feed and history").click();
     await gil.link("The lake festival").waitFor();
     await gil.field("Personalized feed").uncheck();
     await glanceAt(gil, "history", out);

@@ -115,8 +115,8 @@ function Sentence({ kind, actor, actor_count, video }) {
   if (kind === "upload") return t(video?.status === "failed" ? "notified.failed" : "notified.upload");
   if (kind === "moderation") return t("notified.moderation");
   const count = actor_count - 1;
-  const others = count > 0 ? t("andOthers", { count, short: short(count) }) : "";
-  return html`<b>${actor ? nameOf(actor) : t("someone")}</b>${others} ${t(`notified.${kind}`)}`;
+  const others = count > 0 ? t("andOthers", { count, short: short(count) }) : " ";
+  return html`<b>${actor ? nameOf(actor) : t("someone")}</b>${others}${t(`notified.${kind}`)}`;
 }
 
 function routeOf({ kind, actor, actor_count, video }) {

@@ -52,7 +52,7 @@ addTexts({
   noActivityHint: ["Likes, comments, mentions and new followers appear here.", "点赞、评论、提及和新粉丝会出现在这里。"],
   newActivity: ["New: ", "新消息："],
   someone: ["Someone", "有人"],
-  andOthers: [" and {short} other| and {short} others", " 和其他 {short} 人"],
+  andOthers: [" and {short} other | and {short} others ", " 和其他 {short} 人"],
   "notified.like": ["liked your video", "赞了你的视频"],
   "notified.comment": ["commented on your video", "评论了你的视频"],
   "notified.reply": ["replied to your comment", "回复了你的评论"],
