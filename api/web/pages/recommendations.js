@@ -17,7 +17,7 @@ import { say } from "../ui/notice.js";
 import { Preferences } from "../ui/preferences.js";
 
 export function WhyThisVideo({ video, reason }) {
-  const manage = { icon: "settings", text: t("manageHistory"), run: () => go("/settings/history") };
+  const manage = { icon: "settings", text: t("recommendations"), run: () => go("/settings/history") };
   return html`
     <${Dialog} title=${t("whyThisVideo")} icon=${REASONS[reason.kind]} isSheet>
       <p class="hint">${t(reason.title ? "whyWatched" : `why.${reason.kind}`, { ...reason, name: video.author.name })}</p>

@@ -30,7 +30,6 @@ addTexts({
   notInterested: ["Not interested", "不感兴趣"],
   notInterestedDone: ["This video won’t be recommended again.", "将不再推荐这个视频。"],
   recommendations: ["Feed and history", "推荐与观看记录"],
-  manageHistory: ["Manage your feed and history", "管理推荐与观看记录"],
   "preference.personalized": ["Personalized feed", "个性化推荐"],
   "preferenceHint.personalized": [
     "“For you” adapts to what you watch and like. If this is off, it shows popular and new videos.",
