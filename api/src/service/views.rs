@@ -18,7 +18,7 @@ use crate::service::call::Call;
 use crate::service::indexes::Followed;
 
 /// The most signals that wait for the next flush, in all and per user.
-const WAITING_MAX: usize = 4 * BATCH_MAX;
+const WAITING_MAX: usize = 20 * BATCH_MAX;
 const USER_WAITING_MAX: usize = 1_000;
 /// The most commands in one run of the counting job.
 const COUNTS_MAX: usize = 10;

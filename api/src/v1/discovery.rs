@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use axum::response::IntoResponse;
 use http::StatusCode;
 use index::feed::{FeedIndex, Reason, Tuning};
-use model::id::{UserId, VideoId};
+use model::id::VideoId;
 use model::page::Page;
 use model::viewing::{self, Signal, TuneFeed};
 use model::visibility::{self, Context, UserState, VideoRef};
@@ -68,7 +68,7 @@ struct FeedPreferences {
 
 /// Report watch times
 ///
-/// Repeats are harmless. Reports of guests and suspended users, and of videos that you cannot see, are ignored.
+/// Repeats are harmless. Reports of guests and suspended users, and of videos that neither you nor guests can see, are ignored.
 /// Requires the feature `discovery`.
 #[utoipa::path(
     post, path = "/v1/views", tag = "feeds", request_body = ViewReports,
@@ -93,7 +93,11 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         let id = VideoId(parse_id("video_id", &report.video_id)?);
         let link = report.key.as_deref().and_then(url::link);
         let video = VideoRef { id, link };
-        if let Some(record) = visibility::video(view, Some(user), video, Context::Interaction)? {
+        // A guest's view needs half the reads, and anybody may watch what a guest may.
+        let visible = |viewer| visibility::video(view, viewer, video, Context::Interaction);
+        if let Some(record) =
+            visible(None)?.map_or_else(|| visible(Some(user)), |it| Ok(Some(it)))?
+        {
             let half_ms = record.media.map(|it| it.original.duration_ms / 2);
             signals.push(match half_ms.unwrap_or(u64::MAX).min(least_ms) {
                 needed_ms if report.watched_ms >= needed_ms => (id, Signal::Watched),
@@ -183,7 +187,7 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
 
 /// List the videos that you have watched
 ///
-/// A view appears after about a second, and stays for 6 days by default.
+/// A view appears on other nodes after about a second, and stays for 6 days by default.
 #[utoipa::path(
     get, path = "/v1/me/history", tag = "feeds", params(Paging),
     responses((status = 200, description = "Latest first, by the first view", body = VideoPage))
@@ -194,9 +198,15 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
     let reader = paging.catch_up(reader).await?;
     let generation = viewing::preferences(&reader.view, caller.user)?.generation;
     index.built().await;
+    let recent = call.app.views.recent(caller.user, generation);
     let listed = index.read(reader.position, |index: &FeedIndex| -> Vec<_> {
-        let history = index.history(caller.user, generation);
-        let rest = history.skip_while(|it| paging.after.is_some_and(|after| it.0 >= after));
+        let stored = || index.history(caller.user, generation);
+        let recent = recent.iter().rev().filter(|it| it.1 == Signal::Watched);
+        let recent = recent.take(paging.limit).map(|it| (u64::MAX, it.0));
+        let new = recent.filter(|it| stored().all(|old| old.1 != it.1));
+        let rest = new
+            .chain(stored())
+            .skip_while(|it| paging.after.is_some_and(|after| it.0 >= after));
         rest.take(paging.fetch()).collect()
     });
     let mut listed = listed.await.ok_or(Code::Unavailable)?;
