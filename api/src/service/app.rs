@@ -228,7 +228,11 @@ impl App {
             newest_videos: NewestVideos::new(fetcher.clone()),
             views: Views::new(&parts),
             fetcher,
-            search: Followed::start("search", parts.replica.subscribe(), parts.hashing.clone()),
+            search: Followed::start(
+                "search",
+                parts.replica.subscribe(),
+                [parts.hashing.clone(), parts.blocking.clone()],
+            ),
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             listeners: Listeners::default(),

@@ -1,18 +1,19 @@
 //! Keeps an [`Index`] up to date with this node's state.
 //!
 //! One task per index applies the events of each commit. After a start, a snapshot or missed events, it rebuilds the
-//! index on a low-priority thread. Readers get `None` until that has finished.
+//! index on a low-priority thread. Readers get `None` until that has finished. Slow updates run on a blocking thread,
+//! and the lock is asynchronous, so that other requests never wait for an index.
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use index::Index;
+use model::error::Fault;
 use model::event::Event;
-use parking_lot::RwLock;
-use raft::interface::Reading;
 use raft::position::Position;
 use raft::subscriber::{Subscriber, Update};
-use tokio::sync::watch;
+use storage::state::SharedView;
+use tokio::sync::{RwLock, watch};
 use tokio::time::{self, Instant};
 
 use crate::seam::{self, BlockingExecutor};
@@ -21,9 +22,9 @@ use crate::seam::{self, BlockingExecutor};
 pub(crate) const NAMES: [&str; 2] = ["feed", "search"];
 /// How long a reader waits for the index.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The most events that are queued during a rebuild: about 60 MB.
+/// The most events that are queued during a rebuild or a slow update: about 60 MB.
 const BACKLOG_MAX: usize = 1 << 20;
-/// A backlog of at most this many events is applied on the async thread.
+/// An update with more events counts as slow.
 const INLINE_MAX: usize = 1_024;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -39,23 +40,24 @@ pub(crate) struct Followed<I> {
 struct Follower<I> {
     name: &'static str,
     updates: Subscriber,
-    executor: Arc<dyn BlockingExecutor>,
+    executors: [Arc<dyn BlockingExecutor>; 2],
     index: Arc<RwLock<Option<I>>>,
     applied: watch::Sender<Option<u64>>,
 }
 
 impl<I: Index> Followed<I> {
-    /// Starts to build the index on `executor`. `name` is one of [`NAMES`].
+    /// Starts to build the index. `name` is one of [`NAMES`]. The first executor runs builds. The second runs slow
+    /// updates, for which readers wait.
     pub(crate) fn start(
         name: &'static str,
         updates: Subscriber,
-        executor: Arc<dyn BlockingExecutor>,
+        executors: [Arc<dyn BlockingExecutor>; 2],
     ) -> Self {
         let (index, (sender, applied)) = (Arc::default(), watch::channel(None));
         let follower = Follower {
             name,
             updates,
-            executor,
+            executors,
             index: Arc::clone(&index),
             applied: sender.clone(),
         };
@@ -78,7 +80,8 @@ impl<I: Index> Followed<I> {
     ) -> Option<T> {
         let applied = self.wait(|it| it.is_none_or(|it| it >= position.index));
         applied.await?;
-        self.index.read().as_ref().map(query)
+        let index = time::timeout(WAIT_MAX, self.index.read()).await.ok()?;
+        index.as_ref().map(query)
     }
 
     /// Waits at most [`WAIT_MAX`] for a rebuild to finish. Returns whether the index is ready.
@@ -110,54 +113,57 @@ impl<I: Index> Follower<I> {
     }
 
     async fn step(&mut self) -> Result<(), Failure> {
-        match self.updates.next_commit().await? {
-            Update::Rebuild(reading) => return self.rebuild(reading).await,
-            Update::Events(events) => {
-                let view = self.updates.reading()?.view;
-                if let Some(index) = &mut *self.index.write() {
-                    index.update(&view, &events)?;
-                }
+        let mut events = match self.updates.next_commit().await? {
+            Update::Rebuild(reading) => self.rebuild(reading.view).await?,
+            Update::Events(events) => events,
+        };
+        // Commits that arrive during a slow update are merged into the next, so slow updates cannot pile up.
+        loop {
+            let (view, applied) = (self.updates.reading()?.view, self.updates.index());
+            let is_slow = events.len() > INLINE_MAX || I::is_slow(&events);
+            let mut index = Arc::clone(&self.index).write_owned().await;
+            let mut update = move || {
+                index
+                    .as_mut()
+                    .map_or(Ok(()), |it| it.update(&view, &events))
+            };
+            if !is_slow {
+                update()?;
+                self.announce(applied);
+                return Ok(());
             }
+            events = self.offload(self.executors[1].clone(), update).await?;
+            self.announce(applied);
         }
-        self.applied.send_replace(self.updates.index());
-        Ok(())
     }
 
-    async fn rebuild(&mut self, Reading { view, .. }: Reading) -> Result<(), Failure> {
+    /// Returns the events that followed `view`.
+    async fn rebuild(&mut self, view: SharedView) -> Result<Arc<[Event]>, Failure> {
         let started = Instant::now();
         self.announce(None);
-        let old = self.index.write().take();
+        let mut index = Arc::clone(&self.index).write_owned().await;
         let build = move || {
-            drop(old);
-            I::build(&view)
+            *index = None;
+            I::build(&view).map(|built| *index = Some(built))
         };
-        let (mut index, mut backlog) = self.offload(build).await?;
-        // Applying events is much faster than committing them, so each backlog is shorter than the last.
-        while backlog.len() > INLINE_MAX {
-            let view = self.updates.reading()?.view;
-            let update = move || index.update(&view, &backlog).map(|()| index);
-            (index, backlog) = self.offload(update).await?;
-        }
-        index.update(&self.updates.reading()?.view, &backlog)?;
-        *self.index.write() = Some(index);
-        self.announce(self.updates.index());
+        let backlog = self.offload(self.executors[0].clone(), build).await?;
         let seconds = started.elapsed().as_secs_f64();
         metrics::gauge!("yin_index_build_seconds", "index" => self.name).set(seconds);
-        tracing::debug!(index = self.name, seconds, "index built");
-        Ok(())
+        Ok(backlog)
     }
 
-    /// Runs `work` on the executor, and collects the events that arrive meanwhile. The subscriber's own queue is too
+    /// Runs `work` on the executor, and returns the events that arrived meanwhile. The subscriber's own queue is too
     /// short for that: on a busy cluster, each rebuild would cause the next.
     async fn offload(
         &mut self,
-        work: impl FnOnce() -> Result<I, model::error::Fault> + Send + 'static,
-    ) -> Result<(I, Vec<Event>), Failure> {
-        let (mut work, mut backlog) = (pin!(seam::run(&self.executor, work)), Vec::new());
+        executor: Arc<dyn BlockingExecutor>,
+        work: impl FnOnce() -> Result<(), Fault> + Send + 'static,
+    ) -> Result<Arc<[Event]>, Failure> {
+        let (mut work, mut backlog) = (pin!(seam::run(&executor, work)), Vec::new());
         loop {
             let update = tokio::select! {
                 biased;
-                index = &mut work => return Ok((index??, backlog)),
+                done = &mut work => return Ok(done?.map(|()| backlog.into())?),
                 update = self.updates.next_commit() => update?,
             };
             match update {
@@ -167,22 +173,22 @@ impl<I: Index> Follower<I> {
                 _ => break,
             }
         }
-        // Two builds at once would double the memory.
+        // The next build would otherwise wait for the lock, and miss events meanwhile.
         work.await??;
-        Err("a snapshot or too many writes arrived during the build".into())
+        Err("a snapshot or too many writes arrived meanwhile".into())
     }
 
     fn announce(&self, applied: Option<u64>) {
-        self.applied.send_replace(applied);
-        let is_ready = u8::from(applied.is_some());
-        metrics::gauge!("yin_index_ready", "index" => self.name).set(is_ready);
+        if self.applied.send_replace(applied).is_some() != applied.is_some() {
+            metrics::gauge!("yin_index_ready", "index" => self.name)
+                .set(u8::from(applied.is_some()));
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use model::command::Operation;
-    use model::error::Fault;
     use model::id::NodeId;
     use model::token::TokenHash;
     use model::view::View;
@@ -207,6 +213,10 @@ mod tests {
         fn update(&mut self, _: &impl View, events: &[Event]) -> Result<(), Fault> {
             self.0 += events.len();
             (self.0 <= 20).then_some(()).ok_or(Fault(String::new()))
+        }
+
+        fn is_slow(events: &[Event]) -> bool {
+            events.len() > 10
         }
     }
 
@@ -235,7 +245,8 @@ mod tests {
         let (replica, _handlers) = Replica::start(options, parts).await.unwrap();
         replica.bootstrap(address_of(PeerId(1))).await.unwrap();
         let held = Arc::new(Held::default());
-        let index = Followed::<Count>::start("test", replica.subscribe(), held.clone());
+        let index =
+            Followed::<Count>::start("test", replica.subscribe(), [held.clone(), held.clone()]);
         let register_and_count = async |number: u8| {
             let register = Operation::Register(model::user::Register {
                 name: number.to_string(),
@@ -246,19 +257,22 @@ mod tests {
             let reading = replica.read(Consistency::Local, WAIT_MAX).await.unwrap();
             index.read(reading.position, |it| it.0).await
         };
-        let finish_build = async || {
+        let finish_work = async || {
             assert!(!index.built().await && !index.built().await);
             held.0.lock().pop().unwrap()();
-            assert!(index.built().await && held.0.lock().is_empty());
+            index.built().await
         };
         assert!(!index.built().await);
         for number in 1..20 {
             assert_eq!(register_and_count(number).await, None);
         }
-        finish_build().await;
+        // The backlog is a slow update.
+        for is_last in [false, true] {
+            assert_eq!(finish_work().await, is_last);
+        }
         assert_eq!(register_and_count(20).await, Some(20));
         assert_eq!(register_and_count(21).await, None);
-        finish_build().await;
+        assert!(finish_work().await);
         assert_eq!(register_and_count(22).await, Some(1));
     }
 }

@@ -51,7 +51,11 @@ pub struct ViewRecorder(pub(crate) App);
 impl Views {
     pub(crate) fn new(parts: &NodeParts) -> Self {
         Self {
-            index: Followed::start("feed", parts.replica.subscribe(), parts.hashing.clone()),
+            index: Followed::start(
+                "feed",
+                parts.replica.subscribe(),
+                [parts.hashing.clone(), parts.blocking.clone()],
+            ),
             buffer: Mutex::default(),
             filled: Notify::new(),
         }

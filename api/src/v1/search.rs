@@ -39,7 +39,7 @@ struct Words {
 }
 
 /// A method of [`Search`].
-type Finder<T> = fn(&Search, &Query, Option<u64>, usize) -> Vec<(u64, T)>;
+type Finder<T> = fn(&Search, &Query, Option<u64>, usize) -> Page<T>;
 
 /// Returns a page of candidates for the text of the parameter `name`. They may be hidden from the viewer.
 async fn find<T>(
@@ -56,13 +56,9 @@ async fn find<T>(
     }
     let (search, query) = (&call.app.search, Query::new(text));
     search.built().await;
-    let hits = search.read(reader.position, |index| {
-        finder(index, &query, paging.after, paging.fetch())
-    });
-    let mut hits = hits.await.ok_or(Code::SearchUnavailable)?;
-    let next = paging.trim(&mut hits).map(|(key, _)| *key);
-    let items = hits.into_iter().map(|(_, item)| item).collect();
-    Ok((reader, Page { items, next }))
+    let find = |index: &Search| finder(index, &query, paging.after, paging.limit);
+    let page = search.read(reader.position, find).await;
+    Ok((reader, page.ok_or(Code::SearchUnavailable)?))
 }
 
 async fn videos(

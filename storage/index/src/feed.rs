@@ -101,6 +101,10 @@ impl Index for FeedIndex {
         self.uncounted.retain(|(batch, _)| *batch > done);
         Ok(())
     }
+
+    fn is_slow(events: &[Event]) -> bool {
+        events.contains(&Event::ViewsChanged) || events.contains(&Event::SettingsChanged)
+    }
 }
 
 impl FeedIndex {

@@ -22,4 +22,10 @@ pub trait Index: Sized + Send + Sync + 'static {
     /// # Errors
     /// [`Fault`] when the state cannot be read. The index must then be rebuilt.
     fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault>;
+
+    /// Returns whether one of these events can make [`Index::update`] take longer than about a millisecond.
+    #[must_use]
+    fn is_slow(_events: &[Event]) -> bool {
+        false
+    }
 }

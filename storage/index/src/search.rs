@@ -8,18 +8,21 @@ mod table;
 mod tests;
 mod text;
 
+use std::collections::BTreeSet;
+
 use model::error::Fault;
 use model::event::Event;
 use model::id::{ID_MAX, SLOT_BITS, UserId, VideoId};
 use model::key::{self, Key as _};
 use model::media::Status;
+use model::page::Page;
 use model::read::Read as _;
 use model::view::View;
 use model::visibility::{self, Access, Context, Labels, Standing, Viewpoint};
 use model::{record, video};
 
 pub use self::query::Query;
-use self::table::{Kind, Table};
+use self::table::{Hit, Kind, Table};
 pub use self::text::tags;
 use crate::Index;
 
@@ -28,8 +31,8 @@ const CAPACITY: u64 = if cfg!(test) { 10_000 } else { 500_000 };
 /// A tag's rank has its number of videos above this many bits of a hash.
 const TAG_HASH_BITS: u32 = 40;
 
-/// The search index. Each query returns at most `count` results whose sort keys are below `after`, with those keys,
-/// in descending order.
+/// The search index. Each query returns a page of at most `limit` results, which is at least 1. `after` is the `next`
+/// of the previous page. A page may be short or empty before the end.
 pub struct Search {
     videos: Ring,
     users: Ring,
@@ -66,40 +69,38 @@ struct Entry {
 impl Search {
     /// Finds videos by title: those with the query as a hashtag first, then by likes and by age.
     #[must_use]
-    pub fn videos(&self, query: &Query, after: Option<u64>, count: usize) -> Vec<(u64, VideoId)> {
-        let hits = self.videos.table.find(query, after, count).into_iter();
-        hits.map(|(key, _)| (key, VideoId(key & ID_MAX))).collect()
+    pub fn videos(&self, query: &Query, after: Option<u64>, limit: usize) -> Page<VideoId> {
+        ids(self.videos.table.find(query, after, limit), VideoId)
     }
 
     /// Finds users by name and display name: exact matches first, then by followers and by age.
     #[must_use]
-    pub fn users(&self, query: &Query, after: Option<u64>, count: usize) -> Vec<(u64, UserId)> {
-        let hits = self.users.table.find(query, after, count).into_iter();
-        hits.map(|(key, _)| (key, UserId(key & ID_MAX))).collect()
+    pub fn users(&self, query: &Query, after: Option<u64>, limit: usize) -> Page<UserId> {
+        ids(self.users.table.find(query, after, limit), UserId)
     }
 
     /// Finds hashtags: an exact match first, then by their number of videos.
     #[must_use]
-    pub fn tags(&self, query: &Query, after: Option<u64>, count: usize) -> Vec<(u64, Tag)> {
-        let hits = self.tags.find(query, after, count).into_iter();
-        let tag = |(sort_key, slot)| {
+    pub fn tags(&self, query: &Query, after: Option<u64>, limit: usize) -> Page<Tag> {
+        let Page { items, next } = self.tags.find(query, after, limit);
+        let tag = |(_, slot)| {
             let key = text::keys(self.tags.text(slot)).next()?;
-            let (rank, _) = self.videos.table.with_key(key, !0, None, 1).pop()?;
-            let tag = Tag {
+            let best = self.videos.table.with_key(key, !0, None, 1);
+            Some(Tag {
                 key: key.to_owned(),
-                example: VideoId(rank & ID_MAX),
+                example: *ids(best, VideoId).first()?,
                 video_count: self.tags.ranks[slot] >> TAG_HASH_BITS,
-            };
-            Some((sort_key, tag))
+            })
         };
-        hits.filter_map(tag).collect()
+        let items = items.into_iter().filter_map(tag).collect();
+        Page { items, next }
     }
 
     /// Lists the videos whose hashtag is `tag`, newest first.
     #[must_use]
-    pub fn tagged(&self, tag: &Query, after: Option<u64>, count: usize) -> Vec<(u64, VideoId)> {
-        let hits = self.videos.table.with_key(&tag.key, ID_MAX, after, count);
-        hits.into_iter().map(|(id, _)| (id, VideoId(id))).collect()
+    pub fn tagged(&self, tag: &Query, after: Option<u64>, limit: usize) -> Page<VideoId> {
+        let hits = self.videos.table.with_key(&tag.key, ID_MAX, after, limit);
+        ids(hits, VideoId)
     }
 
     fn set_video(
@@ -151,13 +152,14 @@ impl Search {
 
     fn count_tags(&mut self, document: &str, step: i64) {
         for key in text::keys(document) {
-            let known = self.tags.with_key(key, !0, None, 1).pop();
-            let (rank, slot) = known.unwrap_or_else(|| {
+            let slot = self.tags.slot_of(key).unwrap_or_else(|| {
                 let slot = self.free_tags.pop().unwrap_or(self.tags.ranks.len());
                 self.tags.set(slot, format!("#{key}"));
-                (text::hash(key) >> (u64::BITS - TAG_HASH_BITS), slot)
+                self.tags.ranks[slot] = text::hash(key) >> (u64::BITS - TAG_HASH_BITS);
+                slot
             });
-            self.tags.ranks[slot] = rank.saturating_add_signed(step << TAG_HASH_BITS);
+            let rank = &mut self.tags.ranks[slot];
+            *rank = rank.saturating_add_signed(step << TAG_HASH_BITS);
             if self.tags.ranks[slot] >> TAG_HASH_BITS == 0 {
                 self.tags.set(slot, String::new());
                 self.free_tags.push(slot);
@@ -199,6 +201,7 @@ impl Index for Search {
     }
 
     fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault> {
+        let mut authors = BTreeSet::new();
         for event in events {
             match *event {
                 Event::Liked { video, .. } => self.videos.add(video.0, 1),
@@ -214,16 +217,30 @@ impl Index for Search {
                 Event::StandingChanged { user, old, new } => {
                     self.refresh_user(view, user)?;
                     if is_public(&Access::default(), &old) != is_public(&Access::default(), &new) {
-                        let own = self.videos.entries.iter().filter(|it| it.author == user.0);
-                        for id in own.map(|it| VideoId(it.id)).collect::<Vec<_>>() {
-                            self.refresh_video(view, id)?;
-                        }
+                        authors.insert(user.0);
                     }
                 }
                 _ => {}
             }
         }
+        if !authors.is_empty() {
+            let own = self
+                .videos
+                .entries
+                .iter()
+                .filter(|it| authors.contains(&it.author));
+            for id in Vec::from_iter(own.map(|it| VideoId(it.id))) {
+                self.refresh_video(view, id)?;
+            }
+        }
         Ok(())
+    }
+
+    /// A change of standing can show or hide all videos of a user.
+    fn is_slow(events: &[Event]) -> bool {
+        events
+            .iter()
+            .any(|it| matches!(it, Event::StandingChanged { .. }))
     }
 }
 
@@ -269,6 +286,11 @@ impl Ring {
             self.table.ranks[slot] = magnitude * (ID_MAX + 1) + id;
         }
     }
+}
+
+fn ids<T>(Page { items, next }: Page<Hit>, id: fn(u64) -> T) -> Page<T> {
+    let items = items.iter().map(|(key, _)| id(key & ID_MAX)).collect();
+    Page { items, next }
 }
 
 fn is_public(video: &Access, author: &Standing) -> bool {

@@ -144,6 +144,15 @@ impl Work for Case {
         // A thousand users are online.
         let token = &tokens[any(tokens.len().min(1_000))];
         ask.authorization = format!("Bearer {token}").parse().ok();
-        client.send(ask.plain()).await.map(drop)
+        // A node takes a limited number of views per second, and then asks clients to retry.
+        for _ in 0..100 {
+            match client.send(ask.clone().plain()).await {
+                Err(Trouble::Http(503)) if self.0 == "views" => {
+                    tokio::time::sleep(Duration::from_millis(500)).await
+                }
+                done => return done.map(drop),
+            }
+        }
+        Err(Trouble::Late)
     }
 }

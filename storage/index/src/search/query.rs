@@ -52,6 +52,9 @@ impl Query {
             (Match::Key, _) => vec![text::key_gram(&self.key)],
             (Match::Words, _) => self.terms.iter().flat_map(words).collect(),
             (Match::Loose, _) if self.key.len() > LOOSE_BYTES_MAX => Vec::new(),
+            (Match::Loose, Kind::Names) if self.key.len() == 1 => {
+                text::spelling_grams(&format!(" {}", self.key), |_| [])
+            }
             (Match::Loose, Kind::Names) => text::spelling_grams(&self.key, |_| []),
             (Match::Loose, Kind::Titles) if !self.terms.iter().any(|it| is_divisible(it)) => {
                 Vec::new()

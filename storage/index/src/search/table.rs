@@ -2,11 +2,18 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
+use model::page::Page;
+
 use super::query::{Match, Query};
 use super::text::{self, Gram};
 
 /// A sort key has the kind of match above this many bits of rank.
 const RANK_BITS: u32 = 60;
+
+/// A page ends early after this many candidates for one kind of match, which bounds its cost.
+const CHECKS_MAX: usize = if cfg!(test) { 20 } else { 1_000 };
+/// A candidate is in this many of the shortest lists of a query.
+const LISTS_MAX: usize = 6;
 
 /// A sort key and a slot.
 pub(super) type Hit = (u64, usize);
@@ -58,6 +65,9 @@ impl Table {
                 if let Ok(at) = list.binary_search(&number) {
                     list.remove(at);
                 }
+                if list.is_empty() {
+                    self.postings.remove(&gram);
+                }
             }
             for gram in self.grams(&new) {
                 let list = self.postings.entry(gram).or_default();
@@ -76,18 +86,17 @@ impl Table {
     }
 
     /// Returns the best matches, by the kind of match and then by rank.
-    pub(super) fn find(&self, query: &Query, after: Option<u64>, count: usize) -> Vec<Hit> {
-        let mut hits = Vec::new();
+    pub(super) fn find(&self, query: &Query, after: Option<u64>, limit: usize) -> Page<Hit> {
+        let mut page = Page::default();
         for wanted in [Match::Key, Match::Words, Match::Loose] {
-            hits.extend(self.best(
-                &query.grams(wanted, self.kind),
-                |rank| (wanted as u64) << RANK_BITS | rank,
-                after,
-                count - hits.len(),
-                |text| query.check(text, self.kind) == Some(wanted),
-            ));
+            let sort_key = |rank| (wanted as u64) << RANK_BITS | rank;
+            let is_match = |text: &str| query.check(text, self.kind) == Some(wanted);
+            if page.next.is_none() {
+                let grams = query.grams(wanted, self.kind);
+                self.fill(&mut page, &grams, sort_key, (after, limit), is_match);
+            }
         }
-        hits
+        page
     }
 
     /// Returns the documents that have `key`, by the bits of their ranks that are in `mask`.
@@ -96,37 +105,77 @@ impl Table {
         key: &str,
         mask: u64,
         after: Option<u64>,
-        count: usize,
-    ) -> Vec<Hit> {
+        limit: usize,
+    ) -> Page<Hit> {
+        let (mut page, grams) = (Page::default(), [text::key_gram(key)]);
         let has_key = |text: &str| text::keys(text).any(|it| it == key);
-        let grams = [text::key_gram(key)];
-        self.best(&grams, |rank| rank & mask, after, count, has_key)
+        self.fill(&mut page, &grams, |it| it & mask, (after, limit), has_key);
+        page
     }
 
-    /// Walks the shortest list of `grams`, all of which a match has. It reads the text only of documents that
-    /// would be among the best so far.
+    /// Returns the slot of the document that has only `key`.
+    pub(super) fn slot_of(&self, key: &str) -> Option<usize> {
+        let mut slots = self.list(text::key_gram(key)).iter().map(|it| *it as usize);
+        slots.find(|slot| text::keys(&self.texts[*slot]).eq([key]))
+    }
+
+    /// Appends matches, each of which has all `grams`. Sets `page.next` if there may be more.
+    fn fill(
+        &self,
+        page: &mut Page<Hit>,
+        grams: &[Gram],
+        sort_key: impl Fn(u64) -> u64,
+        (mut after, limit): (Option<u64>, usize),
+        is_match: impl Fn(&str) -> bool,
+    ) {
+        // Most candidates match, so the first round usually suffices.
+        for count in [2 * limit + 1, CHECKS_MAX] {
+            let candidates = self.best(grams, &sort_key, after, count);
+            for &hit in candidates.iter().filter(|it| is_match(&self.texts[it.1])) {
+                if page.len() == limit {
+                    page.next = page.last().map(|it| it.0);
+                    return;
+                }
+                page.items.push(hit);
+            }
+            if candidates.len() < count {
+                return;
+            }
+            after = candidates.last().map(|it| it.0);
+        }
+        page.next = after;
+    }
+
+    /// Returns the `count` candidates with the highest sort keys below `after`. It reads no texts.
     fn best(
         &self,
         grams: &[Gram],
         sort_key: impl Fn(u64) -> u64,
         after: Option<u64>,
         count: usize,
-        is_match: impl Fn(&str) -> bool,
     ) -> Vec<Hit> {
-        let list = |gram| self.postings.get(gram).map_or(&[][..], Vec::as_slice);
-        let shortest = grams.iter().map(list).min_by_key(|it| it.len());
-        let slots = shortest.filter(|_| count > 0).unwrap_or_default();
+        let mut lists = Vec::from_iter(grams.iter().map(|it| self.list(*it)));
+        lists.sort_by_key(|it| it.len());
+        lists.dedup_by_key(|it| it.as_ptr());
+        lists.truncate(LISTS_MAX);
+        let Some((shortest, others)) = lists.split_first_mut() else {
+            return Vec::new();
+        };
         let (mut best, mut keys) = (BinaryHeap::new(), 0..after.unwrap_or(u64::MAX));
-        for slot in slots.iter().rev().map(|slot| *slot as usize) {
-            let key = sort_key(self.ranks[slot]);
-            if keys.contains(&key) && is_match(&self.texts[slot]) {
-                best.push(Reverse((key, slot)));
+        for &slot in shortest.iter().rev() {
+            let key = sort_key(self.ranks[slot as usize]);
+            if keys.contains(&key) && others.iter_mut().all(|it| cut_after(it, slot)) {
+                best.push(Reverse((key, slot as usize)));
                 if best.len() > count {
                     keys.start = best.pop().map_or(0, |Reverse((key, _))| key);
                 }
             }
         }
         best.into_sorted_vec().into_iter().map(|it| it.0).collect()
+    }
+
+    fn list(&self, gram: Gram) -> &[u32] {
+        self.postings.get(&gram).map_or(&[], Vec::as_slice)
     }
 
     fn grams(&self, document: &str) -> Vec<Gram> {
@@ -139,4 +188,16 @@ impl Table {
         }
         grams
     }
+}
+
+/// Removes the slots above `slot`, and returns whether the list has it. It is usually near the end.
+fn cut_after(list: &mut &[u32], slot: u32) -> bool {
+    let near = list.len().saturating_sub(16);
+    let from = if list.get(near) <= Some(&slot) {
+        near
+    } else {
+        0
+    };
+    *list = &list[..from + list[from..].partition_point(|it| *it <= slot)];
+    list.last() == Some(&slot)
 }

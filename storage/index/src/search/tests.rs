@@ -1,6 +1,4 @@
 //! Runs commands, and compares the index that follows them with one that is built afterwards.
-use std::collections::BTreeSet;
-
 use harness::rng::Rng;
 use model::command::{Command, Operation, Reply, RequestId};
 use model::deletion::{DeleteVideo, ForceDelete};
@@ -76,10 +74,10 @@ impl World {
     /// Returns the titles, the names and the tags that `words` finds.
     fn find(&self, words: &str) -> [String; 3] {
         let (query, state) = (Query::new(words), &self.state);
-        let title = |(_, id)| video::record(state, id).unwrap().unwrap().title;
-        let name = |(_, user)| state.read(&key::UserById { user }).unwrap().unwrap().name;
+        let title = |id| video::record(state, id).unwrap().unwrap().title;
+        let name = |user| state.read(&key::UserById { user }).unwrap().unwrap().name;
         let spelling = |it: &Tag| it.name(state).unwrap().unwrap();
-        let tag = |(_, it)| format!("{} {}", spelling(&it), it.video_count);
+        let tag = |it| format!("{} {}", spelling(&it), it.video_count);
         let [followed, built] = [&self.index, &Search::build(state).unwrap()].map(|it| {
             let videos = Vec::from_iter(it.videos(&query, None, 9).into_iter().map(title));
             let users = Vec::from_iter(it.users(&query, None, 9).into_iter().map(name));
@@ -125,7 +123,7 @@ fn results_follow_likes_edits_and_deletions() {
     }
     world.run(Some(1), Unlike { video: videos[2] });
     check(&world, "猫", "#貓|#猫#貓|猫1|#猫粮;猫|猫王;貓 2|猫粮 1");
-    let (_, user) = world.index.users(&Query::new("猫王"), None, 1)[0];
+    let user = world.index.users(&Query::new("猫王"), None, 1)[0];
     world.run(Some(1), model::relation::Follow { user });
     check(&world, "mao", ";猫王|猫;貓 2|猫粮 1");
 
@@ -147,6 +145,15 @@ fn the_oldest_videos_make_room() {
     let (video, title) = (videos[0], Some("#first again".to_owned()));
     world.run(Some(0), EditVideo { video, title });
     assert_eq!(world.find("first"), ["#first too", "", "first 1"]);
+}
+
+#[test]
+fn a_page_ends_after_many_candidates_that_do_not_match() {
+    let (mut world, videos) = World::new(&["a"], &["一二三"]);
+    (0..40).for_each(|_| _ = world.publish("一二 二三"));
+    let find = |after| world.index.videos(&Query::new("一二三"), after, 1);
+    assert!(find(None).is_empty());
+    assert_eq!(find(find(None).next).items, videos);
 }
 
 /// `YIN_TITLES` names a file with real titles, each at the start of a line. Otherwise they are random.
@@ -176,14 +183,15 @@ fn pages_have_every_title_that_a_scan_finds() {
         is_chinese.then(|| String::from_iter(part))
     };
     let (mut queries, mut scanned) = (0, 0);
-    for words in (0..100_000).filter_map(random).take(1_000) {
+    for words in Vec::from_iter((0..100_000).filter_map(random).take(1_000)) {
         let (query, mut found, mut after) = (Query::new(&words), BTreeSet::new(), None);
-        while let page @ [.., (last, _)] = &world.index.videos(&query, after, 100)[..] {
-            assert!(
-                page.iter().all(|(_, id)| found.insert(*id)),
-                "{words} repeats"
-            );
-            after = Some(*last);
+        for _ in 0..titles.len() {
+            let page = world.index.videos(&query, after, 1 + rng.index(50));
+            assert!(page.iter().all(|id| found.insert(*id)), "{words} repeats");
+            after = page.next;
+            if after.is_none() {
+                break;
+            }
         }
         for (title, id) in titles
             .iter()

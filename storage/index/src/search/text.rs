@@ -136,12 +136,13 @@ pub(super) fn word_grams(folded: &str) -> Vec<Gram> {
     grams
 }
 
+/// This has more bits than other grams, so that a rare hashtag does not share the list of a common one.
 pub(super) fn key_gram(key: &str) -> Gram {
-    gram(mix(hash(key), '#'))
+    (hash(key) >> 32) as Gram | 1 << GRAM_BITS
 }
 
 /// Returns the dense characters of a name, and each pair of other characters that is adjacent in one of its
-/// spellings.
+/// spellings. The first letter of each syllable also makes a pair with a space.
 pub(super) fn spelling_grams<R>(name: &str, readings: impl Fn(char) -> R) -> Vec<Gram>
 where
     R: IntoIterator<Item = &'static str>,
@@ -158,7 +159,7 @@ where
         }
         for syllable in readings(letter) {
             let at = |index: usize| char::from(syllable.as_bytes()[index]);
-            grams.extend(before.iter().map(|end| pair(*end, at(0))));
+            grams.extend(before.iter().chain(&[' ']).map(|end| pair(*end, at(0))));
             grams.extend((1..syllable.len()).map(|index| pair(at(index - 1), at(index))));
             ends.extend([0, initial(syllable) - 1, syllable.len() - 1].map(at));
         }
