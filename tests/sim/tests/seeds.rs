@@ -88,6 +88,7 @@ fn fixed_seeds_pass() {
     );
     assert!(total(&told, "deletions") > count, "hardly any deletions");
     assert!(total(&told, "views") > count, "hardly any views");
+    assert!(total(&told, "uploads") > count, "hardly any uploads");
     let machines = passed(&sim(&[
         "--seed",
         "1",

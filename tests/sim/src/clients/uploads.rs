@@ -20,6 +20,8 @@ impl Client {
             self.judge("an upload keeps its bytes", judged);
             acknowledged = offset;
         }
+        let is_complete = u64::from(acknowledged == 3);
+        self.lobby.watch.count(|it| it.uploads += is_complete);
         Some(())
     }
 

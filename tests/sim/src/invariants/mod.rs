@@ -51,6 +51,8 @@ pub struct Coverage {
     pub transcodes: u64,
     /// The highest view count that was read.
     pub views: u64,
+    /// Resumable uploads that received all their bytes.
+    pub uploads: u64,
     /// Acknowledged deletions of videos and accounts.
     pub deletions: u64,
     /// Nodes that were started on an older copy of their disk.
