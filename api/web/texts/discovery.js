@@ -30,7 +30,6 @@ addTexts({
   notInterested: ["Not interested", "不感兴趣"],
   notInterestedDone: ["This video won’t be recommended again.", "将不再推荐这个视频。"],
   recommendations: ["Feed and history", "推荐与观看记录"],
-  manageHistory: ["Manage your feed and history", "管理推荐与观看记录"],
   "preference.personalized": ["Personalized feed", "个性化推荐"],
   "preferenceHint.personalized": [
     "“For you” adapts to what you watch and like. If this is off, it shows popular and new videos.",
@@ -52,7 +51,7 @@ addTexts({
   noActivityHint: ["Likes, comments, mentions and new followers appear here.", "点赞、评论、提及和新粉丝会出现在这里。"],
   newActivity: ["New: ", "新消息："],
   someone: ["Someone", "有人"],
-  andOthers: [" and {short} other| and {short} others", " 和其他 {short} 人"],
+  andOthers: [" and {short} other | and {short} others ", " 和其他 {short} 人"],
   "notified.like": ["liked your video", "赞了你的视频"],
   "notified.comment": ["commented on your video", "评论了你的视频"],
   "notified.reply": ["replied to your comment", "回复了你的评论"],
