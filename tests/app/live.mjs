@@ -66,7 +66,7 @@ export async function liveStory({ browser, home, out, sample, step }) {
     await nextPing();
     requests.length = 0;
     await nextPing();
-    assert.deepEqual(requests.filter((url) => !url.endsWith("/v1/views")), []);
+    assert.deepEqual(requests.filter((url) => !/v1\/(views|events)$/.test(url)), []);
   });
 
   await step("she turns likes off and push on, and the service worker shows a push message", async () => {
