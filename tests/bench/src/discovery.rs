@@ -148,7 +148,7 @@ impl Work for Case {
         for _ in 0..100 {
             match client.send(ask.clone().plain()).await {
                 Err(Trouble::Http(503)) if self.0 == "views" => {
-                    tokio::time::sleep(Duration::from_millis(500)).await
+                    tokio::time::sleep(Duration::from_millis(500)).await;
                 }
                 done => return done.map(drop),
             }
