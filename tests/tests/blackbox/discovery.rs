@@ -41,10 +41,12 @@ async fn taste_groups_are_found_and_a_node_from_a_snapshot_agrees() {
         videos.rotate_left(number);
         watch(node, &fans[number].token, &videos).await;
     }
-    for ((node, taste), videos) in nodes.iter().zip(TASTES).zip(&groups) {
+    for node in nodes {
         let counts = || list(node, "", "/feeds/latest?limit=100", "view_count");
         let is_counted = async || (counts().await == [4; 42]).then_some(());
         until("the view counts", PATIENCE, is_counted).await;
+    }
+    for ((node, taste), videos) in nodes.iter().zip(TASTES).zip(&groups) {
         let newcomer = client.register(&taste[1..]).await;
         watch(node, &newcomer.token, &videos[..4]).await;
         let titles = list(node, &newcomer.token, "/feeds/for-you?limit=10", "title").await;

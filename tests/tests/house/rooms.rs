@@ -94,7 +94,7 @@ pub(crate) const ARROWS: [(&str, &str, &[&str]); 23] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 7] = [
+pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 8] = [
     // Seeds.
     ("index", &["harness"]),
     // Seeds, and a transport for a whole node in one process.
