@@ -124,6 +124,10 @@ async fn relate([anna, friend, pest, shy]: [&Api; 4]) {
     put(anna, friend, "mute").await;
     put(shy, anna, "mute").await;
     put(pest, anna, "block").await;
+    let key = &anna.get("/site").await["push_public_key"];
+    let keys = json!({"p256dh": key, "auth": "A".repeat(22)});
+    let device = json!({"endpoint": "https://a.example/", "keys": keys});
+    anna.send("POST /me/push-subscriptions", device).await;
 }
 
 #[tokio::test]
@@ -133,21 +137,13 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let (pest, shy) = (guest.register("pest").await, guest.register("shy").await);
     let (own, other) = (anna.publish("mine").await, friend.publish("theirs").await);
     let avatar = anna.get(&own).await["cover_url"].clone();
-    let cover = reqwest::get(avatar.as_str().unwrap())
-        .await
-        .unwrap()
-        .bytes()
-        .await
-        .unwrap();
+    let cover = reqwest::get(avatar.as_str().unwrap()).await.unwrap();
+    let cover = cover.bytes().await.unwrap();
     let set_avatar = anna.request("PUT /me/avatar").body(cover.clone());
     anna.client.send(set_avatar).await.is(200);
     anna.call(&format!("PUT {other}/like")).await.is(204);
     let comment = post(&anna, &format!("{other}/comments"), "\"nice\" 好").await;
     post(&friend, &format!("{own}/comments"), "not anna's").await;
-    let keys =
-        json!({"p256dh": guest.get("/site").await["push_public_key"], "auth": "A".repeat(22)});
-    let device = json!({"endpoint": "https://a.example/", "keys": keys});
-    anna.send("POST /me/push-subscriptions", device).await;
     relate([&anna, &friend, &pest, &shy]).await;
     anna.send(&format!("PATCH {own}"), json!({"audience": "private"}))
         .await

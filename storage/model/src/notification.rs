@@ -202,9 +202,9 @@ pub(crate) fn commented(
     if !is_enabled(at) {
         return Ok(());
     }
-    let thread = comment.reply_to.map_or(0, |it| it.0);
+    let parent = comment.reply_to.map_or(0, |it| it.0);
     let about = |kind: Kind, detail| kind.about(Some(video), detail);
-    let mut all = Vec::from_iter(answered.iter().map(|&it| (it, about(Kind::Reply, thread))));
+    let mut all = Vec::from_iter(answered.iter().map(|&it| (it, about(Kind::Reply, parent))));
     let named = mentioned(&at.db, video, &comment.text)?;
     all.extend(named.into_iter().map(|it| (it, about(Kind::Mention, 1))));
     let record = crate::video::record(&at.db, video)?;

@@ -13,7 +13,7 @@ const CRATES: &[(&str, Lines)] = &[
             &["server", "metric_table"],
             &["douyin", "v1"],
             &["service"],
-            &["upload", "delivery", "edge", "mail"],
+            &["upload", "delivery", "edge", "mail", "push"],
             &["http", "limits", "traces"],
             &["options", "seam", "words"],
         ],
