@@ -278,7 +278,7 @@ async fn new_features_wait_for_the_upgrade() {
         "PUT /conversations/{}/read",
         anna.register("berta").await.id()
     );
-    assert_eq!(anna.get("/site").await["features"], json!([]));
+    assert_eq!(anna.get("/site").await["features"], json!(["search"]));
     let early = anna.call(&mark).await;
     early.problem(503, "upgrade_in_progress", "");
     assert_eq!(early.header("x-yin-outcome"), Some("not_applied"));
