@@ -26,7 +26,9 @@ function show({ kind, actor_name, actor_count = 1, text, url, tag }) {
   const title = say(TITLES[kind] ?? ["New activity", "有新消息"]).replace("{name}", () => name);
   const body = text || (kind === "message" ? say(["Shared a video", "分享了一个视频"]) : "");
   const route = new URL(url, HOME).hash;
-  return registration.showNotification(title, { body, tag, icon: "icons/icon-192.png", data: { route } });
+  // Otherwise only the first message of a conversation would alert.
+  const renotify = kind === "message";
+  return registration.showNotification(title, { body, tag, renotify, icon: "icons/icon-192.png", data: { route } });
 }
 
 async function open(route) {

@@ -33,7 +33,7 @@ export async function discoveryStory({ browser, home, third, out, step }) {
     await gil.page.getByRole("searchbox").pressSequentially("xiaoy");
     await gil.sees("Lin Xiaoyu");
     await Promise.all([gil.page.waitForResponse(/\/follow$/), gil.button("Follow").click()]);
-    await gil.openFeed("Following");
+    await gil.page.goBack();
     await gil.video.getByText("The lake festival").waitFor();
   });
 

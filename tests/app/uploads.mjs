@@ -148,6 +148,24 @@ await ada.page.locator("input[type=file]").setInputFiles({ name: "a.mp4", mimeTy
 await ada.page.getByRole("alert").waitFor();
 await glanceAt(ada, "upload-rejected", out);
 
+console.log("a proxy's size limit makes the chunks smaller, and posting again after a lost response makes one video");
+await ada.page.route("**/v1/uploads/*", (route) => route.fulfill({ status: 413, body: "too large" }), { times: 1 });
+await ada.page.reload();
+await choose("IMG_4714.mp4");
+await ada.page.getByLabel("Title").fill("Only once");
+await ada.sees("Ready to post");
+assert.ok(patches.some((it) => it.url === patches.at(-1).url && it.offset === 4 * CHUNK));
+const published = new Promise((resolve) => {
+  ada.page.route("**/v1/videos", (route) => route.fetch().then(resolve), { times: 1 });
+});
+await ada.button("Post").click();
+await published;
+await ada.button("Cancel").click();
+await ada.button("Post").click();
+await ada.button("Post another one").waitFor();
+const own = await call(survivor.url, token, "GET", `users/${id}/videos`);
+assert.equal(own.items.filter((it) => it.title === "Only once").length, 1);
+
 console.log("in the middle of an upgrade, the app sends the file in a form");
 const site = await call(survivor.url, undefined, "GET", "site");
 const features = site.features.filter((it) => it !== "resumable_uploads");
@@ -160,7 +178,7 @@ await ada.page.getByLabel("Title").fill("In one piece");
 await ada.button("Post").click();
 await ada.sees("Your video is published.");
 assert.equal(patches.length, count);
-ada.hasNoFaults(400, 409, 423);
+ada.hasNoFaults(400, 409, 413, 423);
 await browser.close();
 // The relays still have silent connections.
 process.exit();

@@ -57,6 +57,8 @@ export function Feed({ list, onWatch, children }) {
   }, [list, place, video]);
   // Pages can be short, so one may not be enough.
   useEffect(() => { if (videos.length - place <= LEFT_MIN) list.more(); }, [list, place, videos]);
+  // The user may have followed someone since.
+  useEffect(() => { if (list === following && videos.length === 0) list.refresh(); }, [list]);
   // Before the next page starts a video or loads the watch history.
   useLayoutEffect(() => pauseAll, []);
   useEffect(() => followVisibility(box.current, setPlace), [videos]);

@@ -21,6 +21,16 @@ export const endedName = new Store(undefined);
 /** The link keys of unlisted videos, by video id. `call` adds the key to every request about such a video. */
 export const linkKeys = new Map();
 
+/** What live events announce. The node that serves a read may lag the one that sent the event. */
+const ANNOUNCED = /^(conversations|notifications|me)\b/;
+const LAG_MAX_MS = 10_000;
+let announcedAt = -Infinity;
+
+/** Makes the next reads of what events announce linearizable. Other reads need no leader, and stay available. */
+export function expectChanges() {
+  announcedAt = performance.now();
+}
+
 /** Returns `send(token)`; without a login, the token is undefined. If the session has ended, forgets it and throws. */
 export async function withToken(send) {
   const token = account.value?.token;
@@ -39,7 +49,8 @@ export async function withToken(send) {
 /** Sends a request to `/v1/{path}`, with the token if there is one. The options are those of `request`. */
 export function call(method, path, options) {
   const query = { key: linkKeys.get(path.match(/^videos\/(\d+)/)?.[1]), ...options?.query };
-  return withToken((token) => request(method, `v1/${path}`, { ...options, query, token }));
+  const isFresh = method === "GET" && ANNOUNCED.test(path) && performance.now() - announcedAt < LAG_MAX_MS;
+  return withToken((token) => request(method, `v1/${path}`, { ...options, query, token, isFresh }));
 }
 
 /** Reads a resource. If the session has ended, reads it again without a login. */

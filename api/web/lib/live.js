@@ -6,7 +6,7 @@
 // `reset`, events may have been missed, so listeners reload what they show.
 import { useEffect, useRef } from "preact/hooks";
 
-import { account } from "./account.js";
+import { account, expectChanges } from "./account.js";
 import { has, site } from "./site.js";
 import { Store } from "./store.js";
 import { followStream } from "./stream.js";
@@ -51,6 +51,7 @@ export function coalesced(load) {
 function receive({ user, event, id }) {
   if (user !== account.value?.id) return;
   position = id ?? position;
+  if (event.kind !== "ping") expectChanges();
   latest.value = event;
 }
 

@@ -68,14 +68,15 @@ export class Failure extends Error {
  * Sends a request with failover. Returns the response body (`{}` if there is none), or throws a [Failure].
  *
  * `body` is a Blob or is sent as JSON. `key` is the idempotency key. With `keepalive`, the request outlives the page.
- * The other options are those of [askNodes].
+ * With `isFresh`, a read sees every committed write. The other options are those of [askNodes].
  */
-export function request(method, path, { query = {}, body, token, key, keepalive, ...options } = {}) {
+export function request(method, path, { query = {}, body, token, key, keepalive, isFresh, ...options } = {}) {
   const search = new URLSearchParams(given(query)).toString();
   const isJson = body !== undefined && !(body instanceof Blob);
   const headers = given({
     Authorization: token && `Bearer ${token}`,
     "Idempotency-Key": key,
+    "X-Yin-Consistency": isFresh && "linearizable",
     "Content-Type": isJson && "application/json",
   });
   const sent = { method, headers, keepalive, body: isJson ? JSON.stringify(body) : body };

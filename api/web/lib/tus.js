@@ -5,6 +5,9 @@ import { Failure, askNodes, checked } from "./server.js";
 
 /** Small enough for proxies that buffer or limit bodies. A node also keeps the start of a broken request. */
 const CHUNK_BYTES = 8 << 20;
+/** When a proxy rejects a chunk as too large, its size is halved, down to this. */
+const CHUNK_BYTES_MIN = 1 << 18;
+const TOO_LARGE = 4003;
 /** After this time without progress or a response, the connection counts as lost. */
 const STALL_MS = 15_000;
 /** The user is told earlier. */
@@ -22,13 +25,14 @@ export async function transfer(file, id, { signal, report }) {
   const onSilence = () => report({ isWaiting: true });
   /** Unknown after a failure. */
   let offset;
+  let chunkBytes = CHUNK_BYTES;
   const sendChunk = async (tus) => {
     const start = offset ?? offsetOf(await tus("HEAD", `v1/uploads/${id}`, TUS, null, { onSilence }));
     offset = undefined;
     report({ sent: start, isWaiting: false });
     if (start === file.size) return start;
     // An unreadable file would look like a network error. Phones delete the copy that they gave to the browser.
-    const chunk = await file.slice(start, start + CHUNK_BYTES).arrayBuffer().catch(unreadable);
+    const chunk = await file.slice(start, start + chunkBytes).arrayBuffer().catch(unreadable);
     const headers = { ...TUS, "Upload-Offset": start, "Content-Type": "application/offset+octet-stream" };
     // These bytes may only have reached a buffer, so they never complete the file.
     const onProgress = ({ loaded }) => report({ sent: Math.min(start + loaded, file.size - 1), isWaiting: false });
@@ -44,8 +48,9 @@ export async function transfer(file, id, { signal, report }) {
     try {
       offset = await ask(sendChunk);
     } catch (failure) {
-      if (failure.code !== UPLOAD_NOT_FOUND || isNew) throw failure;
-      id = null;
+      if (failure.code === TOO_LARGE && chunkBytes > CHUNK_BYTES_MIN) chunkBytes /= 2;
+      else if (failure.code === UPLOAD_NOT_FOUND && !isNew) id = null;
+      else throw failure;
     }
   }
   report({ sent: file.size });
@@ -146,6 +151,8 @@ function succeeded(request) {
     // A response to HEAD has no body.
     problem ??= { code: { 401: 2002, 404: UPLOAD_NOT_FOUND }[status], detail: `status ${status}` };
   }
+  // A proxy's response has no problem object.
+  if (status === 413 && !problem?.code) problem = { code: TOO_LARGE };
   if (status === 0) throw new Failure({ detail: "the connection was lost" });
   return checked(status, problem, request.getResponseHeader("Retry-After"));
 }

@@ -1,6 +1,6 @@
 // The current upload. It begins when a file is chosen, continues while other pages are open, and resumes after a
 // reload when the same file is chosen again.
-import { account, asUser } from "./account.js";
+import { account, asUser, endedName } from "./account.js";
 import { newKey } from "./keys.js";
 import { keepVideo } from "./records.js";
 import { has, site } from "./site.js";
@@ -20,13 +20,15 @@ let owner = account.value?.id;
  * `file`, `title`, `failure`, and `step`: `"editing"`, `"sending"` once the user has posted, `"checking"` when the last
  * byte is sent too, or `"done"` when the cluster has accepted the `video`. `access` has the audience, comment and label
  * fields that the user has changed. `sent` counts bytes, `isMoving` says that more are being sent, and `isWaiting` that
- * there is no connection. `stored` is `{ id, fingerprint, name }` of the upload in the cluster.
+ * there is no connection. `stored` is `{ id, fingerprint, name, isPosted }` of the upload in the cluster.
  */
 export const upload = new Store(blank());
 /** Aborts all requests for the current file. */
 let sending = new AbortController();
 /** The running or finished transfer of the current file: a promise of its upload's id. */
 let transferring = null;
+/** The ids of the uploads that this tab has sent to. It holds a Web Lock for each, which other tabs can see. */
+const used = new Set();
 
 export function edit(changes) {
   const { title, access, failure } = { ...upload.value, ...changes };
@@ -104,12 +106,19 @@ async function sendFile(file, signal) {
     signal.throwIfAborted();
     // First, because it counts against the quota.
     if (upload.value.stored?.fingerprint !== fingerprint) await forgetStored();
+    const { stored } = upload.value;
+    if (stored) use(stored.id);
+    // A published upload looks like an expired one. Posting it again returns the same video.
+    if (stored?.isPosted) {
+      set({ sent: file.size });
+      return stored.id;
+    }
     const report = ({ id, ...changes }) => {
       if (signal.aborted) return;
-      if (id) store({ id, fingerprint, name: file.name });
+      if (id) store({ id: use(id), fingerprint, name: file.name });
       set(changes);
     };
-    return await transfer(file, upload.value.stored?.id, { signal, report });
+    return await transfer(file, stored?.id, { signal, report });
   } catch (failure) {
     if (failure.code === NOT_A_VIDEO) forgetStored();
     throw failure;
@@ -120,6 +129,7 @@ async function sendFile(file, signal) {
 
 async function postUpload(fields, signal, mayRestart = true) {
   const body = JSON.stringify({ ...fields, upload_id: await start() });
+  store({ ...upload.value.stored, isPosted: true });
   set({ step: "checking" });
   const post = (send) => send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
     patienceMs: CHECK_MS,
@@ -131,6 +141,7 @@ async function postUpload(fields, signal, mayRestart = true) {
     if (failure.code !== UPLOAD_NOT_FOUND || !mayRestart) throw failure;
     // It has expired while the form was open.
     transferring = null;
+    store(null);
     set({ step: "sending" });
     return postUpload(fields, signal, false);
   }
@@ -163,10 +174,19 @@ function store(stored) {
   set({ stored });
 }
 
-function forgetStored() {
+function use(id) {
+  if (!used.has(id)) navigator.locks?.request(`yin.upload.${id}`, { mode: "shared" }, () => new Promise(() => {}));
+  used.add(id);
+  return id;
+}
+
+/** Also deletes the upload, unless it belongs to another open tab. */
+async function forgetStored() {
   const { stored } = upload.value;
   store(null);
-  return stored && abandon(stored.id);
+  if (!stored) return;
+  const locks = used.has(stored.id) ? undefined : await navigator.locks?.query();
+  if (!locks?.held.some(({ name }) => name === `yin.upload.${stored.id}`)) await abandon(stored.id);
 }
 
 /** Tells the outcome to a user who has left the upload page. */
@@ -179,6 +199,8 @@ function isBusy() {
 }
 
 account.follow((own) => {
+  // After a logout. If the session has only ended, the upload waits for the next login.
+  if (!own && !endedName.value && upload.value.step !== "done") stop();
   if (!own || own.id === owner) return;
   owner = own.id;
   stop();

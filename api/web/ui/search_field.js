@@ -6,6 +6,8 @@ import { Icon } from "./icon.js";
 import { t } from "../lib/texts.js";
 
 const PAUSE_MS = 250;
+/** While an input method composes a word. Android keyboards do that for Latin words too. */
+const COMPOSING_PAUSE_MS = 1_200;
 const CHARACTERS_MAX = 64;
 
 /** Calls `onSearch` with the trimmed text after a pause in typing. `value` is the text that was searched for last. */
@@ -36,6 +38,7 @@ export function SearchField({ label, value, onSearch }) {
     // Closes a phone's keyboard.
     if (matchMedia("(pointer: coarse)").matches) field.current.blur();
   };
+  const onInput = ({ target, isComposing }) => search(target.value, isComposing ? COMPOSING_PAUSE_MS : PAUSE_MS);
   const clear = () => {
     search("", 0);
     field.current.focus();
@@ -44,7 +47,7 @@ export function SearchField({ label, value, onSearch }) {
     <form class="field search-field" role="search" onSubmit=${submit}>
       <${Icon} name="search" />
       <input type="search" maxlength=${CHARACTERS_MAX} placeholder=${label} aria-label=${label} value=${text} ref=${field}
-        autocapitalize="none" spellcheck=${false} onInput=${(event) => search(event.target.value, PAUSE_MS)} />
+        autocapitalize="none" spellcheck=${false} onInput=${onInput} oncompositionend=${onInput} />
       ${text && html`
         <button type="button" class="plain" aria-label=${t("clearSearch")} onClick=${clear}><${Icon} name="close" /></button>
       `}
