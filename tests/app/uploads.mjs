@@ -150,7 +150,8 @@ await glanceAt(ada, "upload-rejected", out);
 
 console.log("a proxy's size limit makes the chunks smaller, and posting again after a lost response makes one video");
 await ada.page.route("**/v1/uploads/*", (route) => route.fulfill({ status: 413, body: "too large" }), { times: 1 });
-await ada.page.reload();
+await ada.page.goto("about:blank");
+await ada.page.goto(`${survivor.url}/#/upload`);
 await choose("IMG_4714.mp4");
 await ada.page.getByLabel("Title").fill("Only once");
 await ada.sees("Ready to post");
