@@ -51,6 +51,15 @@ impl Steps {
             }
             .into(),
             7..14 => FileAppeal { action, text }.into(),
+            // Otherwise few histories would have a moderator.
+            14 | 15 => Decide {
+                subject: Some(Subject::User(user(rng, oracle))),
+                appeal: None,
+                measure: M::SetRole(Role::ALL[1 + rng.index(2)]),
+                reason: text,
+                is_operator: true,
+            }
+            .into(),
             _ => Decide {
                 subject: Some(subject),
                 appeal: rng
