@@ -149,7 +149,8 @@ await ada.page.getByRole("alert").waitFor();
 await glanceAt(ada, "upload-rejected", out);
 
 console.log("a proxy's size limit makes the chunks smaller, and posting again after a lost response makes one video");
-await ada.page.route("**/v1/uploads/*", (route) => route.fulfill({ status: 413, body: "too large" }), { times: 1 });
+const tooLarge = { status: 413, headers: { "Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "*" } };
+await ada.page.route("**/v1/uploads/*", (route) => route.fulfill(tooLarge), { times: 1 });
 await ada.page.goto("about:blank");
 await ada.page.goto(`${survivor.url}/#/upload`);
 await choose("IMG_4714.mp4");
