@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Starts a cluster on Kubernetes, and upgrades it: the same command does both.
 #
-#   deploy/kubernetes.sh [--namespace NAME] [--release NAME] ARGUMENTS OF HELM...
+#   deploy/kubernetes.sh [--namespace NAME] [--kube-context NAME] [--release NAME] ARGUMENTS OF HELM...
 #   deploy/kubernetes.sh --namespace video --values my-values.yaml
 #
 # It runs `helm upgrade --install` with the chart in deploy/chart. The first time, it founds the cluster and stores
@@ -11,18 +11,34 @@ set -euo pipefail
 
 chart=$(dirname "${BASH_SOURCE[0]}")/chart
 release=yin
-kubectl=(kubectl)
+# kubectl must reach the same cluster and namespace as Helm.
+kubectl=(kubectl ${HELM_NAMESPACE:+--namespace "$HELM_NAMESPACE"} ${HELM_KUBECONTEXT:+--context "$HELM_KUBECONTEXT"})
 helm=(helm)
 arguments=()
+is_dry_run=
+say() { echo "kubernetes: $*" >&2; }
+if [ -n "${HELM_KUBEAPISERVER:-}" ]; then set -- --kube-apiserver; fi
 while [ $# -gt 0 ]; do
     case $1 in
-        -n | --namespace)
-            kubectl+=(--namespace "$2")
-            helm+=(--namespace "$2")
+        --namespace=* | --kubeconfig=* | --kube-context=* | --release=* | -n=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
+        -n?*) set -- -n "${1#-n}" "${@:2}" ;;
+    esac
+    case $1 in
+        -n | --namespace | --kubeconfig | --kube-context)
+            kubectl+=("${1/kube-/}" "${2:?$1 needs a value}")
+            helm+=("$1" "$2")
             shift
             ;;
+        --kube-*)
+            say "${1%%=*} would reach only Helm, not kubectl. Use a kubeconfig file instead"
+            exit 2
+            ;;
+        --dry-run | --dry-run=client | --dry-run=server)
+            arguments+=("$1")
+            is_dry_run=1
+            ;;
         --release)
-            release=$2
+            release=${2:?$1 needs a value}
             shift
             ;;
         -h | --help)
@@ -39,8 +55,6 @@ name=$release
 first=$name-0
 # A hundred years, and a million joins: learners need one at each start.
 token=(--uses 1000000 --ttl-hours 876000)
-
-say() { echo "kubernetes: $*" >&2; }
 
 # in_pod POD CONTAINER COMMAND...
 in_pod() {
@@ -61,7 +75,7 @@ within_10_minutes() {
     until "${@:2}"; do
         tries=$((tries - 1))
         if [ "$tries" -eq 0 ]; then
-            say "$1 failed to start. For the reason, run: kubectl describe pod $1"
+            say "$1 failed to start. For the reason, run: ${kubectl[*]} describe pod $1"
             exit 1
         fi
         sleep 2
@@ -95,6 +109,7 @@ store() {
 }
 
 "${helm[@]}" upgrade --install "$release" "$chart" "${arguments[@]}"
+[ -z "$is_dry_run" ] || exit 0
 
 secret=$("${kubectl[@]}" get secret "$name-join" --ignore-not-found --output name)
 if [ -z "$secret" ]; then
@@ -109,8 +124,8 @@ if [ -z "$secret" ]; then
         for ((number = 1; number < voters; number++)); do
             if has_data "$name-$number"; then
                 say "$first has no data, but $name-$number has: this cluster exists. Let $first join it again:"
-                say "    kubectl exec $name-$number -c yin -- yin token ${token[*]} |"
-                say "        kubectl create secret generic $name-join --from-file=token=/dev/stdin"
+                say "    ${kubectl[*]} exec $name-$number -c yin -- yin token ${token[*]} |"
+                say "        ${kubectl[*]} create secret generic $name-join --from-file=token=/dev/stdin"
                 exit 1
             fi
         done

@@ -15,8 +15,8 @@ mkdir "$work/bin"
 cat >"$work/bin/kubectl" <<'EOF'
 #!/usr/bin/env bash
 set -euo pipefail
-[ "$1 $2" = "--namespace video" ]
-shift 2
+[ "${*:1:4}" = "--namespace video --context prod" ]
+shift 4
 case "$1 $2" in
     "get pod")
         case $6 in
@@ -36,7 +36,7 @@ case "$1 $2" in
     *) echo "unexpected: $*" >&2 && exit 1 ;;
 esac
 EOF
-printf '#!/bin/sh\n[ "$*" = "--namespace video upgrade --install yin ./chart --values a.yaml" ]\n' >"$work/bin/helm"
+printf '#!/bin/sh\n[ "$*" = "--namespace video --kube-context prod upgrade --install yin ./chart --values a.yaml" ]\n' >"$work/bin/helm"
 printf '#!/bin/sh\necho "$*" >>"$WORK/calls"\n[ -e "$WORK/silent" ] || echo "YINJOIN-$1"\n' >"$work/bin/yin"
 chmod +x "$work"/bin/*
 
@@ -47,7 +47,7 @@ start() {
         echo "$1" >"$work/pod-$pod"
         shift
     done
-    ./kubernetes.sh --namespace video --values a.yaml 2>"$work/output"
+    ./kubernetes.sh --namespace=video --kube-context prod --values a.yaml 2>"$work/output"
 }
 expect() {
     if ! eval "$2"; then

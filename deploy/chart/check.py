@@ -72,6 +72,7 @@ SERVICE_MONITOR = {
 # For each template: a text, and what breaks the result in its place.
 BREAKS = {
     "NOTES.txt": ('include "yin.name"', 'include "yin.nome"'),
+    "_checks.tpl": ("(len $longest) 52 }}", "(len $longest) 2 }}"),
     "_names.tpl": ('define "yin.labels"', 'define "yin.lables"'),
     "_pod.tpl": ("failureThreshold: 8640", "failureTreshold: 8640"),
     "autoscaler.yaml": ("maxReplicas: {{", "maxReplica: {{"),

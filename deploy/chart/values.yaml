@@ -5,6 +5,8 @@ image:
   repository: ""
   # Default: the chart's appVersion.
   tag: ""
+  # sha256:..., to pin the image. Takes precedence over the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -20,7 +22,7 @@ s3:
   serviceAccount: ""
 
 # These pods have all data on disks of their own, and three of them vote. They do not scale with the load: see
-# docs/guides/kubernetes.md. 1 is for a trial: its loss stops the cluster.
+# docs/guides/kubernetes.md. Each needs a machine of its own. 1 is for a trial: its loss stops the cluster.
 voters:
   replicas: 3
   storage:
@@ -67,7 +69,7 @@ config: ""
 #  [api]
 #  trusted_proxies = ["10.0.0.0/8"]
 
-# More environment variables, for example YIN_TRACE_ENDPOINT.
+# More environment variables, for example YIN_TRACE_ENDPOINT. They replace those that the chart sets.
 env: {}
 
 # The service for clients. It sends each request to any ready pod.

@@ -1,4 +1,5 @@
 # Clients come through nginx, with HTTPS. Prometheus reads the metrics, and Jaeger gets traces.
+# Install the Prometheus Operator first: it defines the ServiceMonitor.
 image:
   repository: registry.example/yin
 s3:

@@ -10,10 +10,40 @@ deploy/kubernetes.sh founds a cluster, once.
 {{- $name := include "yin.name" $root }}
 {{- $repository := required "image.repository: build deploy/Dockerfile, push the image, and name it here" $values.image.repository }}
 {{- $image := printf "%s:%s" $repository ($values.image.tag | default $root.Chart.AppVersion) }}
+{{- with $values.image.digest }}
+{{- $image = printf "%s@%s" $repository . }}
+{{- end }}
 {{- $drain := int $values.drainSeconds }}
 {{- $join := list }}
 {{- range $number := until (int $values.voters.replicas) }}
 {{- $join = append $join (printf "%s-%d.%s-nodes.%s.svc:7001" $name $number $name $root.Release.Namespace) }}
+{{- end }}
+{{- /* YIN_DATA is not the volume itself, whose owner is root. The advertised name stays when the pod gets another address. */}}
+{{- $env := dict
+  "YIN_DATA" "/var/lib/yin/node"
+  "YIN_HTTP_LISTEN" ":8080"
+  "YIN_CLUSTER_LISTEN" ":7001"
+  "YIN_CLUSTER_ADVERTISE" (printf "$(POD_NAME).%s-nodes.%s.svc:7001" $name $root.Release.Namespace)
+  "YIN_JOIN" (join "," $join)
+  "YIN_TOKEN_FILE" "/run/yin/join/token"
+  "YIN_MAY_VOTE" (eq .role "voter")
+  "YIN_S3_BUCKET" $values.s3.bucket
+  "YIN_S3_REGION" $values.s3.region
+  "YIN_S3_PATH_STYLE" $values.s3.pathStyle }}
+{{- with $values.s3.endpoint }}
+{{- $_ := set $env "YIN_S3_ENDPOINT" . }}
+{{- end }}
+{{- if $values.s3.existingSecret }}
+{{- $_ := merge $env (dict "YIN_S3_ACCESS_KEY_FILE" "/run/yin/s3/access-key" "YIN_S3_SECRET_KEY_FILE" "/run/yin/s3/secret-key") }}
+{{- end }}
+{{- if $values.https.existingSecret }}
+{{- $_ := merge $env (dict "YIN_HTTPS_CERTIFICATE_FILE" "/run/yin/https/tls.crt" "YIN_HTTPS_KEY_FILE" "/run/yin/https/tls.key") }}
+{{- end }}
+{{- if $values.admin.existingSecret }}
+{{- $_ := merge $env (dict "YIN_ADMIN_LISTEN" ":9180" "YIN_ADMIN_TOKEN_FILE" "/run/yin/admin/token") }}
+{{- end }}
+{{- range $key, $value := $values.env }}
+{{- $_ := set $env $key $value }}
 {{- end }}
 metadata:
   # No version: a new chart with the same image must not restart the pods.
@@ -51,15 +81,25 @@ spec:
   tolerations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
+  {{- if eq .role "voter" }}
+  # The loss of one machine must not cost two votes.
+  affinity:
+    podAntiAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector: { matchLabels: {{ include "yin.pods" . }} }
+  {{- end }}
+  # Only if possible: a full machine or zone must not stop a pod.
   topologySpreadConstraints:
     - maxSkew: 1
       topologyKey: kubernetes.io/hostname
-      whenUnsatisfiable: DoNotSchedule
+      whenUnsatisfiable: ScheduleAnyway
+      nodeTaintsPolicy: Honor
       labelSelector: { matchLabels: &pods {{ include "yin.pods" . }} }
-    # Only if possible: a full zone must not stop a pod.
     - maxSkew: 1
       topologyKey: topology.kubernetes.io/zone
       whenUnsatisfiable: ScheduleAnyway
+      nodeTaintsPolicy: Honor
       labelSelector: { matchLabels: *pods }
   initContainers:
     - name: place
@@ -86,51 +126,7 @@ spec:
         - name: YIN_ZONE
           valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
         {{- end }}
-        # Not the volume itself: its owner is root.
-        - name: YIN_DATA
-          value: /var/lib/yin/node
-        - name: YIN_HTTP_LISTEN
-          value: ":8080"
-        - name: YIN_CLUSTER_LISTEN
-          value: ":7001"
-        # The name stays when the pod gets another address.
-        - name: YIN_CLUSTER_ADVERTISE
-          value: "$(POD_NAME).{{ $name }}-nodes.{{ $root.Release.Namespace }}.svc:7001"
-        - name: YIN_JOIN
-          value: {{ join "," $join | quote }}
-        - name: YIN_TOKEN_FILE
-          value: /run/yin/join/token
-        - name: YIN_MAY_VOTE
-          value: {{ eq .role "voter" | quote }}
-        {{- with $values.s3.endpoint }}
-        - name: YIN_S3_ENDPOINT
-          value: {{ . | quote }}
-        {{- end }}
-        - name: YIN_S3_BUCKET
-          value: {{ $values.s3.bucket | quote }}
-        - name: YIN_S3_REGION
-          value: {{ $values.s3.region | quote }}
-        - name: YIN_S3_PATH_STYLE
-          value: {{ $values.s3.pathStyle | quote }}
-        {{- if $values.s3.existingSecret }}
-        - name: YIN_S3_ACCESS_KEY_FILE
-          value: /run/yin/s3/access-key
-        - name: YIN_S3_SECRET_KEY_FILE
-          value: /run/yin/s3/secret-key
-        {{- end }}
-        {{- if $values.https.existingSecret }}
-        - name: YIN_HTTPS_CERTIFICATE_FILE
-          value: /run/yin/https/tls.crt
-        - name: YIN_HTTPS_KEY_FILE
-          value: /run/yin/https/tls.key
-        {{- end }}
-        {{- if $values.admin.existingSecret }}
-        - name: YIN_ADMIN_LISTEN
-          value: ":9180"
-        - name: YIN_ADMIN_TOKEN_FILE
-          value: /run/yin/admin/token
-        {{- end }}
-        {{- range $key, $value := $values.env }}
+        {{- range $key, $value := $env }}
         - name: {{ $key }}
           value: {{ $value | quote }}
         {{- end }}

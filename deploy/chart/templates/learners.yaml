@@ -9,6 +9,13 @@ metadata:
 spec:
   {{- if not .Values.learners.autoscaling.enabled }}
   replicas: {{ .Values.learners.replicas }}
+  {{- else }}
+  {{- /* Until the autoscaler has changed the number, Helm owns it, and omitting it would reset it to 1. */}}
+  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "yin.name" .) "-learner") }}
+  {{- if not (toJson .metadata.managedFields | contains `"subresource":"scale"`) }}
+  replicas: {{ .spec.replicas }}
+  {{- end }}
+  {{- end }}
   {{- end }}
   serviceName: {{ include "yin.name" . }}-nodes
   podManagementPolicy: Parallel

@@ -1,3 +1,4 @@
+{{- include "yin.checks" . -}}
 # Kubernetes never allows to change the selector, serviceName, podManagementPolicy and volumeClaimTemplates.
 # deploy/chart/check.py compares them with those of the first version.
 apiVersion: apps/v1
