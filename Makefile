@@ -115,6 +115,9 @@ test-long: long-deps release ## runs all tests, all chaos profiles and the timin
 	@$(MAKE) clients
 	@$(MAKE) bench-micro ONLY=words
 	@tests/scripts/chart-check.sh
+	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then tests/scripts/chart-api-server.sh && \
+		tests/scripts/compose-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
+		else echo "SKIPPED chart-api-server.sh and compose-test.sh: they need root and micromamba"; fi
 	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
 		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) chaos-profiles distance; \
 		else echo "SKIPPED server-test.sh, the chart's pods, chaos-profiles and distance: they need root"; fi

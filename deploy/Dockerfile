@@ -3,6 +3,7 @@
 #
 #   docker build -f deploy/Dockerfile --build-arg YIN_COMMIT="$(git rev-parse HEAD)" -t yin .
 #
+# Podman needs `--format docker`, or it drops the health check.
 # The cache mounts keep RocksDB and the crates between builds.
 
 FROM rust:1.95-bookworm AS build
@@ -37,6 +38,8 @@ RUN apt-get update \
     && install -d -o yin -g yin -m 0755 /run/yin-admin
 COPY --from=build /usr/local/bin/yin /usr/local/bin/yin
 COPY deploy/yin.toml /etc/yin/yin.toml
+# For `docker exec CONTAINER yin status`. Takes precedence over `data` in a configuration file.
+ENV YIN_DATA=/var/lib/yin
 USER 10001:10001
 WORKDIR /var/lib/yin
 VOLUME ["/var/lib/yin"]
@@ -46,6 +49,6 @@ STOPSIGNAL SIGTERM
 # Fails if the node does not answer. Some orchestrators restart such a container, so a missing majority must not
 # count: the node still serves reads. A new node has an hour to copy the data. Balancers should ask /readyz.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=1h --retries=6 \
-    CMD ["sh", "-c", "yin status --data /var/lib/yin >/dev/null; [ $? -ne 1 ]"]
+    CMD ["sh", "-c", "yin status >/dev/null; [ $? -ne 1 ]"]
 ENTRYPOINT ["tini", "--", "yin"]
 CMD ["serve", "--config", "/etc/yin/yin.toml"]

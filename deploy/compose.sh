@@ -19,19 +19,44 @@ if [ ! -e .env ] && [ -z "${YIN_S3_SECRET_KEY:-}" ]; then
 fi
 
 compose=(docker compose --file compose.yaml "$@")
+up=("${compose[@]}" up --detach --no-deps)
+healthy=(--wait --wait-timeout 3600)
+nodes=(node1 node2 node3)
+
+# in_init [SCRIPT]: succeeds if the script prints "ok". On Podman 4.3, `run --rm` always exits with 0.
+in_init() { [ "$("${compose[@]}" run --rm --no-deps --no-TTY init "$@")" = ok ]; }
+
+# Replaces a lost join token. That needs a majority of the nodes.
+ensure_token() {
+    ! in_init 'test -s /run/yin-join/token; echo ok' </dev/null || return 0
+    local until=$((SECONDS + 120)) token
+    while [ "$SECONDS" -lt "$until" ]; do
+        for node in "${nodes[@]}"; do
+            token=$("${compose[@]}" exec --no-TTY "$node" yin token --uses 1000000 --ttl-hours 876000 2>/dev/null) || continue
+            in_init 'cd /run/yin-join; cat >token.new; mv token.new token; echo ok' <<<"$token"
+            return
+        done
+        sleep 1
+    done
+    echo "compose: the join token is lost, and no majority runs to create one. See docs/guides/disaster-recovery.md" >&2
+    exit 1
+}
+
 "${compose[@]}" build
 running=$("${compose[@]}" ps --services --status running)
+in_init </dev/null
+mapfile -t others < <("${compose[@]}" config --services | grep -vE '^(init|node[0-9])$')
+[ ${#others[@]} -eq 0 ] || "${up[@]}" "${others[@]}"
 if [ "$(grep -c '^node' <<<"$running")" -ge 2 ]; then
-    "${compose[@]}" run --rm --no-deps init
+    ensure_token
     # A stopped node comes first. Otherwise only one would run while another is replaced, and writes would stop.
-    for node in $(printf 'node%s\n' 1 2 3 | grep -vxF "$running" || true) $(grep '^node' <<<"$running"); do
+    for node in $(printf '%s\n' "${nodes[@]}" | grep -vxF "$running" || true) $(grep '^node' <<<"$running"); do
         echo "compose: $node" >&2
-        "${compose[@]}" up --detach --no-deps --wait --wait-timeout 3600 "$node"
+        "${up[@]}" "${healthy[@]}" "$node"
     done
+else
+    "${up[@]}" "${nodes[@]}"
+    ensure_token
+    "${up[@]}" --no-recreate "${healthy[@]}" "${nodes[@]}"
 fi
-# Only what does not run yet, or has changed.
-"${compose[@]}" up --detach
-for node in node1 node2 node3; do
-    "${compose[@]}" up --detach --no-deps --no-recreate --wait --wait-timeout 3600 "$node"
-done
 echo "compose: ready: http://localhost:8080" >&2

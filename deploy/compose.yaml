@@ -40,7 +40,7 @@ x-healthy-node: &healthy-node
   timeout: 3s
   start_period: 30s
   retries: 15
-  test: ["CMD", "yin", "status", "--ready", "--data", "/var/lib/yin"]
+  test: ["CMD", "yin", "status", "--ready"]
 
 services:
   s3:
@@ -57,8 +57,8 @@ services:
     networks:
       cluster: { ipv4_address: 172.30.77.10 }
 
-  # Makes the first node's identity once, and stores the join token. With it, each node whose volume was emptied joins
-  # again, also years later. Also makes the admin token, with which Prometheus reads the metrics.
+  # Creates the cluster if no node has data, and stores the join token. With it, each node whose volume was emptied
+  # joins again, also years later. Also creates the admin token, with which Prometheus reads the metrics.
   init:
     <<: *node
     restart: "no"
@@ -67,15 +67,26 @@ services:
     entrypoint: ["/bin/bash", "-euc"]
     command:
       - |
-        if [ ! -s /run/yin-join/token ]; then
-          yin init --data /var/lib/yin --zone one --uses 1000000 --ttl-hours 876000 > /run/yin-join/token.new
+        if [ -e /var/lib/yin/identity.json ] || [ -e /node2/identity.json ] || [ -e /node3/identity.json ]; then
+          [ -s /run/yin-join/token ] || echo "The join token is missing. deploy/compose.sh creates a new one." >&2
+        elif [ -s /run/yin-join/token ]; then
+          echo "All nodes have lost their data. Restore a backup, or start over: docker compose down --volumes" >&2
+          exit 1
+        else
+          yin init --zone one --uses 1000000 --ttl-hours 876000 > /run/yin-join/token.new
           mv /run/yin-join/token.new /run/yin-join/token
         fi
         if [ ! -s /run/yin-admin/token ]; then
           head -c 32 /dev/urandom | od -An -v -tx1 | tr -d ' \n' > /run/yin-admin/token.new
           mv /run/yin-admin/token.new /run/yin-admin/token
         fi
-    volumes: ["node1:/var/lib/yin", "join:/run/yin-join", "admin:/run/yin-admin"]
+        echo ok
+    volumes:
+      - node1:/var/lib/yin
+      - join:/run/yin-join
+      - admin:/run/yin-admin
+      - { type: volume, source: node2, target: /node2, read_only: true, volume: { nocopy: true } }
+      - { type: volume, source: node3, target: /node3, read_only: true, volume: { nocopy: true } }
     network_mode: none
 
   node1:

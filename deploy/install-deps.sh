@@ -6,7 +6,8 @@
 #   deploy/install-deps.sh --demo   also ffmpeg, which transcodes uploads
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
 #                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
-#   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini
+#   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini,
+#                                   Podman
 #   deploy/install-deps.sh --ci     for the tests, and the linters of .ci/run
 #
 # Only for Debian and its derivatives (apt-get, as root or with sudo). This does not install Rust:
@@ -21,6 +22,7 @@ case ${1:-} in
     --long)
         packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount mpv openssl python3 python3-venv strace)
         packages+=(iproute2 mariadb-server redis-server tini)
+        packages+=(aardvark-dns buildah debootstrap iptables netavark podman runc)
         command -v firefox >/dev/null || packages+=(firefox-esr)
         command -v javac >/dev/null || packages+=(default-jdk-headless)
         ;;

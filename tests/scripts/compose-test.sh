@@ -1,0 +1,127 @@
+#!/usr/bin/env bash
+# Runs deploy/compose.sh on Podman: the first start, an upgrade, and lost volumes. Needs root and micromamba.
+#
+#   tests/scripts/compose-test.sh YIN    a release binary, in which RocksDB is linked statically
+#
+# The image is the Dockerfile's last stage with this binary, on a base from debootstrap, so no registry is needed.
+# The monitoring services are left out. Containers, bridges and ports stay in a network namespace.
+set -euo pipefail
+
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
+home=$YIN_CACHE/tools/podman
+export CONTAINERS_CONF=$home/containers.conf CONTAINERS_STORAGE_CONF=$home/storage.conf
+files=$(ulimit -Hn)
+files=$((files < 65536 ? files : 65536))
+
+build_image() {
+    mkdir -p "$home/context"
+    [ -x "$home/compose/bin/docker-compose" ] ||
+        micromamba create --yes --quiet --prefix "$home/compose" --channel conda-forge docker-compose
+    printf '[containers]\ndefault_ulimits=["nofile=%s:%s","nproc=4096:4096"]\n' "$files" "$files" >"$CONTAINERS_CONF"
+    printf '[engine]\nruntime="runc"\nevents_logger="file"\ncgroup_manager="cgroupfs"\n' >>"$CONTAINERS_CONF"
+    printf '[network]\nnetwork_backend="netavark"\n' >>"$CONTAINERS_CONF"
+    printf '[storage]\ndriver="overlay"\ngraphroot="%s/storage"\nrunroot="/run/yin-podman"\n' "$home" >"$CONTAINERS_STORAGE_CONF"
+    if ! podman image exists debian:bookworm-slim; then
+        # shellcheck disable=SC2016  # apt expands the variable
+        mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)
+        rm -rf "$home/base"
+        debootstrap --variant=minbase --include=ca-certificates bookworm "$home/base" "$mirror" >"$home/debootstrap.log"
+        cp -r /usr/local/share/ca-certificates "$home/base/usr/local/share"
+        chroot "$home/base" update-ca-certificates >/dev/null
+        tar -C "$home/base" -c . | podman import --quiet - debian:bookworm-slim
+        rm -rf "$home/base"
+    fi
+    cp "$1" "$home/context/yin"
+    cp --parents deploy/yin.toml "$home/context"
+    {
+        printf 'FROM scratch AS build\nCOPY yin /usr/local/bin/yin\n'
+        sed -n '/^FROM debian/,$p' deploy/Dockerfile
+    } >"$home/context/Dockerfile"
+    podman build --quiet --layers --format docker --network host --tag yin-under-test "$home/context"
+    podman image prune --force >/dev/null
+}
+
+if [ -z "${IS_ISOLATED:-}" ]; then
+    yin=$(realpath "$1")
+    (cd "$YIN_ROOT" && build_image "$yin")
+    IS_ISOLATED=1 exec unshare --net "$0"
+fi
+
+work=$(mktemp -d)
+cd "$work"
+mkdir bin deploy
+ip link set lo up
+export PATH=$work/bin:$PATH DOCKER_HOST=unix://$work/podman.sock DOCKER_BUILDKIT=0 DOCKER_CONFIG=$work
+printf '#!/bin/sh\nshift\nexec %s "$@"\n' "$home/compose/bin/docker-compose" >bin/docker
+chmod +x bin/docker
+cp "$YIN_ROOT/deploy/compose.sh" deploy
+sed -e '/^  prometheus:$/,/^volumes:/{/^volumes:/!d}' -e "s/nofile: 65536/nofile: $files\n    nproc: 4096/" \
+    "$YIN_ROOT/deploy/compose.yaml" >deploy/compose.yaml
+echo 'FROM yin-under-test' >deploy/Dockerfile
+
+compose() { docker compose --file deploy/compose.yaml "$@" 2>>compose.log; }
+fail() {
+    echo "compose: FAILED: $*" >&2
+    tail -n 20 compose.log podman.log >&2
+    compose logs --tail 10 >&2
+    exit 1
+}
+cleanup() {
+    compose down --volumes --timeout 0 || true
+    jobs -p | xargs kill
+    rm -rf "$work"
+}
+trap cleanup EXIT
+# An interrupted run may have left some.
+podman rm --all --force --time 0 >/dev/null
+podman volume rm --all >/dev/null
+podman system service --time 1800 "$DOCKER_HOST" 2>podman.log &
+# Without systemd, nothing runs the health checks.
+for _ in {1..900}; do
+    podman ps --quiet | xargs -r -n 1 podman healthcheck run &>/dev/null || true
+    sleep 2
+done &
+curl --silent --retry 30 --retry-delay 1 --retry-all-errors --unix-socket podman.sock http://podman/_ping >/dev/null
+
+start() { timeout 600 deploy/compose.sh &>>compose.log; }
+# post PORT PATH: sends the credentials of one user.
+post() {
+    curl --silent --fail --max-time 20 --output /dev/null --json '{"name":"anna","password":"a long password 7"}' \
+        "http://127.0.0.1:$1$2"
+}
+# expect_data WHAT: all three nodes know the user.
+expect_data() {
+    for port in 8080 8081 8082; do post "$port" /v1/sessions || fail "$1: the user is missing at port $port"; done
+    echo "  $1"
+}
+lose() {
+    compose down
+    for volume; do podman volume rm "yin_$volume" >/dev/null; done
+}
+
+start || fail "the first start"
+post 8080 /v1/users || fail "registration"
+compose exec --no-TTY node2 yin members >/dev/null || fail "yin needs --data in the container"
+expect_data "the first start"
+
+echo 'LABEL version=2' >>deploy/Dockerfile
+since=$(date +%s)
+start || fail "the upgrade"
+# Each node must have started before the next one stops.
+order=$(podman events --since "$since" --stream=false --filter event=died --filter event=start \
+    --format '{{.Status}} {{.Name}}' | awk '/node/ { printf "%s ", $1 }')
+[ "$order" = "died start died start died start " ] || fail "the upgrade's order of stops and starts: $order"
+expect_data "an upgrade replaces each node once, one at a time"
+
+lose join
+start || fail "a start without the join token"
+expect_data "the join token was lost"
+
+lose node1 join
+start || fail "a start without the first node's data and the join token"
+expect_data "the first node's data and the join token were lost"
+
+lose node1 node2 node3
+! start || fail "a new cluster replaced the lost one"
+grep -q "Restore a backup" compose.log || fail "no advice after the loss of all data"
+echo "  the loss of all data is reported"
