@@ -23,6 +23,25 @@ pub(crate) struct ServeArgs {
     /// PEM file with the certificate's private key. Default: the certificate file.
     #[arg(long, env = "YIN_HTTPS_KEY_FILE")]
     pub(crate) https_key_file: Option<PathBuf>,
+    /// Gets the HTTPS certificate for this DNS name or IP address automatically, which accepts the CA's terms of
+    /// service. May be repeated.
+    #[arg(long, value_delimiter = ',', env = "YIN_ACME_DOMAIN")]
+    pub(crate) acme_domain: Vec<String>,
+    /// Contact address for the account at the CA.
+    #[arg(long, env = "YIN_ACME_EMAIL")]
+    pub(crate) acme_email: Option<String>,
+    /// URL of the CA's ACME directory. Default: Let's Encrypt.
+    #[arg(long, env = "YIN_ACME_DIRECTORY")]
+    pub(crate) acme_directory: Option<String>,
+    /// PEM file with the roots to trust for the ACME directory. Default: those of this machine.
+    #[arg(long, env = "YIN_ACME_CA_FILE")]
+    pub(crate) acme_ca_file: Option<PathBuf>,
+    /// The CA's certificate profile, such as `shortlived`.
+    #[arg(long, env = "YIN_ACME_PROFILE")]
+    pub(crate) acme_profile: Option<String>,
+    /// Second listen address, usually port 80, for ACME challenges and redirects to HTTPS.
+    #[arg(long, env = "YIN_REDIRECT_LISTEN")]
+    pub(crate) redirect_listen: Option<HostPort>,
     /// Seconds that a stopping node keeps serving requests, so that load balancers can react.
     #[arg(long, env = "YIN_DRAIN_S")]
     pub(crate) drain_s: Option<u64>,

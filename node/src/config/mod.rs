@@ -6,6 +6,7 @@ pub(crate) mod cluster_options;
 pub(crate) mod cluster_settings;
 pub(crate) mod flags;
 pub(crate) mod host_port;
+pub(crate) mod https;
 pub(crate) mod log_filter;
 pub(crate) mod named_option;
 pub(crate) mod operators;

@@ -8,6 +8,7 @@ use serde::Deserialize;
 
 use crate::config::flags::ServeArgs;
 use crate::config::host_port::HostPort;
+use crate::config::https::HttpsConfig;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
 
@@ -22,7 +23,7 @@ pub(crate) struct Config {
     pub(crate) data: PathBuf,
     pub(crate) http: HttpConfig,
     /// The certificate that enables HTTPS on the client address.
-    pub(crate) https: api::HttpsFiles,
+    pub(crate) https: HttpsConfig,
     pub(crate) cluster: ClusterConfig,
     pub(crate) s3: S3Config,
     pub(crate) backup: BackupConfig,
@@ -332,11 +333,17 @@ impl Config {
         set_optional(&mut self.admin.token_file, flags.admin_token_file.as_ref());
         set_optional(&mut self.pprof.listen, flags.pprof_listen.as_ref());
         set_optional(&mut self.pprof.token_file, flags.pprof_token_file.as_ref());
-        set_optional(
-            &mut self.https.certificate_file,
-            flags.https_certificate_file.as_ref(),
-        );
-        set_optional(&mut self.https.key_file, flags.https_key_file.as_ref());
+        let (https, certificate) = (&mut self.https, flags.https_certificate_file.as_ref());
+        set_optional(&mut https.certificate_file, certificate);
+        set_optional(&mut https.key_file, flags.https_key_file.as_ref());
+        set_optional(&mut https.redirect_listen, flags.redirect_listen.as_ref());
+        set_optional(&mut https.acme.email, flags.acme_email.as_ref());
+        set_optional(&mut https.acme.ca_file, flags.acme_ca_file.as_ref());
+        set_optional(&mut https.acme.profile, flags.acme_profile.as_ref());
+        set(&mut https.acme.directory, flags.acme_directory.as_ref());
+        if !flags.acme_domain.is_empty() {
+            https.acme.domains.clone_from(&flags.acme_domain);
+        }
         if !flags.join.is_empty() {
             self.cluster.join.clone_from(&flags.join);
         }
@@ -355,13 +362,12 @@ impl Config {
             }
             // Browsers block requests from an HTTPS page to such a URL.
             if self.https.is_set() && url.starts_with("http://") {
-                bail!(
-                    "http.advertise_url must start with https://, because https.certificate_file is set"
-                );
+                bail!("http.advertise_url must start with https://, because HTTPS is enabled");
             }
         }
         // Validate everything before joining. A node that failed afterwards would remain as a dead member.
         self.api.check()?;
+        self.https.check()?;
         self.mailer()?;
         self.trace.collector()?;
         let timing = self.timing();

@@ -77,7 +77,7 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
     let files = OpenFiles::claim(operator_ports as u64);
     let directory = Arc::new(DataDirectory::lock(&config.data)?);
     let run_count = RunCount::begin(&directory);
-    let https = Https::open(&config.https)?;
+    let https = Https::open(&config.https.files())?;
     // Take the ports before founding or joining a cluster.
     let listener = TcpListener::bind(config.http.listen.address)
         .await
