@@ -44,7 +44,10 @@ fn main() -> ExitCode {
     if let CliCommand::Bench(flags) = &cli.command {
         return exit_code(cli::bench::run(flags).map(|()| ExitCode::SUCCESS), false);
     }
-    let is_server = matches!(cli.command, CliCommand::Serve(_) | CliCommand::Dev(_));
+    let is_server = matches!(
+        cli.command,
+        CliCommand::Up(_) | CliCommand::Serve(_) | CliCommand::Dev(_)
+    );
     rustls::crypto::ring::default_provider()
         .install_default()
         .expect("no other TLS provider is installed");
@@ -71,7 +74,7 @@ fn main() -> ExitCode {
 /// Prints help or a usage error. A server without a terminal logs the error instead.
 fn explain_usage(error: &clap::Error) -> ExitCode {
     let command = std::env::args_os().nth(1).unwrap_or_default();
-    let is_server = command == "serve" || command == "dev";
+    let is_server = command == "up" || command == "serve" || command == "dev";
     if !is_server || !error.use_stderr() || std::io::stderr().is_terminal() {
         error.exit();
     }

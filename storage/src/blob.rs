@@ -4,8 +4,9 @@
 //! bucket. If the bucket fails, the caller gets an error within a bounded time.
 //!
 //! [`S3Bucket`](bucket::S3Bucket) is the production implementation, built on object_store.
-//! [`MemoryBlobs`](memory::MemoryBlobs) is for tests and can inject faults. Both follow the same rules for
-//! ranges and errors; the tests of the embedded S3 server compare them.
+//! [`LocalBlobs`](local::LocalBlobs) stores them on the disk of a single node, and can move them to a bucket.
+//! [`MemoryBlobs`](memory::MemoryBlobs) is for tests and can inject faults. It follows the same rules for
+//! ranges and errors as the real bucket; the tests of the embedded S3 server compare them.
 //!
 //! A request to the real bucket takes these steps:
 //! 1. `bucket` validates the key.
@@ -20,7 +21,9 @@ pub mod bucket;
 mod check;
 pub mod config;
 pub mod credentials;
+mod disk;
 mod failure;
+pub mod local;
 pub mod memory;
 mod partial;
 pub mod problem;

@@ -19,12 +19,12 @@ const HARMLESS = /net::ERR_|status of 503|sha256-YjaKGiklmzC6wjXA513HAMmzus8VE61
 const QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run"];
 
 /** Starts an installed Chromium or Firefox. */
-export function openBrowser(program) {
+export function openBrowser(program, ...flags) {
   if (/firefox[^/]*$/.test(program)) {
     // Without this channel, Playwright expects a Firefox of its own.
     return firefox.launch({ executablePath: program, channel: "moz-firefox" });
   }
-  const args = [...QUIET, "--mute-audio", "--no-proxy-server"];
+  const args = [...QUIET, "--mute-audio", "--no-proxy-server", ...flags];
   return chromium.launch({ executablePath: program, args });
 }
 

@@ -70,6 +70,27 @@ impl Cluster {
         count: usize,
         lines: &str,
         place: impl Fn(&Path, usize) -> PathBuf,
+        equip: impl FnMut(&Path, &mut Node),
+    ) -> Self {
+        let mut cluster = Self::prepare(count, lines, place, equip).await;
+        let data = path(&cluster.nodes[0].data).to_owned();
+        let program = cluster.nodes[0].program.clone().unwrap_or_else(yin);
+        let (status, output, errors) = run_program(&program, &init(&data));
+        assert!(status.success(), "yin init: {errors}");
+        output.trim().clone_into(&mut cluster.token);
+        for n in 0..count {
+            cluster.run(n);
+            cluster.nodes[n].ready().await;
+        }
+        cluster.voters(count.min(3)).await;
+        cluster
+    }
+
+    /// Starts only S3. The nodes' data directories do not exist yet.
+    pub async fn prepare(
+        count: usize,
+        lines: &str,
+        place: impl Fn(&Path, usize) -> PathBuf,
         mut equip: impl FnMut(&Path, &mut Node),
     ) -> Self {
         provide_tls();
@@ -89,16 +110,6 @@ impl Cluster {
         };
         cluster.start_s3().await;
         cluster.configure(lines);
-        let data = path(&cluster.nodes[0].data).to_owned();
-        let program = cluster.nodes[0].program.clone().unwrap_or_else(yin);
-        let (status, output, errors) = run_program(&program, &init(&data));
-        assert!(status.success(), "yin init: {errors}");
-        output.trim().clone_into(&mut cluster.token);
-        for n in 0..count {
-            cluster.run(n);
-            cluster.nodes[n].ready().await;
-        }
-        cluster.voters(count.min(3)).await;
         cluster
     }
 

@@ -97,6 +97,8 @@ struct Stats {
     open_reports: u64,
     held_videos: u64,
     open_appeals: u64,
+    /// Whether the operator has set a location for backups.
+    has_backups: bool,
 }
 
 impl Case {
@@ -206,6 +208,7 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
             open_reports: length(Queue::Reports)?,
             held_videos: length(Queue::Review)?,
             open_appeals: length(Queue::Appeals)?,
+            has_backups: model::setting::is_set(&view, "backup.to")?,
         })
     };
     Ok(ok(&seam::run(&call.app.parts.blocking, count).await??))

@@ -66,6 +66,9 @@ function Tabs({ page }) {
   return html`
     <div class="page console">
       <h1>${t("moderation")}</h1>
+      ${counts?.has_backups === false && html`
+        <p class="note"><${Icon} name="info" /><span>${t("noBackups")} <code>yin config set backup.to LOCATION</code></span></p>
+      `}
       <div class="tabs">
         ${[...QUEUES].map(([name, field]) => tab(name, length(counts?.[field])))}
         ${tab("manage", html`<${Icon} name="settings" />`)}

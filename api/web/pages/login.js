@@ -14,14 +14,21 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { say } from "../ui/notice.js";
 
+/** Whether this is the link that `yin up` prints. The parameter changes only the texts; the invitation gives the role. */
+const isForAdmin = () => route.value[0] === "signup" && new URLSearchParams(query.value).has("admin");
+const signUpTitle = (name) => (isForAdmin() ? t("createAdmin") : t("join", { name }));
+
 export function SignUp() {
   const name = useStore(siteName);
-  const start = async () => (await isLoggedIn()) && go("/", { isReplacing: true });
+  const start = async () => {
+    const next = isForAdmin() ? "/moderation/manage" : "/";
+    if (await isLoggedIn()) go(next, { isReplacing: true });
+  };
   useEffect(() => { start(); }, []);
   return html`
     <div class="page empty">
       <span class="sign"><${Icon} name="logo" /></span>
-      <h1>${t("join", { name })}</h1>
+      <h1>${signUpTitle(name)}</h1>
       <button class="button main" onClick=${start}>${t("createAccount")}</button>
     </div>
   `;
@@ -55,8 +62,9 @@ export function Login() {
       <${NameField} defaultValue=${ended} autofocus />
       <${PasswordField} isNew=${isNew} />
       ${isNew && registration === "invite" && html`
-        <${Field} label=${t("inviteCode")} name="invite" required hint=${t("inviteOnly")} autocomplete="off"
-          autocapitalize="none" spellcheck=${false} defaultValue=${new URLSearchParams(query.value).get("invite")} />
+        <${Field} label=${t("inviteCode")} name="invite" required hint=${t(isForAdmin() ? "adminInvite" : "inviteOnly")}
+          autocomplete="off" autocapitalize="none" spellcheck=${false}
+          defaultValue=${new URLSearchParams(query.value).get("invite")} />
       `}
       ${isNew && html`<${SiteTexts} />`}
       ${isNew && rules && html`<small class="other">${t("agreeToRules")}</small>`}
@@ -64,7 +72,7 @@ export function Login() {
     <//>
   `;
   const closed = html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p><${SiteTexts} />`;
-  const title = isNew ? t("join", { name: siteName.value }) : t("welcomeBack");
+  const title = isNew ? signUpTitle(siteName.value) : t("welcomeBack");
   return html`
     <${Dialog} title=${title} icon="logo" onClose=${close}>
       ${isNew && registration === "closed" ? closed : form}

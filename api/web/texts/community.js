@@ -259,6 +259,8 @@ addTexts({
 
   join: ["Join {name}", "加入 {name}"],
   inviteCode: ["Invitation code", "邀请码"],
+  createAdmin: ["Create the admin account", "创建站长账号"],
+  adminInvite: ["This code works once, and makes you the site’s admin.", "此邀请码只能使用一次，使用后你将成为站长。"],
   inviteOnly: ["You need an invitation to join this site.", "本站需要邀请才能注册。"],
   registrationClosed: ["This site isn’t accepting new accounts right now.", "本站目前不开放注册。"],
   agreeToRules: ["By signing up, you agree to the rules.", "注册即表示你同意社区规则。"],

@@ -5,6 +5,10 @@ addTexts({
   moderate: ["Moderate", "审核处理"],
   logInToModerate: ["Log in to moderate", "登录后进行审核"],
   moderatorsOnly: ["This page is for moderators", "此页面仅限管理员"],
+  noBackups: [
+    "This site has no backups. If its server is lost, so is everything on it. To start them, the operator runs:",
+    "本站还没有备份。如果服务器损坏，所有数据都会丢失。请运维人员运行以下命令开启备份：",
+  ],
   "tab.reports": ["Reports", "举报"],
   "tab.review": ["Review", "待审"],
   "tab.appeals": ["Appeals", "申诉"],

@@ -312,6 +312,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/verify/blobs", get(blobs::verify))
         .route("/show", post(show::show))
         .route("/bucket/claim", post(blobs::claim))
+        .route("/bucket/move", get(blobs::moved).post(blobs::begin_move))
         .route("/backup", get(backups::progress).post(backups::make))
         .route("/backups", get(backups::list))
         .route("/token", get(tokens::list).post(tokens::make))

@@ -105,6 +105,7 @@ pub(crate) async fn show(
         page: state.page_address(&admin.address),
     };
     shape.suggestions = if_readable(community::suggestions(&admin.replica)).await;
+    shape.suggestions.extend(blobs::suggestions(&admin));
     shape.warnings = warnings_of_cluster(&shape, &members);
     shape.warnings.extend(backups.warnings);
     let of_erasure = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;

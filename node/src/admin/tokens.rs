@@ -55,6 +55,8 @@ pub(crate) async fn make(
     ReadyNode(admin): ReadyNode,
     Json(request): Json<TokenRequest>,
 ) -> Result<Json<TokenResponse>, Response> {
+    let may_grow = admin.bucket.check_may_grow();
+    may_grow.map_err(|why| failure(StatusCode::CONFLICT, why))?;
     if request.uses == 0 || request.ttl_hours == 0 {
         return Err(failure(
             StatusCode::BAD_REQUEST,

@@ -32,4 +32,4 @@ pub(crate) mod store;
 mod stored_file;
 mod tasks;
 mod throttle;
-mod videos;
+pub(crate) mod videos;

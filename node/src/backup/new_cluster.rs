@@ -151,6 +151,7 @@ impl NewDirectory {
                 _ => {}
             }
         }
+        directory.remove(crate::data::bucket::local::FILE)?;
         directory.write(UNFINISHED, b"")?;
         Ok(Self(directory))
     }

@@ -26,6 +26,7 @@ use crate::backup::throttle::Throttle;
 use crate::backup::{create, journal, videos};
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
+use crate::data::bucket::local::{self, VideoPlace};
 use crate::data::directory::{DataDirectory, array, is_there};
 use crate::data::log_and_state::{self, OpenResult};
 use crate::data::open_files::OpenFiles;
@@ -164,7 +165,7 @@ async fn from_backup(
         repeat(&replayed, &later, order)?;
     }
     warnings.extend(match order.videos {
-        Videos::Copy => copy_videos(&plan, &replayed, order).await?,
+        Videos::Copy => copy_videos(&plan, &replayed, order, &directory.0).await?,
         _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
     });
     let restored = directory
@@ -214,11 +215,13 @@ async fn copy(
     Ok(())
 }
 
-/// Copies the videos and covers of the restored state into the bucket. Returns a warning if some stay missing.
+/// Copies the videos and covers of the restored state into the bucket or, if none is named, into the data
+/// directory. Returns a warning if some stay missing.
 async fn copy_videos(
     plan: &Plan,
     replayed: &Replayed,
     order: &RestoreOrder,
+    directory: &DataDirectory,
 ) -> Result<Option<String>> {
     let view = replayed.view()?;
     let named = tokio::task::spawn_blocking(move || videos::named_by(&view)).await??;
@@ -232,8 +235,16 @@ async fn copy_videos(
             ));
             Vec::new()
         });
-    let bucket = bucket::build(&order.access.videos)?;
-    let missing = videos::restore(&named, &listed, &plan.store, &bucket).await?;
+    let missing = if order.access.videos.is_named() {
+        let bucket = bucket::build(&order.access.videos)?;
+        videos::restore(&named, &listed, &plan.store, &bucket).await?
+    } else {
+        (order.tell)("no bucket is named, so the videos are copied into the data directory …");
+        let blobs = local::open_blobs(directory)?;
+        let missing = videos::restore(&named, &listed, &plan.store, &blobs).await?;
+        VideoPlace::set_local(directory)?;
+        missing
+    };
     Ok(missing.first().map(|first| {
         format!(
             "{} videos and covers are neither in the bucket nor intact in a backup, so they will not play. After \
@@ -257,7 +268,7 @@ async fn look_for_videos(
     if order.videos == Videos::Skip {
         (order.tell)(
             "note: the videos were not checked, because no bucket was named with --config. If the bucket is lost, \
-             restore with --with-blobs",
+             or the videos were on the local disk, restore with --with-blobs",
         );
         return Ok(None);
     }

@@ -20,7 +20,7 @@ use crate::backup::stored_file::{Checksum, FileStream, StoredFile};
 use crate::backup::throttle::Throttle;
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::{BackupConfig, Config, S3Config};
-use crate::data::bucket;
+use crate::data::bucket::{self, BucketSlot};
 use crate::random;
 
 const CHUNK_BYTES: usize = 1 << 20;
@@ -37,6 +37,8 @@ const CONTENT_TYPE: &str = "application/octet-stream";
 pub(crate) struct BackupAccess {
     /// The bucket with the videos. Its server also holds backups, unless `backup` names another.
     pub(crate) videos: S3Config,
+    /// The bucket that replaces `videos` if that is not named.
+    pub(crate) moved_to: BucketSlot,
     pub(crate) backup: BackupConfig,
 }
 
@@ -60,8 +62,14 @@ impl BackupAccess {
     pub(crate) fn of(config: &Config) -> Self {
         Self {
             videos: config.s3.clone(),
+            moved_to: BucketSlot::default(),
             backup: config.backup.clone(),
         }
+    }
+
+    fn server(&self) -> &S3Config {
+        let moved_to = self.moved_to.get().filter(|_| !self.videos.is_named());
+        moved_to.map_or(&self.videos, |(s3, _)| s3)
     }
 
     /// Opens a location, without sending a request.
@@ -75,7 +83,7 @@ impl BackupAccess {
                 let s3 = S3Config {
                     bucket: bucket.clone(),
                     is_for_backups: self.backup.s3.is_some(),
-                    ..self.backup.s3.as_ref().unwrap_or(&self.videos).clone()
+                    ..self.backup.s3.as_ref().unwrap_or(self.server()).clone()
                 };
                 Backend::Bucket {
                     blobs: Arc::new(bucket::build(&s3)?),
@@ -94,8 +102,9 @@ impl BackupAccess {
     /// As [`BackupAccess::open`]. Also when a node would delete what is stored there.
     pub(crate) fn open_for_writing(&self, location: &BackupLocation) -> Result<BackupStore> {
         let other = self.backup.s3.as_ref();
-        let is_same_server = other.is_none_or(|other| other.endpoint == self.videos.endpoint);
-        location.check_is_permanent(is_same_server.then_some(&self.videos.bucket))?;
+        let videos = self.moved_to.get().map_or(&self.videos, |(s3, _)| s3);
+        let is_same_server = other.unwrap_or(self.server()).endpoint == videos.endpoint;
+        location.check_is_permanent(is_same_server.then_some(&videos.bucket))?;
         self.open(location)
     }
 }

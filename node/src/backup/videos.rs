@@ -102,7 +102,7 @@ async fn copy(file: &StoredFile, store: &BackupStore, bucket: &dyn Blobs) -> Res
 }
 
 /// Nodes respond with the type in their state. This one is for other readers of the bucket.
-fn content_type(key: &str) -> &'static str {
+pub(crate) fn content_type(key: &str) -> &'static str {
     match key.rsplit_once('.') {
         Some((_, "mp4" | "mov")) => "video/mp4",
         Some((_, "webm")) => "video/webm",

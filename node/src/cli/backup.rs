@@ -64,12 +64,19 @@ pub(crate) enum BackupAction {
 /// Flags for accessing backups and videos without a running node.
 #[derive(Debug, Default, Args)]
 pub(crate) struct AccessArgs {
-    /// A node's configuration file, from which the sections `s3` and `backup` are read.
-    #[arg(long, env = "YIN_CONFIG")]
-    pub(crate) config: Option<PathBuf>,
     /// File with the encryption key of the backups. Default: `backup.key_file` in the configuration file.
     #[arg(long)]
     pub(crate) key_file: Option<PathBuf>,
+    #[command(flatten)]
+    bucket: BucketArgs,
+}
+
+/// Flags that name the bucket of the videos.
+#[derive(Debug, Default, Args)]
+pub(crate) struct BucketArgs {
+    /// A node's configuration file, from which the sections `s3` and `backup` are read.
+    #[arg(long, env = "YIN_CONFIG")]
+    pub(crate) config: Option<PathBuf>,
     /// S3 endpoint URL.
     #[arg(long, env = "YIN_S3_ENDPOINT")]
     pub(crate) s3_endpoint: Option<String>,
@@ -87,7 +94,8 @@ pub(crate) struct AccessArgs {
 impl AccessArgs {
     /// Returns whether the flags specify the video bucket.
     pub(crate) fn names_video_bucket(&self) -> bool {
-        self.config.is_some() || self.s3_endpoint.is_some() || self.s3_bucket.is_some()
+        let flags = &self.bucket;
+        flags.config.is_some() || flags.s3_endpoint.is_some() || flags.s3_bucket.is_some()
     }
 
     /// Returns the settings in the configuration file, overridden by the flags.
@@ -95,10 +103,18 @@ impl AccessArgs {
     /// # Errors
     /// When the configuration file cannot be read.
     pub(crate) fn read(&self) -> Result<BackupAccess> {
-        let config = self.config.as_deref().map(Config::read).transpose()?;
-        let mut access = BackupAccess::of(&config.unwrap_or_default());
+        let mut access = BackupAccess::of(&self.bucket.read()?);
         access.backup.key_file = self.key_file.clone().or(access.backup.key_file);
-        let s3 = &mut access.videos;
+        Ok(access)
+    }
+}
+
+impl BucketArgs {
+    /// Returns the configuration file's settings, overridden by the flags.
+    pub(crate) fn read(&self) -> Result<Config> {
+        let config = self.config.as_deref().map(Config::read).transpose()?;
+        let mut config = config.unwrap_or_default();
+        let s3 = &mut config.s3;
         if self.s3_endpoint.is_some() {
             s3.endpoint.clone_from(&self.s3_endpoint);
         }
@@ -109,7 +125,7 @@ impl AccessArgs {
             s3.region.clone_from(region);
         }
         s3.path_style = self.s3_path_style.unwrap_or(s3.path_style);
-        Ok(access)
+        Ok(config)
     }
 }
 

@@ -18,7 +18,7 @@ use crate::admin::settings::{
 use crate::backup::manifest::calendar_time;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};
-use crate::config::cluster_settings;
+use crate::config::cluster_settings::{self, PUBLIC_PRESET};
 
 /// The polling interval of `yin config watch`.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
@@ -26,15 +26,6 @@ const WATCH_EVERY: Duration = Duration::from_millis(500);
 const ONE_CHANGE_MAX: usize = 1_000;
 /// Longer values are abbreviated in `yin config list`.
 const LISTED_CHARACTERS_MAX: usize = 200;
-const PUBLIC_PRESET: [(&str, &str); 7] = [
-    (site::REGISTRATION.name, "invite"),
-    (site::CONFUSABLE_NAMES.name, "all"),
-    (site::STORED_BYTES.name, "5000000000"),
-    (site::UPLOADS.name, "20"),
-    (site::COMMENTS.name, "200"),
-    (site::IDENTICAL_COMMENTS.name, "10"),
-    (site::CONVERSATIONS.name, "20"),
-];
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Preset {

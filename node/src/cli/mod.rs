@@ -32,6 +32,7 @@ mod tokens;
 mod trace;
 mod traffic;
 mod transfer;
+mod up;
 mod user;
 mod verify;
 mod video;
@@ -44,6 +45,7 @@ use clap::{Parser, Subcommand};
 
 use crate::cli::client::AdminArgs;
 use crate::config::flags::ServeArgs;
+use crate::config::settings::Config;
 use crate::serve::node::{self, ExitReason};
 
 /// A short-video social backend in one binary.
@@ -56,6 +58,9 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CliCommand {
+    /// Runs a site on this machine, and creates it on first use: videos on the local disk, registration by
+    /// invitation, and a link for the first admin.
+    Up(Box<up::UpArgs>),
     /// Creates a cluster: its CA, the first node's identity, and a join token.
     Init(init::InitArgs),
     /// Runs a node: one created by `init`, an existing member, or a new one with `--join`.
@@ -153,11 +158,8 @@ pub(crate) enum Next {
 pub(crate) async fn run(command: CliCommand) -> Result<Next> {
     match command {
         CliCommand::Init(flags) => init::run(&flags)?,
-        CliCommand::Serve(flags) => {
-            if node::run(&flags).await? != ExitReason::Stopped {
-                return Ok(Next::Restart);
-            }
-        }
+        CliCommand::Up(flags) => return serve(up::prepare(*flags)?).await,
+        CliCommand::Serve(flags) => return serve(Config::load(&flags)?).await,
         CliCommand::Token(flags) => token::run(&flags).await?,
         CliCommand::User(command) => user::run(&command).await?,
         CliCommand::Video(command) => video::run(&command).await?,
@@ -191,4 +193,11 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         }
     }
     Ok(Next::Exit(ExitCode::SUCCESS))
+}
+
+async fn serve(config: Config) -> Result<Next> {
+    Ok(match node::run(config).await? {
+        ExitReason::Stopped => Next::Exit(ExitCode::SUCCESS),
+        ExitReason::Damaged | ExitReason::Moved => Next::Restart,
+    })
 }

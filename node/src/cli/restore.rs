@@ -59,7 +59,8 @@ pub(crate) struct RestoreArgs {
     /// loopback, without a bucket.
     #[arg(long)]
     pub(crate) drill: bool,
-    /// Copies missing videos and covers from the backup to the bucket.
+    /// Copies missing videos and covers from the backup to the bucket or, if no bucket is named, into the data
+    /// directory, as for a site that `yin up` created.
     #[arg(long)]
     pub(crate) with_blobs: bool,
     /// Restores as much as possible if parts of the backup are missing or corrupt, and exits with 0 despite

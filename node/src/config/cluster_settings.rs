@@ -3,6 +3,18 @@
 //! To add one, add a row to [`SETTINGS`]. [`ClusterOptions`](super::cluster_options::ClusterOptions) has the
 //! values that a node uses.
 use model::setting::{APPLIED, SettingKind, SettingSpec};
+use model::site;
+
+/// The values that `yin config preset public` and `yin up` set.
+pub(crate) const PUBLIC_PRESET: [(&str, &str); 7] = [
+    (site::REGISTRATION.name, "invite"),
+    (site::CONFUSABLE_NAMES.name, "all"),
+    (site::STORED_BYTES.name, "5000000000"),
+    (site::UPLOADS.name, "20"),
+    (site::COMMENTS.name, "200"),
+    (site::IDENTICAL_COMMENTS.name, "10"),
+    (site::CONVERSATIONS.name, "20"),
+];
 
 /// One setting, and how it takes effect.
 pub(crate) struct SettingRow {

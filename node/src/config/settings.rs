@@ -11,6 +11,7 @@ use crate::config::host_port::HostPort;
 use crate::config::https::HttpsConfig;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
+use crate::data::bucket::local::SavedKeys;
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;
@@ -37,6 +38,9 @@ pub(crate) struct Config {
     pub(crate) pprof: PprofConfig,
     /// Limits of the HTTP API; see `api::Options`.
     pub(crate) api: api::Options,
+    /// Whether the command is `yin up`.
+    #[serde(skip)]
+    pub(crate) is_up: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -90,6 +94,9 @@ pub(crate) struct S3Config {
     /// Set for `[backup.s3]`, whose credentials are in other environment variables.
     #[serde(skip)]
     pub(crate) is_for_backups: bool,
+    /// The keys that `yin bucket move` stored. They override all others.
+    #[serde(skip)]
+    pub(crate) saved_keys: SavedKeys,
 }
 
 /// The secrets of backups. Unlike the cluster's settings `backup.…`, they are never replicated.
@@ -177,6 +184,11 @@ impl Default for ClusterConfig {
 }
 
 impl S3Config {
+    /// Returns whether the operator has named a server or a bucket.
+    pub(crate) fn is_named(&self) -> bool {
+        self.endpoint.is_some() || self.bucket != Self::default().bucket
+    }
+
     /// Returns the prefix of its environment variables, and its section in the configuration file.
     pub(crate) fn names(&self) -> (&'static str, &'static str) {
         if self.is_for_backups {
@@ -199,6 +211,7 @@ impl Default for S3Config {
             session_token_file: None,
             answer_timeout_ms: 4_000,
             is_for_backups: false,
+            saved_keys: SavedKeys::default(),
         }
     }
 }

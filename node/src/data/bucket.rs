@@ -6,12 +6,13 @@
 //! A temporary outage never prevents a start.
 mod advice;
 mod keys;
+pub(crate) mod local;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use api::seam::SystemRandom;
 use api::sweeper::Sweeper;
 use async_trait::async_trait;
@@ -28,7 +29,9 @@ use storage::blob::unusable::UnusableBucket;
 use storage::breaker::CircuitBreaker;
 use tokio::sync::watch;
 
+use self::local::{Destination, LocalVideos, SavedKeys, VideoPlace};
 use crate::config::settings::S3Config;
+use crate::data::directory::DataDirectory;
 use crate::random;
 
 /// Shortest time between a successful check and the next one.
@@ -41,31 +44,38 @@ const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often the leader looks for orphaned blobs.
 pub(crate) const SWEEP_BLOBS_EVERY: Duration = Duration::from_secs(600);
 
-/// The bucket from the settings.
+/// The settings and the client of a node's bucket. Empty while its videos are only on the local disk, or if the
+/// settings are unusable.
+pub(crate) type BucketSlot = Arc<OnceLock<(S3Config, S3Bucket)>>;
+
+/// Where this node stores videos: the bucket from the settings, or what [`local`] records.
 #[derive(Clone)]
 pub(crate) struct MonitoredBucket {
     pub(crate) blobs: Arc<dyn Blobs>,
-    /// `None` if the settings are unusable.
-    bucket: Option<S3Bucket>,
-    s3: S3Config,
+    pub(crate) bucket: BucketSlot,
+    /// `None` unless the site began with its videos on this node's disk.
+    pub(crate) local: Option<Arc<LocalVideos>>,
     status: Arc<watch::Sender<BucketStatus>>,
     /// Whether the last sweep found another cluster's mark.
     is_shared: Arc<AtomicBool>,
 }
 
 impl MonitoredBucket {
+    fn new(blobs: Arc<dyn Blobs>, bucket: Option<(S3Config, S3Bucket)>, is: BucketStatus) -> Self {
+        Self {
+            blobs,
+            bucket: Arc::new(bucket.map(OnceLock::from).unwrap_or_default()),
+            local: None,
+            status: Arc::new(watch::Sender::new(is)),
+            is_shared: Arc::default(),
+        }
+    }
+
     /// Builds the client. On a first start, also checks the bucket.
     ///
     /// # Errors
     /// On a first start, when a setting cannot work.
     pub(crate) async fn open(s3: &S3Config, is_first_start: bool) -> Result<Self> {
-        let new = |blobs, bucket, status| Self {
-            blobs,
-            bucket,
-            s3: s3.clone(),
-            status: Arc::new(watch::Sender::new(status)),
-            is_shared: Arc::default(),
-        };
         let bucket = match build(s3) {
             Ok(bucket) => bucket,
             Err(error) if is_first_start => return Err(error),
@@ -73,12 +83,12 @@ impl MonitoredBucket {
                 let why = format!("{error:#}");
                 tracing::error!("{why}");
                 let blobs = Arc::new(UnusableBucket::new(&why));
-                return Ok(new(blobs, None, BucketStatus::Unusable(why)));
+                return Ok(Self::new(blobs, None, BucketStatus::Unusable(why)));
             }
         };
-        let monitored = new(
+        let monitored = Self::new(
             Arc::new(bucket.clone()),
-            Some(bucket.clone()),
+            Some((s3.clone(), bucket.clone())),
             BucketStatus::NotChecked,
         );
         if is_first_start {
@@ -88,9 +98,90 @@ impl MonitoredBucket {
             {
                 bail!(advice::of(problem, s3));
             }
-            monitored.store_result(checked);
+            monitored.store_result(s3, checked);
         }
         Ok(monitored)
+    }
+
+    /// Opens the videos of a site that began on the local disk; `None` for other nodes.
+    ///
+    /// # Errors
+    /// When the directory cannot be used.
+    pub(crate) fn open_local(
+        configured: &S3Config,
+        directory: &Arc<DataDirectory>,
+    ) -> Result<Option<Self>> {
+        let Some(place) = VideoPlace::read(directory)? else {
+            return Ok(None);
+        };
+        let local = Arc::new(LocalVideos::open(directory, place.clone())?);
+        let s3 = place.bucket.map(|it| it.settings(local.keys.clone()));
+        let is_same = |it: &S3Config| {
+            (&it.endpoint, &it.bucket) == (&configured.endpoint, &configured.bucket)
+        };
+        if configured.is_named() && !s3.as_ref().is_some_and(is_same) {
+            tracing::warn!(
+                "the S3 settings apply only to backups, because videos.json in the data directory records where \
+                 the videos are: `yin bucket move` moves local videos to a bucket"
+            );
+        }
+        let bucket = s3.as_ref().map(build).transpose().context(local::FILE)?;
+        let blobs: Arc<dyn Blobs> = match (&local.blobs, &bucket) {
+            (Some(blobs), _) => blobs.clone(),
+            (None, Some(bucket)) => Arc::new(bucket.clone()),
+            (None, None) => bail!("{} names no bucket: it was changed by hand", local::FILE),
+        };
+        let mut status = BucketStatus::Usable;
+        if let Some(bucket) = &bucket {
+            local.move_to(bucket);
+            status = BucketStatus::NotChecked;
+        }
+        Ok(Some(Self {
+            local: Some(local),
+            ..Self::new(blobs, s3.zip(bucket), status)
+        }))
+    }
+
+    /// Checks `to`, and begins to move the local videos there. If that has begun, only replaces the keys. `None`
+    /// retries a move without delay.
+    ///
+    /// # Errors
+    /// When there are no local videos, the bucket is unusable, or it differs from an earlier one.
+    pub(crate) async fn begin_move(&self, to: Option<Destination>) -> Result<()> {
+        let local = self.local.as_ref();
+        let local = local.context("this node has no local videos: it already uses a bucket")?;
+        if let Some(to) = to {
+            let s3 = to.settings(SavedKeys::default());
+            let checked = check(&build(&s3)?).await;
+            checked.map_err(|problem| anyhow::anyhow!(advice::of(&problem, &s3)))?;
+            local.set_destination(&to)?;
+            let s3 = to.settings(local.keys.clone());
+            let bucket = build(&s3)?;
+            self.bucket.get_or_init(|| (s3, bucket));
+        }
+        let (_, bucket) = (self.bucket.get())
+            .context("name the bucket with --s3-bucket and, except on AWS, --s3-endpoint")?;
+        local.move_to(bucket);
+        Ok(())
+    }
+
+    /// Returns whether any videos are on this node's disk, where no other node can read them.
+    pub(crate) fn is_local(&self) -> bool {
+        let local = self.local.as_ref();
+        local.is_some_and(|it| !it.progress().is_some_and(|it| it.is_done))
+    }
+
+    /// Checks that other nodes can reach all videos.
+    ///
+    /// # Errors
+    /// Says how to move them.
+    pub(crate) fn check_may_grow(&self) -> Result<()> {
+        ensure!(
+            !self.is_local(),
+            "this site stores videos on the disk of its only node, where no other node can read them: run `yin \
+             bucket move` on that node, and add nodes when the move is complete"
+        );
+        Ok(())
     }
 
     /// Returns what deletes the blobs of this cluster without a video, when they are older than `age_min`.
@@ -112,9 +203,9 @@ impl MonitoredBucket {
         }
     }
 
-    /// Returns the circuit breaker in front of the bucket; `None` if the settings are unusable.
+    /// Returns the circuit breaker in front of the bucket; `None` if there is no client.
     pub(crate) fn breaker(&self) -> Option<&CircuitBreaker> {
-        self.bucket.as_ref().map(S3Bucket::breaker)
+        self.bucket.get().map(|(_, bucket)| bucket.breaker())
     }
 
     /// Returns whether another cluster uses this bucket, one that was started from a copy of this cluster's
@@ -140,19 +231,21 @@ impl MonitoredBucket {
 
     /// Returns the job that checks the bucket; `None` if the settings are invalid.
     pub(crate) fn check_job(&self) -> Option<Box<dyn Job>> {
+        if self.bucket.get().is_none() && self.local.is_none() {
+            return None;
+        }
         Some(Box::new(CheckBucket {
             monitored: self.clone(),
-            bucket: self.bucket.clone()?,
             is_due: *self.status.borrow() != BucketStatus::Usable,
             running: None,
         }))
     }
 
     /// Sets the bucket's status from the result of a check, and logs the status if it changed.
-    fn store_result(&self, checked: Result<(), Problem>) {
+    fn store_result(&self, s3: &S3Config, checked: Result<(), Problem>) {
         let status = match &checked {
             Ok(()) => BucketStatus::Usable,
-            Err(problem) => BucketStatus::Unusable(advice::of(problem, &self.s3)),
+            Err(problem) => BucketStatus::Unusable(advice::of(problem, s3)),
         };
         if *self.status.borrow() == status {
             return;
@@ -163,7 +256,7 @@ impl MonitoredBucket {
             }
             (_, BucketStatus::Unusable(why)) => tracing::error!("{why}"),
             (_, BucketStatus::Usable | BucketStatus::NotChecked) => {
-                tracing::info!(bucket = self.s3.bucket, "the bucket is usable");
+                tracing::info!(bucket = s3.bucket, "the bucket is usable");
             }
         }
         self.status.send_replace(status);
@@ -173,7 +266,6 @@ impl MonitoredBucket {
 /// Checks the bucket until it works, and again whenever a request to it fails.
 struct CheckBucket {
     monitored: MonitoredBucket,
-    bucket: S3Bucket,
     is_due: bool,
     /// Outlives a cancelled run, because a check must delete its test object.
     running: Option<BoxFuture<'static, Result<(), Problem>>>,
@@ -186,13 +278,14 @@ impl Job for CheckBucket {
     }
 
     async fn work(&mut self) -> Result<Progress> {
-        if self.is_due {
-            let bucket = self.bucket.clone();
+        if self.is_due
+            && let Some((s3, bucket)) = self.monitored.bucket.get().cloned()
+        {
             let running = Box::pin(async move { check(&bucket).await });
             let checked = self.running.insert(running).await;
             self.running = None;
             self.is_due = checked.is_err();
-            self.monitored.store_result(checked);
+            self.monitored.store_result(&s3, checked);
         }
         // `store_result` logs the details, and `yin status` shows them.
         ensure!(!self.is_due, "the bucket is unusable");
@@ -205,8 +298,11 @@ impl Job for CheckBucket {
             return std::future::pending().await;
         }
         tokio::time::sleep(RECHECK_AFTER).await;
-        self.bucket.failed().await;
-        self.is_due = true;
+        // Local videos may get a bucket later.
+        if let Some((_, bucket)) = self.monitored.bucket.get() {
+            bucket.failed().await;
+            self.is_due = true;
+        }
     }
 
     async fn finish(&mut self) {

@@ -396,7 +396,7 @@ impl DataDirectory {
         Ok(paths?.into_iter().filter(is_kept).collect())
     }
 
-    fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+    pub(super) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
         let path = self.path.join(name);
         let text = match std::fs::read_to_string(&path) {
             Ok(text) => text,
@@ -408,7 +408,7 @@ impl DataDirectory {
             .with_context(|| format!("parsing {}", path.display()))
     }
 
-    fn save<T: Serialize>(&self, name: &str, value: &T) -> Result<()> {
+    pub(super) fn save<T: Serialize>(&self, name: &str, value: &T) -> Result<()> {
         self.write(name, &serde_json::to_vec_pretty(value)?)
     }
 

@@ -29,6 +29,7 @@ use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
 
+use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::DataDirectory;
 use crate::membership::certificates;
 
@@ -113,6 +114,7 @@ pub(crate) struct ClusterAdmission {
     pub(crate) replica: Replica,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) directory: Arc<DataDirectory>,
+    pub(crate) bucket: MonitoredBucket,
 }
 
 pub(crate) fn reject(error: impl std::fmt::Display) -> HandlerError {
@@ -183,6 +185,7 @@ impl ClusterAdmission {
         if let Reply::Rejected(rejection) = foreseen.reply {
             return Err(reject(rejection));
         }
+        self.bucket.check_may_grow().map_err(reject)?;
         let proposal = Proposal {
             request: command.request,
             issued: Some(issued),

@@ -15,5 +15,6 @@ mod push;
 pub(crate) mod run_count;
 pub(crate) mod services;
 pub(crate) mod signals;
+pub(crate) mod site;
 pub(crate) mod startup;
 pub(crate) mod webhooks;

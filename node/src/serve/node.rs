@@ -30,7 +30,6 @@ use crate::admin::{checkup, drain};
 use crate::backup::job::Backups;
 use crate::backup::peer;
 use crate::backup::store::BackupAccess;
-use crate::config::flags::ServeArgs;
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::{DataDirectory, StoredIdentity};
@@ -45,7 +44,7 @@ use crate::serve::peers::{self, open_endpoint, replica_options, start_gossip};
 use crate::serve::run_count::RunCount;
 use crate::serve::services::ClusterServices;
 use crate::serve::startup::Startup;
-use crate::serve::{http_api, leadership, operator_ports, prepare, signals};
+use crate::serve::{http_api, leadership, operator_ports, prepare, signals, site};
 use crate::telemetry::{self, log_writer};
 
 /// How long a stopping node waits for running requests.
@@ -68,9 +67,8 @@ pub(crate) enum ExitReason {
 ///
 /// # Errors
 /// When it cannot start, or a part of it fails.
-pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
+pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     signals::ignore_reload_signals()?;
-    let config = Config::load(flags)?;
     let metrics = telemetry::metrics()?;
     let operator_ports = [config.admin.port(), config.pprof.port()];
     let operator_ports = operator_ports.into_iter().flatten().count();
@@ -96,6 +94,7 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
         checkup::service(&admin_state),
     ];
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
+    tasks.backups.access.moved_to = bucket.bucket.clone();
     startup.report("starting replication");
     let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());
     let running = async {
@@ -218,6 +217,7 @@ impl RunningNode {
             replica: replica.clone(),
             network: network.clone(),
             directory: directory.clone(),
+            bucket: bucket.clone(),
         };
         let services = ClusterServices::add(&mut handlers, config, &bucket, admission, &endpoint)?;
         let for_backups = peer::services(&stores, &identity.cluster_id, &tasks.backups.access);
@@ -260,6 +260,10 @@ impl RunningNode {
     /// Serves clients until the node has to end, then finishes running requests.
     async fn serve(&self, config: &Config, http: HttpServer) -> Result<ExitReason> {
         let http_address = http.listener.local_addr().context("the HTTP listener")?;
+        if config.is_up {
+            let (directory, is_local) = (&self.directory, self.bucket.is_local());
+            site::welcome(config, directory, &self.replica, http_address, is_local).await?;
+        }
         let http_api = http_api::build(self.api_dependencies(config))?;
         self.spawn_jobs(config, http_address, &http_api);
         let http_stop = CancellationToken::new();

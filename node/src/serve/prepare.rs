@@ -1,4 +1,6 @@
 //! The first phase of startup: opens the bucket, establishes the identity, and opens the log and the state.
+use std::sync::Arc;
+
 use anyhow::Result;
 use model::error::Fault;
 
@@ -21,7 +23,7 @@ use crate::telemetry::logs::line;
 pub(crate) async fn node(
     config: &Config,
     files: OpenFiles,
-    directory: &DataDirectory,
+    directory: &Arc<DataDirectory>,
     startup: &Startup,
 ) -> Result<(MonitoredBucket, StoredIdentity, LogAndState)> {
     telemetry::write_to_disk(DiskOptions::of(&config.storage, directory.path()));
@@ -31,11 +33,12 @@ pub(crate) async fn node(
     }
     let (bucket, mut identity) = match directory.identity()? {
         Some(identity) => {
-            let is_first_start = !identity.is_established;
-            (
-                MonitoredBucket::open(&config.s3, is_first_start).await?,
-                identity,
-            )
+            let local = || MonitoredBucket::open_local(&config.s3, directory);
+            let bucket = match startup.when_disk_has_space(directory.path(), local).await? {
+                Some(local) => local,
+                None => MonitoredBucket::open(&config.s3, !identity.is_established).await?,
+            };
+            (bucket, identity)
         }
         None => {
             let token = join::token(config, directory)?;

@@ -10,16 +10,21 @@ use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{SLOT_BITS, UserId};
 use crate::key::{self, Key as _};
+use crate::moderation::action::Measure;
+use crate::moderation::{Decide, Subject};
 use crate::read::Read;
-use crate::site;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::user::{self, SignUp};
 use crate::view::View;
 use crate::visibility::Role;
+use crate::{level, site};
 
 /// Maximum number of valid invitations. It bounds the work of creating and listing them.
 pub const INVITATIONS_MAX: usize = 1_000;
+/// An invitation with this note makes its user an admin, if that is the site's first user. Until there is a user,
+/// only an operator can create invitations.
+pub const FIRST_ADMIN: &str = "first admin";
 
 /// A right to register. It is removed with its last use, or by the next [`CreateInvitation`] after it expires.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +98,14 @@ pub fn check_admission(
     }
 }
 
+/// Returns whether an account was ever created.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn has_users(view: &impl View) -> Result<bool, Fault> {
+    Ok(view.read(&key::Watermarks {})?.unwrap_or_default().users > 0)
+}
+
 /// Checks that no name that looks like this one was registered.
 ///
 /// # Errors
@@ -148,8 +161,21 @@ impl Join {
             check_name(&at.db, &self.name)?;
         }
         let is_index_complete = indexed(&at.db)? == at.totals.users;
+        let is_first_admin = at.totals.users == 0
+            && at.totals.level >= level::FIRST_ADMIN
+            && invitation.as_ref().is_some_and(|it| it.note == FIRST_ADMIN);
 
         let reply = self.sign_up.create(at)?;
+        if is_first_admin && let Reply::Registered { user } = reply {
+            let promote = Decide {
+                subject: Some(Subject::User(user)),
+                appeal: None,
+                measure: Measure::SetRole(Role::Admin),
+                reason: "the first account of this site".to_owned(),
+                is_operator: true,
+            };
+            promote.apply(at)?;
+        }
         if let Some(mut invitation) = invitation {
             let key = invitation_key(invitation.code);
             invitation.uses_left -= 1;

@@ -214,6 +214,15 @@ pub fn stored(view: &impl View) -> Result<BTreeMap<String, record::Setting>, Fau
         .collect()
 }
 
+/// Returns whether the setting `name` has a value for the whole cluster.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn is_set(view: &impl View, name: &str) -> Result<bool, Fault> {
+    let stored = view.read(&key::Configured { name: name.into() })?;
+    Ok(stored.is_some_and(|it| !it.value.is_empty()))
+}
+
 /// Returns the values that were set when `revision` was the latest, by their stored names.
 ///
 /// # Errors

@@ -44,6 +44,12 @@ pub struct S3Bucket {
     inner: Arc<S3BucketInner>,
 }
 
+impl std::fmt::Debug for S3Bucket {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.config().fmt(f)
+    }
+}
+
 struct S3BucketInner {
     store: AmazonS3,
     config: BucketConfig,

@@ -139,7 +139,10 @@ async fn fill_the_quota(nodes: &[Node], user: &Login) {
 async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
     let mut cluster = Cluster::start(3).await;
     let first = &cluster.nodes[0];
-    let is_suggested = || Some(first.ask("status").ok()?["suggestions"][0].is_string());
+    let is_suggested = || {
+        let suggestions = first.ask("status").ok()?["suggestions"].to_string();
+        Some(suggestions.contains("preset public"))
+    };
     wait::until("the suggestion", PATIENCE, || async {
         is_suggested()?.then_some(())
     })

@@ -15,7 +15,7 @@ use crate::flips::files;
 use crate::load::Load;
 
 /// Mounts need root. Without it the test fails, unless `YIN_WITHOUT_ROOT` is set.
-fn may_mount() -> bool {
+pub(crate) fn may_mount() -> bool {
     if rustix::process::geteuid().is_root() {
         return true;
     }
@@ -37,14 +37,14 @@ fn command(words: &[&str]) {
 }
 
 /// A mounted file system; unmounted when dropped.
-struct Mount {
+pub(crate) struct Mount {
     at: PathBuf,
     image: Option<PathBuf>,
 }
 
 impl Mount {
     /// Mounts a small file system in memory.
-    fn tmpfs(at: &Path, mebibytes: u32) -> Self {
+    pub(crate) fn tmpfs(at: &Path, mebibytes: u32) -> Self {
         std::fs::create_dir_all(at).expect("made");
         let size = format!("size={mebibytes}m");
         command(&["mount", "-t", "tmpfs", "-o", &size, "yin-test", path(at)]);
@@ -55,7 +55,7 @@ impl Mount {
     }
 
     /// Mounts a real ext4 from an image file. Its power can be cut.
-    fn ext4(at: &Path, mebibytes: u64) -> Self {
+    pub(crate) fn ext4(at: &Path, mebibytes: u64) -> Self {
         std::fs::create_dir_all(at).expect("made");
         let image = at.with_extension("img");
         let file = std::fs::File::create(&image).expect("made");
@@ -69,18 +69,18 @@ impl Mount {
         mount
     }
 
-    fn mount(&self) {
+    pub(crate) fn mount(&self) {
         let image = self.image.as_ref().expect("an image");
         command(&["mount", "-o", "loop", path(image), path(&self.at)]);
     }
 
-    fn unmount(&self) {
+    pub(crate) fn unmount(&self) {
         command(&["umount", path(&self.at)]);
     }
 
     /// From now on nothing reaches the image, not even earlier writes that were not synced
     /// (`EXT4_IOC_SHUTDOWN` without flushing the journal).
-    fn cut_power(&self) {
+    pub(crate) fn cut_power(&self) {
         const EXT4_IOC_SHUTDOWN: u32 = 0x8004_587d;
         const NO_LOG_FLUSH: u32 = 2;
         command(&[

@@ -62,6 +62,7 @@ mod texts;
 mod traces;
 mod traffic;
 mod unread;
+mod up;
 mod upgrade;
 mod verify;
 mod zones;

@@ -28,6 +28,9 @@ pub(super) const NONE: Keys = Keys {
 /// # Errors
 /// When a file cannot be read, or one of the two keys is missing.
 pub(super) fn read(s3: &S3Config) -> Result<Option<Keys>> {
+    if let Some(saved) = s3.saved_keys.0.lock().clone() {
+        return Ok(Some(saved));
+    }
     let (prefix, section) = s3.names();
     // Compose files and scripts often set a variable that has no value.
     let secret = |name: &str, file: &Option<PathBuf>| -> Result<Option<String>> {

@@ -159,6 +159,7 @@ impl RunningNode {
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
+        jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
         jobs.push(Box::new(Backfill { replica: replica() }));
         let settings = &self.services.settings;
         jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));

@@ -9,11 +9,13 @@ use model::outbox::{
 use model::quota::{self, CountVideos, Daily, DailyUse};
 use model::record::Record as _;
 use model::registration::{
-    CreateInvitation, INVITATIONS_MAX, IndexNames, Invitation, Join, NameForms, WithdrawInvitation,
+    CreateInvitation, FIRST_ADMIN, INVITATIONS_MAX, IndexNames, Invitation, Join, NameForms,
+    WithdrawInvitation,
 };
 use model::setting::{ChangeSettings, SettingEdit};
 use model::time::Timestamp;
 use model::user::{Register, SignUp};
+use model::visibility::Role;
 use model::{key, key::Key as _, level};
 
 use crate::formats::line;
@@ -245,6 +247,41 @@ fn invitations_and_queues_are_bounded() {
         .into(),
     );
     assert_eq!(webhook(&world).first, 1 + ACKED_MAX);
+}
+
+#[test]
+fn only_the_first_user_with_the_marked_invitation_becomes_an_admin() {
+    for (level, note, first) in [
+        (level::FIRST_ADMIN, FIRST_ADMIN, Role::Admin),
+        (level::FIRST_ADMIN, "a friend", Role::User),
+        (level::COMMUNITY, FIRST_ADMIN, Role::User),
+    ] {
+        let mut world = World::default();
+        world.run("", level::raise(level));
+        let (name, value, seen) = ("registration".to_owned(), "invite".to_owned(), 0);
+        let change = ChangeSettings {
+            edits: vec![SettingEdit { name, value, seen }],
+            author: String::new(),
+            reason: String::new(),
+        };
+        world.run("", change.into());
+        let invitation = CreateInvitation {
+            code: CodeHash(token("i1").0),
+            uses: 2,
+            lifetime_ms: 300,
+            note: note.to_owned(),
+            is_operator: true,
+        };
+        world.run("", invitation.into());
+        for (name, role) in [("alice", first), ("bob", Role::User)] {
+            let Reply::Registered { user } = world.run("", join(name, Some("i1"), None)) else {
+                panic!("{name} cannot register");
+            };
+            let found = model::moderation::role::effective(&world.memory, user);
+            assert_eq!(found, Ok(role), "{name} at level {level} with {note:?}");
+        }
+        assert_eq!(world.recount().differences, []);
+    }
 }
 
 fn join(name: &str, invitation: Option<&str>, form: Option<u64>) -> Operation {

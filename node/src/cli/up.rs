@@ -1,0 +1,68 @@
+//! `yin up`: runs a site on one machine, from an empty directory.
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::config::flags::ServeArgs;
+use crate::config::settings::{Config, HttpConfig};
+use crate::serve::site;
+
+#[derive(Debug, Args)]
+pub(crate) struct UpArgs {
+    /// The site's DNS name or public IP address. Serves HTTPS on ports 443 and 80 with an automatic certificate,
+    /// which accepts the CA's terms of service. Without it, the site is served as plain HTTP on loopback.
+    #[arg(long, env = "YIN_DOMAIN")]
+    domain: Option<String>,
+    #[command(flatten)]
+    serve: ServeArgs,
+}
+
+/// Initialises the data directory if it is new, and returns the node's configuration.
+///
+/// # Errors
+/// When a setting is invalid, or the directory cannot be used.
+pub(crate) fn prepare(UpArgs { domain, mut serve }: UpArgs) -> Result<Config> {
+    if let Some(domain) = domain {
+        serve_domain(domain, &mut serve)?;
+    }
+    let mut config = Config::load(&serve)?;
+    config.is_up = true;
+    site::initialise(&config)?;
+    Ok(config)
+}
+
+/// Adds the flags that `--domain` implies, unless other flags or the configuration file set those values.
+fn serve_domain(domain: String, flags: &mut ServeArgs) -> Result<()> {
+    let file = flags.config.as_deref().map(Config::read).transpose()?;
+    let file = file.unwrap_or_default();
+    // An IPv6 socket accepts IPv4 too.
+    let any = match TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)) {
+        Ok(_) => IpAddr::from(Ipv6Addr::UNSPECIFIED),
+        Err(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
+    };
+    let on_port = |port| SocketAddr::new(any, port).into();
+    let listen = Some(file.http.listen).filter(|it| *it != HttpConfig::default().listen);
+    let listen = (flags.http_listen).get_or_insert_with(|| listen.unwrap_or_else(|| on_port(443)));
+    let port = match listen.address.port() {
+        443 => String::new(),
+        port => format!(":{port}"),
+    };
+    if file.https.redirect_listen.is_none() {
+        flags.redirect_listen.get_or_insert_with(|| on_port(80));
+    }
+    if file.api.public_url.is_none() {
+        let url = match domain.parse::<Ipv6Addr>() {
+            Ok(address) => format!("https://[{address}]{port}"),
+            Err(_) => format!("https://{domain}{port}"),
+        };
+        flags.public_url.get_or_insert(url);
+    }
+    if flags.acme_domain.is_empty() {
+        flags.acme_domain = file.https.acme.domains;
+    }
+    if !flags.acme_domain.contains(&domain) {
+        flags.acme_domain.insert(0, domain);
+    }
+    Ok(())
+}

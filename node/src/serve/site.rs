@@ -1,0 +1,151 @@
+//! What `yin up` adds to `yin serve`: it initialises the data directory, applies the settings of a public site, and
+//! prints the link that creates the first admin. Each step is skipped if an earlier run has done it.
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use api::codes;
+use model::command::{Operation, Reply};
+use model::registration::{self, CreateInvitation};
+use model::setting::{self, ChangeSettings, SettingEdit};
+use model::{level, site};
+use raft::interface::Consistency;
+use raft::replica::Replica;
+use ring::hmac;
+
+use crate::config::cluster_settings::PUBLIC_PRESET;
+use crate::config::settings::Config;
+use crate::data::bucket::local::VideoPlace;
+use crate::data::directory::{DataDirectory, is_there};
+use crate::membership::init;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// The first admin's link is valid for this long after the latest start.
+const LINK_LIFETIME_H: u64 = 24;
+
+/// Creates a cluster in a new data directory. Its videos are stored there, unless the settings name a bucket.
+///
+/// # Errors
+/// When the directory is in use or cannot be written, or its videos are in a bucket that is not named.
+pub(crate) fn initialise(config: &Config) -> Result<()> {
+    if !config.cluster.join.is_empty() {
+        return Ok(());
+    }
+    let directory = DataDirectory::lock(&config.data)?;
+    let shown = config.data.display();
+    let is_established = match directory.identity()? {
+        Some(identity) => identity.is_established || directory.pending_bootstrap()?.is_none(),
+        None if directory.next_identity()?.is_some() => true,
+        None => {
+            ensure!(
+                directory.pending_join()?.is_none() && !is_there(&config.data.join("restoring"))?,
+                "{shown} holds an interrupted join or restore: repeat that command, or empty the directory"
+            );
+            drop(directory);
+            // Nobody learns the join token.
+            init::create_cluster(&config.data, &config.cluster.zone, 1, 1)?;
+            return initialise(config);
+        }
+    };
+    if config.s3.is_named() || VideoPlace::read(&directory)?.is_some() {
+        return Ok(());
+    }
+    ensure!(
+        !is_established,
+        "{shown} has no videos of its own: name its bucket with --s3-endpoint and --s3-bucket. If it was restored \
+         from a site with local videos, restore again with --with-blobs, or copy `videos` and `videos.json` from \
+         the old data directory"
+    );
+    VideoPlace::set_local(&directory)
+}
+
+/// Sets up a site that has no users yet, and prints its address. Must run before clients are served, because
+/// registration is open by default.
+///
+/// # Errors
+/// When the log cannot be written.
+pub(crate) async fn welcome(
+    config: &Config,
+    directory: &DataDirectory,
+    replica: &Replica,
+    http: SocketAddr,
+    has_local_videos: bool,
+) -> Result<()> {
+    let scheme = if config.https.is_set() { "s" } else { "" };
+    let url = config.api.public_url.clone();
+    let url = url.unwrap_or_else(|| format!("http{scheme}://{http}"));
+    let mut text = format!("\nYour site is at {url}\n");
+    // A node of a larger cluster must be able to start without a quorum.
+    if config.cluster.join.is_empty() && replica.status().addresses.len() <= 1 {
+        let code = set_up(directory, replica, has_local_videos).await;
+        if let Some(code) = code.context("setting up the site")? {
+            text += &format!(
+                "Create its first admin with this link. It works once, within {LINK_LIFETIME_H} hours; \
+                 a restart renews it:\n\n    {}&admin\n",
+                codes::invitation_link(&url, &code)
+            );
+        }
+    }
+    // Not logged, because log files are collected.
+    writeln!(std::io::stdout(), "{text}").context("printing the site's address")
+}
+
+/// Returns the code of the first admin's invitation; `None` if the site has users, or needs no invitations.
+async fn set_up(
+    directory: &DataDirectory,
+    replica: &Replica,
+    has_local_videos: bool,
+) -> Result<Option<String>> {
+    // The local state may lag behind the log after a crash.
+    for consistency in [Consistency::Local, Consistency::Linearizable] {
+        if registration::has_users(&replica.read(consistency, TIMEOUT).await?.view)? {
+            return Ok(None);
+        }
+    }
+    let view =
+        || async { anyhow::Ok(replica.read(Consistency::Linearizable, TIMEOUT).await?.view) };
+    if level::of(&view().await?)? < level::FIRST_ADMIN {
+        return Ok(None);
+    }
+    if setting::revision(&view().await?)? == 0 {
+        let backups = has_local_videos.then_some(("backup.with_blobs", "true"));
+        let edits = PUBLIC_PRESET.into_iter().chain(backups);
+        let edits = edits.map(|(name, value)| SettingEdit {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            seen: 0,
+        });
+        let change = ChangeSettings {
+            edits: edits.collect(),
+            author: "yin up".to_owned(),
+            reason: "the preset for public sites".to_owned(),
+        };
+        propose(replica, Operation::ChangeSettings(change)).await?;
+    }
+    if site::value(&view().await?, &site::REGISTRATION)?.as_deref() != Some("invite") {
+        return Ok(None);
+    }
+    // Every run derives the same code, so there is only one link.
+    let secret = directory.seal_key()?.context("seal.json is missing")?;
+    let key = hmac::Key::new(hmac::HMAC_SHA256, &secret.0);
+    let tag = hmac::sign(&key, registration::FIRST_ADMIN.as_bytes());
+    let bytes = tag.as_ref().iter().take(12);
+    let code: String = bytes.map(|byte| format!("{byte:02X}")).collect();
+    let invitation = CreateInvitation {
+        code: codes::hash(&code),
+        uses: 1,
+        lifetime_ms: LINK_LIFETIME_H * 3_600_000,
+        note: registration::FIRST_ADMIN.to_owned(),
+        is_operator: true,
+    };
+    propose(replica, invitation.into()).await?;
+    Ok(Some(code))
+}
+
+async fn propose(replica: &Replica, operation: Operation) -> Result<()> {
+    match replica.propose(operation, TIMEOUT).await? {
+        Reply::Rejected(rejection) => bail!("{rejection}"),
+        _ => Ok(()),
+    }
+}

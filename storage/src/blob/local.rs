@@ -1,0 +1,216 @@
+//! Blobs on the local disk, which can move to a bucket while they are in use.
+//!
+//! Once there is a bucket, new blobs are written to it. An old blob is copied there, and only then deleted from the
+//! disk. Every request therefore tries the disk first and the bucket second, and cannot miss a blob that moves in
+//! between. The files that remain are the work that remains, so an interrupted move needs no record of its progress.
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use tokio::sync::RwLock;
+
+use super::disk::Disk;
+pub use super::disk::StoredBlob;
+use super::{Blobs, ByteRange, Download, Error, Writer};
+
+/// The blobs in one directory, which only one process may use at a time.
+pub struct LocalBlobs {
+    disk: Arc<Disk>,
+    bucket: Arc<OnceLock<Arc<dyn Blobs>>>,
+    /// Each writer to the disk holds a read lock.
+    writers: Arc<RwLock<()>>,
+}
+
+impl LocalBlobs {
+    /// Creates the directory if it is missing, and removes the unfinished files of an earlier run.
+    ///
+    /// # Errors
+    /// When the directory cannot be written.
+    pub fn open(directory: PathBuf) -> io::Result<Self> {
+        let disk = Disk::new(directory);
+        disk.prepare()?;
+        Ok(Self {
+            disk,
+            bucket: Arc::default(),
+            writers: Arc::default(),
+        })
+    }
+
+    /// Writes new blobs to `bucket` from now on. Only the first call has an effect.
+    pub fn begin_move(&self, bucket: Arc<dyn Blobs>) {
+        self.bucket.get_or_init(|| bucket);
+    }
+
+    /// Returns whether [`LocalBlobs::begin_move`] was called.
+    pub fn is_moving(&self) -> bool {
+        self.bucket.get().is_some()
+    }
+
+    /// Returns the blobs on the disk, after waiting for those that are being written. If there are none and the move
+    /// has begun, removes the directory.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn unmoved(&self) -> Result<Vec<StoredBlob>, Error> {
+        let is_moving = self.is_moving();
+        if is_moving {
+            drop(self.writers.write().await);
+        }
+        let blobs = self.disk.clone().list(String::new()).await?;
+        if is_moving && blobs.is_empty() {
+            self.disk.remove().await?;
+        }
+        Ok(blobs)
+    }
+
+    /// Copies a blob to the bucket, and deletes it from the disk. Only one caller may move a given blob.
+    ///
+    /// # Errors
+    /// When the move has not begun, or the disk or the bucket fails. The blob then stays on the disk.
+    pub async fn move_blob(&self, key: &str, content_type: &str) -> Result<(), Error> {
+        let no_bucket = || Error::unavailable("there is no bucket to move to");
+        let bucket = self.bucket.get().ok_or_else(no_bucket)?;
+        let Some(mut blob) = self.disk.read(key, ByteRange::Whole).await? else {
+            return Ok(());
+        };
+        let mut writer = bucket.create(key, content_type).await?;
+        while let Some(chunk) = blob.stream.try_next().await? {
+            writer.write(chunk).await?;
+        }
+        writer.finish().await?;
+        let stored = bucket.size(key).await;
+        if stored != Ok(blob.bytes) && self.disk.read(key, ByteRange::Whole).await?.is_some() {
+            let why = format!("it stored {} of {} bytes", stored?, blob.bytes);
+            return Err(Error::unavailable(why));
+        }
+        if !self.disk.delete(key).await? {
+            // The blob was deleted during the copy.
+            bucket.delete(key).await?;
+        }
+        Ok(())
+    }
+
+    fn bucket_with(&self, key: &str) -> Result<&Arc<dyn Blobs>, Error> {
+        let missing = || Error::NotFound { key: key.into() };
+        self.bucket.get().ok_or_else(missing)
+    }
+}
+
+#[async_trait]
+impl Blobs for LocalBlobs {
+    async fn create(&self, key: &str, content_type: &str) -> Result<Box<dyn Writer>, Error> {
+        // Before the check, so that `unmoved` cannot miss this writer. It fails only if there is a bucket.
+        let guard = self.writers.clone().try_read_owned().ok();
+        let Some(bucket) = self.bucket.get() else {
+            return self.disk.create(key, guard).await;
+        };
+        drop(guard);
+        bucket.create(key, content_type).await
+    }
+
+    async fn put(&self, key: &str, content_type: &str, body: Bytes) -> Result<(), Error> {
+        let mut writer = self.create(key, content_type).await?;
+        writer.write(body).await?;
+        writer.finish().await
+    }
+
+    async fn read(&self, key: &str, wanted: ByteRange) -> Result<Download, Error> {
+        match self.disk.read(key, wanted).await? {
+            Some(download) => Ok(download),
+            None => self.bucket_with(key)?.read(key, wanted).await,
+        }
+    }
+
+    async fn size(&self, key: &str) -> Result<u64, Error> {
+        match self.disk.read(key, ByteRange::Whole).await? {
+            Some(download) => Ok(download.bytes),
+            None => self.bucket_with(key)?.size(key).await,
+        }
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), Error> {
+        self.disk.delete(key).await?;
+        match self.bucket.get() {
+            Some(bucket) => bucket.delete(key).await,
+            None => Ok(()),
+        }
+    }
+
+    fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {
+        let (disk, bucket, prefix) = (self.disk.clone(), self.bucket.clone(), prefix.to_owned());
+        let both = async move {
+            let local = disk.list(prefix.clone()).await?;
+            let keys: BTreeSet<_> = local.iter().map(|it| it.key.clone()).collect();
+            let moved = stream::iter(bucket.get().map(|it| it.list(&prefix))).flatten();
+            let moved = moved.try_filter(move |(key, _)| std::future::ready(!keys.contains(key)));
+            let local: Vec<_> = local.into_iter().map(|it| Ok((it.key, it.age_s))).collect();
+            Ok::<_, Error>(stream::iter(local).chain(moved))
+        };
+        stream::once(both).try_flatten().boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::blob::memory::MemoryBlobs;
+
+    async fn keys(blobs: &dyn Blobs, prefix: &str) -> Vec<String> {
+        let listed = blobs.list(prefix).map_ok(|(key, _)| key);
+        let mut keys: Vec<_> = listed.try_collect().await.unwrap();
+        keys.sort();
+        keys
+    }
+
+    async fn read(blobs: &dyn Blobs, key: &str, wanted: ByteRange) -> Vec<u8> {
+        let chunks = blobs.read(key, wanted).await.unwrap().stream;
+        chunks.try_collect::<Vec<_>>().await.unwrap().concat()
+    }
+
+    #[tokio::test]
+    async fn blobs_stay_readable_at_every_step_of_a_move() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().join("blobs");
+        let blobs = LocalBlobs::open(root.clone()).unwrap();
+        let body: Bytes = (0..700_000_u32).map(|it| (it % 251) as u8).collect();
+        for key in ["a/b/1", "a/bc/2", "a/d/gone"] {
+            blobs.put(key, "", body.clone()).await.unwrap();
+        }
+        assert!(blobs.put("../outside", "", body.clone()).await.is_err());
+        blobs.delete("a/d/gone").await.unwrap();
+        assert!(!root.join("a/d").exists());
+        let missing = blobs.size("a/d/gone").await;
+        assert!(matches!(missing, Err(Error::NotFound { .. })));
+        drop(blobs.create("a/aborted", "").await.unwrap());
+        let mut late = blobs.create("a/late", "").await.unwrap();
+        assert_eq!(keys(&blobs, "a/b/").await, ["a/b/1"]);
+
+        let bucket = Arc::new(MemoryBlobs::new(8 << 20));
+        blobs.begin_move(bucket.clone());
+        blobs.put("a/new", "", body.clone()).await.unwrap();
+        // The copy of an interrupted move.
+        bucket.put("a/b/1", "", body.clone()).await.unwrap();
+        assert!(blobs.writers.write().now_or_never().is_none());
+        late.write(body.clone()).await.unwrap();
+        late.finish().await.unwrap();
+        let all = ["a/b/1", "a/bc/2", "a/late", "a/new"];
+        for blob in blobs.unmoved().await.unwrap() {
+            assert_eq!(keys(&blobs, "").await, all);
+            for key in all {
+                let part = read(&blobs, key, ByteRange::Bounded(5, 600_000)).await;
+                assert!(part == body[5..=600_000], "{key}");
+            }
+            blobs.move_blob(&blob.key, "").await.unwrap();
+        }
+        assert!(blobs.unmoved().await.unwrap().is_empty() && !root.exists());
+        assert_eq!(keys(&*bucket, "").await, all);
+        assert!(read(&*bucket, "a/late", ByteRange::Whole).await == body);
+    }
+}
