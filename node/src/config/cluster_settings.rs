@@ -429,7 +429,7 @@ pub(crate) fn specs() -> impl Iterator<Item = &'static SettingSpec> {
 pub(crate) fn read_from_state() -> impl Iterator<Item = &'static SettingSpec> {
     APPLIED
         .iter()
-        .chain(&model::site::SETTINGS)
+        .chain(&site::SETTINGS)
         .chain(&api::FEED_SETTINGS)
 }
 

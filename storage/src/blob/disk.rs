@@ -19,7 +19,7 @@ use super::{ByteRange, Download, Error, Writer, bucket};
 
 /// The directory of the files that are being written.
 const UNFINISHED: &str = ".unfinished";
-const READ_BYTES: u64 = 256 << 10;
+const READ_BYTES: usize = 256 << 10;
 /// Files are synced in such steps, so that syncs of the log on the same disk wait less.
 const SYNC_BYTES: usize = 8 << 20;
 
@@ -91,10 +91,11 @@ impl Disk {
         let (bytes, file) = (metadata.len(), Arc::new(file));
         let range = wanted.of(bytes);
         let end = range.end;
-        let chunks = stream::iter(range.clone().step_by(READ_BYTES as usize)).then(move |at| {
+        let chunks = stream::iter(range.clone().step_by(READ_BYTES)).then(move |at| {
             let file = file.clone();
             blocking(move || {
-                let mut chunk = vec![0; READ_BYTES.min(end - at) as usize];
+                let left = usize::try_from(end - at).unwrap_or(usize::MAX);
+                let mut chunk = vec![0; left.min(READ_BYTES)];
                 file.read_exact_at(&mut chunk, at)?;
                 Ok(Bytes::from(chunk))
             })

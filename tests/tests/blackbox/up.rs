@@ -64,13 +64,13 @@ fn move_command(cluster: &Cluster) -> String {
 }
 
 async fn v1(client: &Client, path: &str, token: &str) -> Value {
-    let request = client.request(Method::GET, path).bearer_auth(token);
+    let request = client.raw(Method::GET, path).bearer_auth(token);
     request.send().await.unwrap().json().await.unwrap()
 }
 
 async fn sign_up(client: &Client, name: &str, invite: Option<&str>) -> Result<Login, Value> {
     let body = json!({"name": name, "password": "correct horse", "invite": invite});
-    let request = client.request(Method::POST, "/v1/users").json(&body);
+    let request = client.raw(Method::POST, "/v1/users").json(&body);
     let body: Value = request.send().await.unwrap().json().await.unwrap();
     let token = body["token"].as_str().ok_or(body["code"].clone())?;
     let (id, token) = (body["user"]["id"].as_str().unwrap(), token.to_owned());
