@@ -35,6 +35,7 @@ pub use crate::options::{
     InvalidSetting, Options, PasswordOptions, Rate, RateLimits, UploadOptions, WordAction,
     WordOptions,
 };
+pub use crate::server::certificate::acme::AcmeCertificate;
 pub use crate::server::certificate::{HttpsFiles, UnusableCertificate};
 pub use crate::server::https::Https;
 pub use crate::server::page::app_file;

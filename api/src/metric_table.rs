@@ -85,8 +85,13 @@ pub fn describe() {
     describe_gauge!(
         "yin_https_certificate_expires_seconds",
         Unit::Seconds,
-        "Unix time of the earliest expiry in the served certificate chain (https.certificate_file): a replaced \
-         file is loaded within seconds"
+        "Unix time of the earliest expiry in the served certificate chain: a replaced \
+         https.certificate_file is loaded within seconds"
+    );
+    describe_gauge!(
+        "yin_https_certificate_lifetime_seconds",
+        Unit::Seconds,
+        "The whole validity period of the served HTTPS certificate that expires first"
     );
     describe_delivery();
     describe_indexes();

@@ -232,10 +232,13 @@ tests:
         eval_time: 2h
         exp_samples: [{ labels: '{alertname="YinCertificateNotRenewed"}', value: 1 }]
   - name: YinHttpsCertificateEnds
-    # Time begins at 0 here: 9 days are left.
+    # Time begins at 0 here: n1 has 9 of 90 days left, and n2 has 3 of 6, which is normal.
     interval: 1m
     input_series:
       - { series: 'yin_https_certificate_expires_seconds{job="yin",instance="n1"}', values: '777600x130' }
+      - { series: 'yin_https_certificate_lifetime_seconds{job="yin",instance="n1"}', values: '7776000x130' }
+      - { series: 'yin_https_certificate_expires_seconds{job="yin",instance="n2"}', values: '259200x130' }
+      - { series: 'yin_https_certificate_lifetime_seconds{job="yin",instance="n2"}', values: '518400x130' }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'

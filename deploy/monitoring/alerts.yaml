@@ -198,14 +198,14 @@ groups:
           summary: "The node certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Nodes renew it after 30 of its 90 days, so renewal is failing. See the node's log for the cause."
 
-      # Only nodes with HTTPS have this metric. If your certificates are valid for only a few days, lower the threshold.
+      # Only nodes with HTTPS have this metric. The threshold is a quarter of the lifetime, and at most 10 days.
       - alert: YinHttpsCertificateEnds
-        expr: yin_https_certificate_expires_seconds - time() < 10 * 24 * 3600
+        expr: yin_https_certificate_expires_seconds - time() < clamp_max(yin_https_certificate_lifetime_seconds / 4, 10 * 24 * 3600)
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "The HTTPS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Clients will then reject this node. Renew the certificate: the node reloads the files within seconds. If it cannot use them, `yin status` shows the reason."
+          description: "Clients will then reject this node. `yin status` shows why an automatic renewal fails. Otherwise renew the certificate: the node reloads the files within seconds."
 
   - name: yin-clients
     rules:

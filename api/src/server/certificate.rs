@@ -3,6 +3,7 @@
 //! Renewal tools write the certificate and its key one after the other, so a change takes effect only when two
 //! consecutive checks read the same contents. If clients might reject the new pair although they accept the current
 //! one, the current one stays in use. At startup there is no alternative, so defects only cause warnings.
+pub(crate) mod acme;
 mod chain;
 #[cfg(test)]
 mod renewals;
@@ -321,7 +322,9 @@ impl Certificate {
     }
 
     fn report(&self) {
-        metrics::gauge!("yin_https_certificate_expires_seconds").set(self.ends());
+        if let Some(first) = self.validities.iter().min_by_key(|it| it.ends) {
+            first.report();
+        }
     }
 
     /// Returns what to do if clients reject this certificate from `file`, or soon will.
@@ -342,13 +345,10 @@ impl Certificate {
             ));
             return warnings;
         }
-        let ends_soon = |it: &&Validity| {
-            it.ends.saturating_sub(now) < WARN_BEFORE.min(it.ends.saturating_sub(it.begins) / 4)
-        };
         let first = self
             .validities
             .iter()
-            .filter(ends_soon)
+            .filter(|it| it.ends_soon(now))
             .min_by_key(|it| it.ends);
         warnings.extend(first.map(|Validity { of, ends, .. }| {
             let days = ends.saturating_sub(now).as_secs() / DAY.as_secs();
@@ -358,6 +358,22 @@ impl Certificate {
             )
         }));
         warnings
+    }
+}
+
+impl Validity {
+    fn lifetime(&self) -> Duration {
+        self.ends.saturating_sub(self.begins)
+    }
+
+    /// The alert `YinHttpsCertificateEnds` has the same rule.
+    fn ends_soon(&self, now: Duration) -> bool {
+        self.ends.saturating_sub(now) < WARN_BEFORE.min(self.lifetime() / 4)
+    }
+
+    fn report(&self) {
+        metrics::gauge!("yin_https_certificate_expires_seconds").set(self.ends);
+        metrics::gauge!("yin_https_certificate_lifetime_seconds").set(self.lifetime());
     }
 }
 

@@ -5,32 +5,47 @@
 use std::io;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
 use http::StatusCode;
-use http::header::LOCATION;
+use http::header::{LOCATION, REFRESH, RETRY_AFTER};
 use rustls::ServerConfig;
 use rustls::crypto::ring;
+use rustls::server::ResolvesServerCert;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
 use crate::http::address::{ConnectionInfo, Networks, Origin};
 use crate::http::base_url::BaseUrl;
 use crate::http::body::Drain;
+use crate::server::certificate::acme::AcmeCertificate;
 use crate::server::certificate::{HttpsFiles, UnusableCertificate, UsedCertificate};
+use crate::server::health;
 use crate::server::tls_socket::TlsSocket;
 
 /// The first byte of each connection with TLS. No request of HTTP begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// What balancers and supervisors ask without a certificate.
 const CHECKS: [&str; 2] = ["/healthz", "/readyz"];
+/// The path of an HTTP-01 challenge, up to its token.
+const CHALLENGES: &str = "/.well-known/acme-challenge/";
+const NO_CERTIFICATE: &str = "This site is waiting for its HTTPS certificate, which usually takes less than a \
+    minute. This page reloads automatically.\nIf you operate the site and this persists, run `yin status`.\n";
 
 /// Terminates TLS with the latest usable certificate. Clones share it.
 #[derive(Clone)]
 pub struct Https {
-    certificate: Arc<UsedCertificate>,
+    source: Source,
     acceptor: TlsAcceptor,
+}
+
+#[derive(Clone)]
+enum Source {
+    Files(Arc<UsedCertificate>),
+    Acme(Arc<AcmeCertificate>),
 }
 
 /// A new connection, after the handshake if it has one.
@@ -40,11 +55,16 @@ pub(crate) enum Opened {
 }
 
 /// What [`send_on`] needs.
-#[derive(Clone)]
-pub(crate) struct PlainRequests {
+#[derive(Clone, Default)]
+struct PlainRequests {
     /// Their plain requests are served.
-    pub(crate) proxies: Networks,
-    pub(crate) drain: Drain,
+    proxies: Networks,
+    drain: Drain,
+    acme: Option<Arc<AcmeCertificate>>,
+    /// Replaces the base URL of the request in redirects.
+    base: Option<BaseUrl>,
+    /// Replaces the port in redirects, if the request names one.
+    port: Option<u16>,
 }
 
 impl Https {
@@ -53,31 +73,78 @@ impl Https {
     /// # Errors
     /// When a file cannot be read, or the key does not belong to the certificate. The text says what to do.
     pub fn open(files: &HttpsFiles) -> Result<Option<Self>, UnusableCertificate> {
-        let Some(certificate) = UsedCertificate::open(files)? else {
-            return Ok(None);
-        };
-        let certificate = Arc::new(certificate);
+        let certificate = UsedCertificate::open(files)?.map(Arc::new);
+        Ok(certificate.map(|it| Self::new(it.clone(), Source::Files(it))))
+    }
+
+    /// Serves whatever is installed in `certificate`, and answers ACME challenges.
+    #[must_use]
+    pub fn automatic(certificate: Arc<AcmeCertificate>) -> Self {
+        Self::new(certificate.clone(), Source::Acme(certificate))
+    }
+
+    fn new(resolver: Arc<dyn ResolvesServerCert>, source: Source) -> Self {
         let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("ring has ciphers for all versions of TLS")
             .with_no_client_auth()
-            .with_cert_resolver(certificate.clone());
+            .with_cert_resolver(resolver);
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Some(Self {
-            certificate,
+        Self {
+            source,
             acceptor: TlsAcceptor::from(Arc::new(config)),
-        }))
+        }
     }
 
-    /// Returns warnings for operators: the certificate expires soon, or a new one was rejected.
+    /// Returns warnings for operators: the certificate expires soon, or a new one was rejected or not issued.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        self.certificate.warnings()
+        match &self.source {
+            Source::Files(certificate) => certificate.warnings(),
+            Source::Acme(certificate) => certificate.warnings(),
+        }
     }
 
-    /// Takes new certificates from the files, for ever.
+    /// Returns the router for a second, plain port, which only answers challenges and redirects.
+    ///
+    /// Redirects lead to `public_url` if it uses HTTPS, and otherwise to the requested host. A port in the
+    /// request is replaced by `port`; a request to port 80 leads to port 443.
+    pub fn redirects(&self, public_url: Option<&str>, port: u16) -> Router {
+        let public_url = public_url.filter(|url| url.starts_with("https://"));
+        let plain = PlainRequests {
+            base: public_url.and_then(|url| BaseUrl::parse(url).ok()),
+            port: Some(port),
+            acme: self.acme().cloned(),
+            ..PlainRequests::default()
+        };
+        Router::new()
+            .route("/healthz", get(health::healthz))
+            .fallback(async || StatusCode::NOT_FOUND)
+            .layer(middleware::from_fn_with_state(plain, send_on))
+    }
+
+    /// Adds challenges and redirects to the router of the client port.
+    pub(crate) fn guard(&self, router: Router, proxies: &Networks) -> Router {
+        let plain = PlainRequests {
+            proxies: proxies.clone(),
+            acme: self.acme().cloned(),
+            ..PlainRequests::default()
+        };
+        router.layer(middleware::from_fn_with_state(plain, send_on))
+    }
+
+    fn acme(&self) -> Option<&Arc<AcmeCertificate>> {
+        match &self.source {
+            Source::Files(_) => None,
+            Source::Acme(certificate) => Some(certificate),
+        }
+    }
+
+    /// Takes new certificates from the files, if there are any, for ever.
     pub(crate) async fn follow_files(self) {
-        self.certificate.follow().await;
+        if let Source::Files(certificate) = self.source {
+            certificate.follow().await;
+        }
     }
 
     /// Finds out whether a new connection uses TLS, and then does the handshake. This takes as long as the client
@@ -88,17 +155,23 @@ impl Https {
         if first != [TLS_HANDSHAKE] {
             return Ok(Opened::Plain(stream));
         }
+        if let Some(acme) = self.acme()
+            && !acme.arrives().await
+        {
+            return Err(io::Error::other("there is no HTTPS certificate yet"));
+        }
         let stream = self.acceptor.accept(stream).await?;
         Ok(Opened::Secure(Box::new(TlsSocket::new(stream))))
     }
 }
 
-/// Sends plain requests on to `https://`, except health checks and those of trusted proxies.
-pub(crate) async fn send_on(
-    State(plain): State<PlainRequests>,
-    request: Request,
-    next: Next,
-) -> Response {
+/// Answers ACME challenges, and redirects other plain requests to `https://`, except health checks and those of
+/// trusted proxies.
+async fn send_on(State(plain): State<PlainRequests>, request: Request, next: Next) -> Response {
+    let token = request.uri().path().strip_prefix(CHALLENGES);
+    if let Some((acme, token)) = plain.acme.as_ref().zip(token) {
+        return acme.challenge(token).await;
+    }
     let (extensions, headers) = (request.extensions(), request.headers());
     let is_secure = extensions
         .get::<ConnectionInfo>()
@@ -111,14 +184,14 @@ pub(crate) async fn send_on(
         is_secure: true,
         ..origin
     };
-    let answer = match BaseUrl::of_request(request.uri(), headers, &secure) {
+    let answer = match plain.target(BaseUrl::of_request(request.uri(), headers, &secure)) {
+        _ if plain.acme.as_ref().is_some_and(|it| it.is_missing()) => {
+            let again = [(REFRESH, "5"), (RETRY_AFTER, "5")];
+            (StatusCode::SERVICE_UNAVAILABLE, again, NO_CERTIFICATE).into_response()
+        }
         Some(base) => {
             let path = request.uri().path_and_query();
-            let url = format!(
-                "{}{}",
-                base.as_str(),
-                path.map_or("/", |path| path.as_str())
-            );
+            let url = base + path.map_or("/", |path| path.as_str());
             // Not a permanent one: browsers would remember it after HTTPS is turned off.
             (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, url)]).into_response()
         }
@@ -132,12 +205,27 @@ pub(crate) async fn send_on(
     answer
 }
 
+impl PlainRequests {
+    /// Returns the base URL of the redirect for a request to `requested`.
+    fn target(&self, requested: Option<BaseUrl>) -> Option<String> {
+        if let Some(base) = &self.base {
+            return Some(base.as_str().to_owned());
+        }
+        let requested = requested?;
+        let parts = requested.as_str().rsplit_once(':');
+        let parts = parts.filter(|(_, port)| port.parse::<u16>().is_ok());
+        Some(match parts.zip(self.port) {
+            Some(((host, _), port)) => format!("{host}:{port}"),
+            None => requested.as_str().to_owned(),
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::net::SocketAddr;
 
     use axum::body::Body;
-    use axum::{Router, middleware};
     use tokio::time::Instant;
     use tower::ServiceExt as _;
 
@@ -148,7 +236,7 @@ mod tests {
     async fn ask(peer: &str, url: &str, host: Option<&str>) -> (u16, String) {
         let plain = PlainRequests {
             proxies: Networks::parse(&["10.0.0.0/8".to_owned()]).unwrap(),
-            drain: Drain::default(),
+            ..PlainRequests::default()
         };
         let router: Router = Router::new()
             .fallback(|| async { "served" })

@@ -24,13 +24,13 @@ use tower::{Service, ServiceExt, service_fn};
 
 use crate::edge::handshake;
 use crate::http::address::{ConnectionInfo, Networks};
-use crate::http::body::{Drain, GuardedBody};
+use crate::http::body::GuardedBody;
 use crate::http::log_throttle::is_new_cause;
 use crate::http::sendfile::{FileSlot, PlainSocket};
 use crate::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
 use crate::limits::refusals::Refusals;
 use crate::options::{InvalidSetting, Options};
-use crate::server::https::{Https, Opened, PlainRequests, send_on};
+use crate::server::https::{Https, Opened};
 use crate::server::tuner::Tuner;
 
 /// How long a new connection may take until the head of its first request has arrived. Trusted proxies may
@@ -133,7 +133,7 @@ pub async fn serve(
     let server = Arc::new(http(bounds.idle_max));
     let https = bounds.https;
     let router = match &https {
-        Some(_) => sending_on(router, &bounds.proxies),
+        Some(https) => https.guard(router, &bounds.proxies),
         None => router,
     };
     let following = https
@@ -180,15 +180,6 @@ pub async fn serve(
         );
     }
     Ok(())
-}
-
-/// Adds that plain requests are sent on to HTTPS.
-fn sending_on(router: Router, proxies: &Networks) -> Router {
-    let plain = PlainRequests {
-        proxies: proxies.clone(),
-        drain: Drain::default(),
-    };
-    router.layer(middleware::from_fn_with_state(plain, send_on))
 }
 
 /// Marks the connections on which `router` is handling a request, so that [`serve`] evicts them

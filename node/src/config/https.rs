@@ -87,9 +87,8 @@ impl HttpsConfig {
             self.is_set() || self.redirect_listen.is_none(),
             "https.redirect_listen requires HTTPS: set https.acme.domains or https.certificate_file"
         );
-        let is_label = |it: &str| {
-            !it.is_empty() && it.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-')
-        };
+        let is_label =
+            |it: &str| !it.is_empty() && it.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
         for name in &self.acme.domains {
             ensure!(
                 name.parse::<IpAddr>().is_ok() || name.split('.').all(is_label),

@@ -1,4 +1,5 @@
 //! `yin serve`: startup, wiring and shutdown of a node. Start reading at [`node`].
+mod acme;
 pub(crate) mod edge;
 pub(crate) mod erasure;
 pub(crate) mod gossip_reporter;

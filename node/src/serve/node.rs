@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use api::Https;
 use api::sweeper::Sweeper;
 use gossip::Gossip;
 use jobs::Runner;
@@ -45,7 +44,7 @@ use crate::serve::peers::{self, open_endpoint, replica_options, start_gossip};
 use crate::serve::run_count::RunCount;
 use crate::serve::services::ClusterServices;
 use crate::serve::startup::Startup;
-use crate::serve::{http_api, leadership, operator_ports, prepare, signals};
+use crate::serve::{acme, http_api, leadership, operator_ports, prepare, signals};
 use crate::telemetry::{self, log_writer};
 
 /// How long a stopping node waits for running requests.
@@ -73,11 +72,12 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
     let config = Config::load(flags)?;
     let metrics = telemetry::metrics()?;
     let operator_ports = [config.admin.port(), config.pprof.port()];
-    let operator_ports = operator_ports.into_iter().flatten().count();
+    let redirects = usize::from(config.https.redirect_listen.is_some()) * acme::REDIRECT_SHARES;
+    let operator_ports = operator_ports.into_iter().flatten().count() + redirects;
     let files = OpenFiles::claim(operator_ports as u64);
     let directory = Arc::new(DataDirectory::lock(&config.data)?);
     let run_count = RunCount::begin(&directory);
-    let https = Https::open(&config.https.files())?;
+    let (https, acme) = acme::open(&config, &directory)?;
     // Take the ports before founding or joining a cluster.
     let listener = TcpListener::bind(config.http.listen.address)
         .await
@@ -86,9 +86,11 @@ pub(crate) async fn run(flags: &ServeArgs) -> Result<ExitReason> {
     let bounds = api::Bounds::new(&config.api, files.connections, DRAIN_MAX)?;
     let mut tasks = NodeTasks {
         backups: Backups::new(BackupAccess::of(&config)),
+        acme,
         ..NodeTasks::default()
     };
     let NodeTasks { tracker, stop, .. } = &tasks;
+    acme::serve_redirects(&config, https.as_ref(), tracker, stop).await?;
     let admin_state =
         operator_ports::open(&config, &directory, &startup, metrics, tracker, stop).await;
     tasks.for_admin = vec![
@@ -146,6 +148,7 @@ struct NodeTasks {
     /// Why the cluster does not accept this node at its address.
     misplaced: watch::Sender<Option<String>>,
     backups: Backups,
+    acme: Option<acme::Acme>,
     /// The services that report this node's state to other nodes, for their operators.
     for_admin: Vec<(Service, Arc<dyn Handler>)>,
 }

@@ -14,6 +14,7 @@ use crate::membership::admission::{
     ADMIT, ClusterAdmission, HELLO, HelloHandler, SEAL, SealHandler,
 };
 use crate::membership::certificates::{RENEW, RenewalHandler};
+use crate::serve::acme::{HTTPS_KEY, KeyHandler};
 use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
 use crate::serve::logins::{ClusterLogins, LOGINS};
 use crate::telemetry::logs::disk;
@@ -58,11 +59,12 @@ impl ClusterServices {
         let logs = LogHandler {
             folder: admission.directory.path().join(disk::FOLDER),
         };
-        let services: [(Service, Arc<dyn Handler>); 8] = [
+        let services: [(Service, Arc<dyn Handler>); 9] = [
             (ADMIT, Arc::new(admission.clone())),
             (HELLO, Arc::new(hello)),
             (SEAL, Arc::new(seal)),
             (RENEW, Arc::new(RenewalHandler(admission.clone()))),
+            (HTTPS_KEY, Arc::new(KeyHandler(admission.clone()))),
             (LOGINS, Arc::new(logins.clone())),
             (ROUND_TRIPS, Arc::new(edge.clone())),
             (LOGS, Arc::new(logs)),

@@ -184,6 +184,9 @@ commands! {
     upload::AppendUpload since RESUMABLE_UPLOADS,
     upload::EndUpload since RESUMABLE_UPLOADS,
     upload::PublishUpload since RESUMABLE_UPLOADS,
+
+    // Automatic HTTPS.
+    acme::UpdateAcme since ACME,
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

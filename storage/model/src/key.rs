@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 
 use self::part::part_from_text;
 use crate::account::Recovery;
+use crate::acme::AcmeState;
 use crate::backup::BackupStatus;
 use crate::block::Barrier;
 use crate::bucket::Bucket;
@@ -433,4 +434,8 @@ keys! {
     0xc0 UploadOf { user: UserId, upload: u64 } => Upload;
     /// All uploads, first to expire first.
     0xc1 UploadExpiry { expires: Timestamp, user: UserId, upload: u64 } => ();
+
+    // Automatic HTTPS.
+    /// The HTTPS certificate, and the sealed keys of it and of the ACME account.
+    0xd4 Acme {} => AcmeState;
 }

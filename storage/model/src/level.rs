@@ -96,6 +96,8 @@ pub const VIEWS: u32 = 10;
 pub const NOTIFICATIONS: u32 = 10;
 /// From this level on, an upload can be sent in several requests, to any nodes.
 pub const RESUMABLE_UPLOADS: u32 = 10;
+/// From this level on, the cluster can order its HTTPS certificate by ACME.
+pub const ACME: u32 = 10;
 
 /// The cluster setting that limits the duration of uploads from [`RENDITIONS`] on.
 const DURATION_LIMIT: &str = "api.upload.duration_s_max";

@@ -7,6 +7,7 @@
 //! Read [`key`] first (it lists what is stored), then the rules of one entity, for example [`favorite`], then
 //! [`mod@apply`].
 pub mod account;
+pub mod acme;
 pub mod adjacency;
 pub mod apply;
 pub mod backup;

@@ -106,6 +106,9 @@ records! {
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
     Barrier,
 
+    // Automatic HTTPS.
+    crate::acme::AcmeState,
+
     // Views and feeds.
     crate::viewing::Batch, crate::viewing::Preferences, crate::viewing::Progress,
 

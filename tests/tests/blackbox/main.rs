@@ -1,5 +1,6 @@
 //! Black-box tests of the built binary: several nodes, real faults, the public API.
 mod accounts;
+mod acme;
 mod admin;
 mod alerts;
 mod app;

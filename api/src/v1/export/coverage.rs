@@ -33,7 +33,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
         ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd"),
     ("an unfinished upload, which expires", "UploadOf UploadExpiry"),
-    ("a secret", "AccountOf"),
+    ("a secret", "AccountOf Acme"),
     ("ids of exported data that await a push", "PushQueue QueuedPush"),
     ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox"),
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),

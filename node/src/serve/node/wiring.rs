@@ -164,6 +164,8 @@ impl RunningNode {
         jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
         jobs.push(Push::job(replica(), settings.clone()));
         jobs.push(community::metrics_job(replica()));
+        let acme = self.tasks.acme.iter();
+        jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));
         jobs.extend(self.cache.clone().map(|it| media_cache::job(it, replica())));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));

@@ -200,6 +200,7 @@ fn found_and_configure(world: &mut World) {
     world.run("", Operation::MarkBucket(MarkBucket { mark }));
     let (node, renewal) = (NodeId(1), renewal(1));
     world.run("", Operation::RenewNode(RenewNode { node, renewal }));
+    world.run("", crate::acme::update(1));
 }
 
 /// Leaves the places of a like and of a follow behind. All counts stay as they were.
@@ -217,6 +218,7 @@ fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
 /// Kinds that the recount has nothing to compare with: facts that are stored only once, and what is
 /// remembered for an hour.
 const ALONE: &[&str] = &[
+    "Acme",
     "Backups",
     "BlobHolds",
     "BucketKnown",

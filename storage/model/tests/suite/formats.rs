@@ -113,6 +113,7 @@ fn records_are_encoded_as_ever() {
     crate::notifications::records(&mut out);
     crate::push::records(&mut out);
     line(&mut out, "Upload", &crate::upload::record());
+    line(&mut out, "AcmeState", &crate::acme::record(300));
     for row in TABLE {
         let has_line = out
             .lines()

@@ -4,6 +4,7 @@
     reason = "a helper of a test fails its test: the lint only knows functions marked as tests"
 )]
 
+mod acme;
 mod corruption;
 mod deletion;
 mod erasure;

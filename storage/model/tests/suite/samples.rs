@@ -189,6 +189,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::notifications::operations());
     operations.extend(crate::push::operations());
     operations.extend(crate::upload::operations());
+    operations.push(crate::acme::update(300));
     operations
 }
 

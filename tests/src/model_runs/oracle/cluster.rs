@@ -60,7 +60,7 @@ impl Oracle {
                 Ok(Reply::Done)
             }
             Operation::MarkBucket(_) | Operation::ClaimBucket(_) => Ok(Reply::Done),
-            Operation::ReportErasure(_) => Ok(Reply::Done),
+            Operation::ReportErasure(_) | Operation::UpdateAcme(_) => Ok(Reply::Done),
             Operation::RenewNode(it) => {
                 let retired = self.member(it.node).filter(|is_retired| !**is_retired);
                 retired.map(|_| Reply::Done).ok_or(Rejection::NodeNotFound)

@@ -1,5 +1,6 @@
 //! Chooses commands about renditions, jobs and replaced blobs.
 use harness::rng::Rng;
+use model::acme::{AcmeState, UpdateAcme};
 use model::command::Operation;
 use model::erasure::{Place, ReportErasure};
 use model::id::{NodeId, UserId};
@@ -75,6 +76,13 @@ impl Steps {
                 location: [BEFORE_UPGRADE, "/b"][rng.index(2)].to_owned(),
                 node: None,
                 oldest: is_so.then_some(Timestamp(self.now)),
+            }
+            .into(),
+            24 if is_so => UpdateAcme {
+                state: AcmeState {
+                    revision: rng.below(4),
+                    ..AcmeState::default()
+                },
             }
             .into(),
             24 => ReportErasure {

@@ -409,6 +409,7 @@ impl Player {
             "mark_bucket" => Operation::MarkBucket(MarkBucket {
                 mark: mark(args.word(0)),
             }),
+            "update_acme" => crate::acme::update(args.word(0).parse().expect("a revision")),
             "claim_bucket" => Operation::ClaimBucket(ClaimBucket {}),
             "renew_node" => Operation::RenewNode(RenewNode {
                 node: node_id(args.word(0)),

@@ -1,0 +1,367 @@
+//! The leader's job that orders and renews the certificate.
+//!
+//! Each run takes one step at the CA and commits its result: create the account, create an order, finish it. Only
+//! a committed order is finalised, so a change of leader at any moment leads to one certificate.
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use async_trait::async_trait;
+use instant_acme::{
+    Account, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType, Error,
+    Identifier, NewAccount, NewOrder, Order, OrderStatus,
+};
+use jobs::{Job, Progress, Spec};
+use model::acme::{AcmeState, UpdateAcme};
+use model::command::Reply;
+use raft::interface::Consistency;
+use rcgen::{CertificateParams, DistinguishedName, KeyPair};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use transport::identity::SealKey;
+use transport::tls::{valid_from, valid_until};
+
+use super::client::Ca;
+use super::secrets::{Issued, OpenOrder, Request, Secrets};
+use super::{WITHIN, read_state};
+use crate::membership::admission::ClusterAdmission;
+use crate::random;
+
+const HOUR_S: u64 = 3_600;
+/// The longest pause after a certificate was issued. It limits the orders that a wrong clock can cause.
+const PAUSE_MAX_S: u64 = 6 * HOUR_S;
+/// How often one attempt polls its order. The delay grows by [`POLL_STEP`], so this is 116 s in all.
+const POLLS_MAX: u32 = 30;
+const POLL_STEP: Duration = Duration::from_millis(250);
+/// The longest part of an error that is replicated.
+const REASON_CHARS_MAX: usize = 1_000;
+
+pub(super) struct OrderCertificate {
+    node: ClusterAdmission,
+    ca: Ca,
+    wanted: Request,
+    plan: Plan,
+    /// Selects this node's moment in a renewal window.
+    jitter: u16,
+}
+
+/// When to renew `chain`, and when to ask the CA again, in Unix time.
+#[derive(Default)]
+struct Plan {
+    chain: String,
+    renew_s: u64,
+    ask_s: u64,
+}
+
+/// The first certificate of a chain.
+struct Leaf {
+    begins_s: u64,
+    lifetime_s: u64,
+    /// `None` if it cannot be named in ARI.
+    id: Option<CertificateIdentifier<'static>>,
+}
+
+#[async_trait]
+impl Job for OrderCertificate {
+    fn spec(&self) -> Spec {
+        let spec = Spec::leader("order-https-certificate").every(Duration::from_secs(1));
+        spec.from_level(model::level::ACME)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let seal = self.node.directory.seal_key()?;
+        let seal = seal.context("this voter has no seal.json: copy it from another voter")?;
+        let (state, secrets) = self.load(Consistency::Local, &seal).await?;
+        if secrets.request == self.wanted && !self.is_due(&state, &secrets).await? {
+            return Ok(Progress::Done);
+        }
+        // A new leader may not have applied the last step of its predecessor yet.
+        let (mut state, mut secrets) = self.load(Consistency::Linearizable, &seal).await?;
+        if secrets.request != self.wanted {
+            secrets.adopt(&self.wanted);
+            state.failure = None;
+        } else if !self.is_due(&state, &secrets).await? {
+            return Ok(Progress::Done);
+        } else if let Err(error) = self.step(&mut state, &mut secrets).await {
+            state.failure = Some(record_failure(&mut secrets, &error));
+        }
+        state.revision += 1;
+        state.sealed = secrets.seal(&seal)?;
+        // If another leader was first, this has no effect, and the next run continues from its step.
+        let update = UpdateAcme { state }.into();
+        if let Reply::Rejected(rejection) = self.node.replica.propose(update, WITHIN).await? {
+            bail!("storing the ACME state: {rejection}");
+        }
+        Ok(Progress::More)
+    }
+}
+
+impl OrderCertificate {
+    pub(super) fn new(node: ClusterAdmission, ca: Ca, wanted: Request) -> Self {
+        Self {
+            node,
+            ca,
+            wanted,
+            plan: Plan::default(),
+            jitter: u16::from_ne_bytes(random::bytes()),
+        }
+    }
+
+    /// A restored cluster has a new seal key, so it starts again without an account or a certificate.
+    async fn load(&self, consistency: Consistency, seal: &SealKey) -> Result<(AcmeState, Secrets)> {
+        let state = read_state(&self.node, consistency).await?;
+        let empty = AcmeState {
+            revision: state.revision,
+            ..AcmeState::default()
+        };
+        Ok(match Secrets::unseal(&state.sealed, seal)? {
+            Some(secrets) => (state, secrets),
+            None => (empty, Secrets::default()),
+        })
+    }
+
+    async fn is_due(&mut self, state: &AcmeState, secrets: &Secrets) -> Result<bool> {
+        let now_s = unix_s(SystemTime::now());
+        // A longer pause was set by a wrong clock.
+        if (1..=2 * PAUSE_MAX_S).contains(&secrets.paused_until_s.saturating_sub(now_s)) {
+            return Ok(false);
+        }
+        let issued = secrets.issued.as_ref();
+        let is_suitable = issued.is_some_and(|it| it.request.covers(&self.wanted));
+        if !is_suitable || secrets.order.is_some() || secrets.failures > 0 {
+            return Ok(true);
+        }
+        if self.plan.chain != state.chain || now_s >= self.plan.ask_s {
+            self.plan_renewal(&state.chain, now_s).await?;
+        }
+        Ok(now_s >= self.plan.renew_s)
+    }
+
+    /// Asks the CA when to renew. Without a response, an earlier suggestion or the default stays.
+    async fn plan_renewal(&mut self, chain: &str, now_s: u64) -> Result<()> {
+        let leaf = Leaf::of(chain)?;
+        if self.plan.chain != chain {
+            chain.clone_into(&mut self.plan.chain);
+            self.plan.renew_s = leaf.renewal_s(None, self.jitter);
+        }
+        self.plan.ask_s = now_s + HOUR_S;
+        let Some(id) = &leaf.id else { return Ok(()) };
+        match self.ca.suggestion(id).await {
+            Ok(None) => {}
+            Ok(Some(it)) => {
+                self.plan.renew_s = leaf.renewal_s(Some(it.window_s), self.jitter);
+                let delay_s = it.retry_after_s.unwrap_or(6 * HOUR_S);
+                self.plan.ask_s = now_s + delay_s.clamp(60, 24 * HOUR_S);
+                let at = calendar(self.plan.renew_s);
+                tracing::info!(at, "scheduled the HTTPS renewal as the CA suggests");
+            }
+            Err(error) => tracing::warn!(
+                error = format!("{error:#}"),
+                at = calendar(self.plan.renew_s),
+                "the CA's renewal information is unavailable; keeping the time of the HTTPS renewal"
+            ),
+        }
+        Ok(())
+    }
+
+    /// Takes the next step at the CA, and records its result in the arguments.
+    async fn step(&self, state: &mut AcmeState, secrets: &mut Secrets) -> Result<()> {
+        let Some(credentials) = secrets.account.clone() else {
+            let contact = self.wanted.email.as_ref().map(|it| format!("mailto:{it}"));
+            let contact = contact.as_deref();
+            let new = NewAccount {
+                contact: contact.as_slice(),
+                terms_of_service_agreed: true,
+                only_return_existing: false,
+            };
+            let directory = self.wanted.directory.clone();
+            let (account, credentials) = self.ca.account().create(&new, directory, None).await?;
+            secrets.account = Some(serde_json::to_string(&credentials)?);
+            account.key_thumbprint().clone_into(&mut state.thumbprint);
+            return Ok(());
+        };
+        let credentials = serde_json::from_str(&credentials)?;
+        let account = self.ca.account().from_credentials(credentials).await?;
+        let Some(open) = secrets.order.clone() else {
+            let url = self.create_order(&account, &state.chain).await?;
+            let key = KeyPair::generate()?.serialize_pem();
+            tracing::info!(url, "ordering an HTTPS certificate");
+            secrets.order = Some(OpenOrder { url, key });
+            return Ok(());
+        };
+        let mut order = account.order(open.url).await?;
+        let Some(chain) = self.finish(&mut order, &open.key).await? else {
+            secrets.order = None;
+            return Err(reason(&mut order).await?);
+        };
+        let pause_s = (Leaf::of(&chain)?.lifetime_s / 4).clamp(1, PAUSE_MAX_S);
+        secrets.paused_until_s = unix_s(SystemTime::now()) + pause_s;
+        (secrets.order, secrets.failures) = (None, 0);
+        secrets.issued = Some(Issued {
+            request: self.wanted.clone(),
+            key: open.key,
+        });
+        (state.chain, state.failure) = (chain, None);
+        Ok(())
+    }
+
+    /// Returns the URL of a new order. It names the chain that it replaces, which exempts it from rate limits.
+    async fn create_order(&self, account: &Account, former: &str) -> Result<String> {
+        let names = self.wanted.domains.iter().map(|name| match name.parse() {
+            Ok(address) => Identifier::Ip(address),
+            Err(_) => Identifier::Dns(name.clone()),
+        });
+        let names: Vec<_> = names.collect();
+        let new = || match &self.wanted.profile {
+            Some(profile) => NewOrder::new(&names).profile(profile),
+            None => NewOrder::new(&names),
+        };
+        if !former.is_empty()
+            && let Some(id) = Leaf::of(former)?.id
+        {
+            match account.new_order(&new().replaces(id)).await {
+                Ok(order) => return Ok(order.url().to_owned()),
+                // For example, it is replaced already, or belongs to another account or CA.
+                Err(error) => {
+                    tracing::info!(%error, "ordering without naming the previous certificate")
+                }
+            }
+        }
+        Ok(account.new_order(&new()).await?.url().to_owned())
+    }
+
+    /// Continues the order from any status. Returns its chain, or `None` if it is invalid.
+    async fn finish(&self, order: &mut Order, key: &str) -> Result<Option<String>> {
+        if order.state().status == OrderStatus::Pending {
+            request_validation(order).await?;
+        }
+        for poll in 1..=POLLS_MAX {
+            match order.state().status {
+                OrderStatus::Pending | OrderStatus::Processing => {
+                    tokio::time::sleep(poll * POLL_STEP).await;
+                    order.refresh().await?;
+                }
+                OrderStatus::Ready => order.finalize_csr(&self.csr(key)?).await?,
+                OrderStatus::Valid => return Ok(order.certificate().await?),
+                OrderStatus::Invalid => return Ok(None),
+            }
+        }
+        bail!("the CA has not finished the order in time")
+    }
+
+    fn csr(&self, key: &str) -> Result<Vec<u8>> {
+        let mut params = CertificateParams::new(Vec::from_iter(self.wanted.domains.clone()))?;
+        params.distinguished_name = DistinguishedName::new();
+        let request = params.serialize_request(&KeyPair::from_pem(key)?)?;
+        Ok(request.der().to_vec())
+    }
+}
+
+/// Starts the challenges that neither an earlier order nor an earlier leader has started.
+async fn request_validation(order: &mut Order) -> Result<()> {
+    let mut authorizations = order.authorizations();
+    while let Some(authorization) = authorizations.next().await {
+        let mut authorization = authorization?;
+        if authorization.status == AuthorizationStatus::Pending {
+            let challenge = authorization.challenge(ChallengeType::Http01);
+            let mut challenge = challenge.context("the CA offers no HTTP-01 challenge")?;
+            if challenge.status == ChallengeStatus::Pending {
+                challenge.set_ready().await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns why an order is invalid. The reason for a failed validation need not be in the order itself.
+async fn reason(order: &mut Order) -> Result<anyhow::Error> {
+    let own = order.state().error.clone();
+    let mut authorizations = order.authorizations();
+    while let Some(authorization) = authorizations.next().await {
+        let mut authorization = authorization?;
+        let challenges = &authorization.refresh().await?.challenges;
+        if let Some(problem) = challenges.iter().find_map(|it| it.error.as_ref()) {
+            return Ok(anyhow!(
+                "{problem}. Check that each name resolves to this cluster, and that port 80 is open"
+            ));
+        }
+    }
+    Ok(own.map_or_else(|| anyhow!("the order has expired"), anyhow::Error::from))
+}
+
+/// Backs off, and forgets what the CA no longer knows. Logs and returns the message for operators.
+fn record_failure(secrets: &mut Secrets, error: &anyhow::Error) -> String {
+    if let Some(Error::Api(problem)) = error.downcast_ref() {
+        if problem.r#type.as_deref() == Some("urn:ietf:params:acme:error:accountDoesNotExist") {
+            (secrets.account, secrets.order) = (None, None);
+        } else if problem.status == Some(404) {
+            secrets.order = None;
+        }
+    }
+    secrets.back_off(unix_s(SystemTime::now()));
+    let reason = format!("{error:#}");
+    let message = format!(
+        "ordering the HTTPS certificate failed: {reason:.REASON_CHARS_MAX$}. The next attempt is at {}",
+        calendar(secrets.paused_until_s)
+    );
+    tracing::warn!(failures = secrets.failures, "{message}");
+    message
+}
+
+impl Leaf {
+    fn of(chain: &str) -> Result<Self> {
+        let leaf = CertificateDer::from_pem_slice(chain.as_bytes());
+        let leaf = leaf.context("the CA's response contains no certificate")?;
+        let (begins_s, ends_s) = (unix_s(valid_from(&leaf)?), unix_s(valid_until(&leaf)?));
+        ensure!(begins_s < ends_s, "the certificate is never valid");
+        let id = CertificateIdentifier::try_from(&leaf).ok();
+        Ok(Self {
+            begins_s,
+            lifetime_s: ends_s - begins_s,
+            id: id.map(CertificateIdentifier::into_owned),
+        })
+    }
+
+    /// Returns a moment in the CA's window, or else after two thirds of the lifetime. It always precedes the
+    /// expiry warning, which may begin after three quarters.
+    fn renewal_s(&self, window_s: Option<(u64, u64)>, jitter: u16) -> u64 {
+        let Some((start, end)) = window_s.filter(|(start, end)| start < end) else {
+            return self.begins_s + self.lifetime_s * 2 / 3;
+        };
+        let chosen = start + (((end - start) * u64::from(jitter)) >> 16);
+        chosen.min(self.begins_s + self.lifetime_s * 7 / 10)
+    }
+}
+
+fn unix_s(time: SystemTime) -> u64 {
+    let since = time.duration_since(SystemTime::UNIX_EPOCH);
+    since.unwrap_or_default().as_secs()
+}
+
+fn calendar(unix_s: u64) -> String {
+    crate::admin::jobs::time(unix_s * 1_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renewal_follows_the_window_but_precedes_the_expiry_warning() {
+        let leaf = Leaf {
+            begins_s: 1_000,
+            lifetime_s: 900,
+            id: None,
+        };
+        for (window_s, jitter, expected) in [
+            (None, 7, 1_600),
+            (Some((1_100, 1_200)), 0, 1_100),
+            (Some((1_100, 1_200)), 1 << 15, 1_150),
+            // Revoked: the window is in the past.
+            (Some((10, 11)), u16::MAX, 10),
+            (Some((1_850, 1_900)), 0, 1_630),
+            (Some((1_200, 1_100)), 0, 1_600),
+        ] {
+            assert_eq!(leaf.renewal_s(window_s, jitter), expected, "{window_s:?}");
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The part of the ACME state that only voters can decrypt: the keys, the open order and the backoff.
+use std::collections::BTreeSet;
+
+use anyhow::{Result, anyhow};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use serde::{Deserialize, Serialize};
+use transport::identity::SealKey;
+
+use crate::config::https::AcmeConfig;
+use crate::random;
+
+/// Distinguishes this ciphertext from the CA's key, which is sealed with the same key.
+const CONTEXT: &[u8] = b"yin acme secrets";
+/// The first delay after a failure. Let's Encrypt allows five failed validations per hour.
+const RETRY_FIRST_S: u64 = 60;
+const RETRY_MAX_S: u64 = 3_600;
+
+/// The settings that determine an order.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Request {
+    pub(super) directory: String,
+    pub(super) email: Option<String>,
+    pub(super) profile: Option<String>,
+    pub(super) domains: BTreeSet<String>,
+}
+
+/// Stored as JSON, so that later builds can add fields. It has no `Debug`, to keep it out of logs.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Secrets {
+    /// The settings to which the account, the order and the backoff belong.
+    pub(super) request: Request,
+    /// The account's credentials, in the format of `instant-acme`.
+    pub(super) account: Option<String>,
+    pub(super) order: Option<OpenOrder>,
+    pub(super) issued: Option<Issued>,
+    /// Consecutive failed attempts.
+    pub(super) failures: u32,
+    /// Unix time before which the CA is not contacted.
+    pub(super) paused_until_s: u64,
+}
+
+/// It is committed before it is finalised, so the key of an issued certificate is never lost.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct OpenOrder {
+    pub(super) url: String,
+    /// PEM.
+    pub(super) key: String,
+}
+
+/// Belongs to the chain in the state.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Issued {
+    pub(super) request: Request,
+    /// PEM.
+    pub(super) key: String,
+}
+
+impl Request {
+    pub(super) fn of(settings: &AcmeConfig) -> Self {
+        let domains = settings.domains.iter();
+        Self {
+            directory: settings.directory.clone(),
+            email: settings.email.clone().filter(|it| !it.is_empty()),
+            profile: settings.profile().map(str::to_owned),
+            domains: domains.map(|it| it.to_ascii_lowercase()).collect(),
+        }
+    }
+
+    /// Returns whether a certificate for this request also satisfies `wanted`. Additional names do no harm, so
+    /// leaders do not replace each other's certificates while a name is added node by node.
+    pub(super) fn covers(&self, wanted: &Self) -> bool {
+        (&self.directory, &self.profile) == (&wanted.directory, &wanted.profile)
+            && self.domains.is_superset(&wanted.domains)
+    }
+}
+
+impl Secrets {
+    /// Returns the nonce, followed by the ciphertext.
+    pub(super) fn seal(&self, key: &SealKey) -> Result<Vec<u8>> {
+        let (bytes, mut body) = (random::bytes::<NONCE_LEN>(), serde_json::to_vec(self)?);
+        let nonce = Nonce::assume_unique_for_key(bytes);
+        let sealed = cipher(key).seal_in_place_append_tag(nonce, Aad::from(CONTEXT), &mut body);
+        sealed.map_err(|_| anyhow!("the ACME keys cannot be encrypted"))?;
+        Ok([&bytes[..], &body].concat())
+    }
+
+    /// Returns `None` if `sealed` is empty or was encrypted with another key, as in a restored cluster.
+    pub(super) fn unseal(sealed: &[u8], key: &SealKey) -> Result<Option<Self>> {
+        let Some((nonce, body)) = sealed.split_first_chunk::<NONCE_LEN>() else {
+            return Ok(None);
+        };
+        let (nonce, mut body) = (Nonce::assume_unique_for_key(*nonce), body.to_vec());
+        match cipher(key).open_in_place(nonce, Aad::from(CONTEXT), &mut body) {
+            Ok(plain) => Ok(Some(serde_json::from_slice(plain)?)),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Switches to other settings. They may have removed the cause of a failure, so the backoff ends.
+    pub(super) fn adopt(&mut self, wanted: &Request) {
+        let former = std::mem::replace(&mut self.request, wanted.clone());
+        if (&former.directory, &former.email) != (&wanted.directory, &wanted.email) {
+            self.account = None;
+        }
+        (self.order, self.failures, self.paused_until_s) = (None, 0, 0);
+    }
+
+    /// Counts a failure, and doubles the pause.
+    pub(super) fn back_off(&mut self, now_s: u64) {
+        let delay_s = RETRY_FIRST_S << self.failures.min(16);
+        self.paused_until_s = now_s + delay_s.min(RETRY_MAX_S);
+        self.failures = self.failures.saturating_add(1);
+        // An order survives an outage of the CA, but one that can never finish must not block all others.
+        if self.failures.is_multiple_of(4) {
+            self.order = None;
+        }
+    }
+}
+
+fn cipher(key: &SealKey) -> LessSafeKey {
+    let key = UnboundKey::new(&CHACHA20_POLY1305, &key.0).expect("the key has 32 bytes");
+    LessSafeKey::new(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_seal_key_reveals_the_secrets() {
+        let secrets = Secrets {
+            account: Some("private".into()),
+            ..Secrets::default()
+        };
+        let sealed = secrets.seal(&SealKey([1; 32])).unwrap();
+        assert!(!String::from_utf8_lossy(&sealed).contains("private"));
+        let account = |key| {
+            Secrets::unseal(&sealed, &SealKey([key; 32]))
+                .unwrap()?
+                .account
+        };
+        assert_eq!([1, 2].map(account), [secrets.account, None]);
+    }
+
+    #[test]
+    fn the_pause_doubles_up_to_an_hour() {
+        let mut secrets = Secrets::default();
+        let minutes = [(); 8].map(|()| {
+            secrets.back_off(0);
+            secrets.paused_until_s / 60
+        });
+        assert_eq!(minutes, [1, 2, 4, 8, 16, 32, 60, 60]);
+    }
+}
