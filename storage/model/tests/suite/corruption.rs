@@ -82,6 +82,7 @@ fn world() -> World {
     crate::deletion::add_data(&mut world, videos[4]);
     crate::moderation::populate(&mut world, users[0], videos[1]);
     crate::moderation::take_down(&mut world, videos[4]);
+    world.run("", crate::acme::update(1));
     world
 }
 
@@ -200,7 +201,6 @@ fn found_and_configure(world: &mut World) {
     world.run("", Operation::MarkBucket(MarkBucket { mark }));
     let (node, renewal) = (NodeId(1), renewal(1));
     world.run("", Operation::RenewNode(RenewNode { node, renewal }));
-    world.run("", crate::acme::update(1));
 }
 
 /// Leaves the places of a like and of a follow behind. All counts stay as they were.
