@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 use axum::response::IntoResponse;
 use http::StatusCode;
 use index::feed::{FeedIndex, Reason, Tuning};
-use model::id::{UserId, VideoId};
+use model::id::VideoId;
 use model::page::Page;
 use model::viewing::{self, Signal, TuneFeed};
-use model::visibility::{self, Context, VideoRef};
+use model::visibility::{self, Context, UserState, VideoRef};
 use model::{feed, level};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::service::ranking;
+use crate::limits::rate_limit::LimitScope;
+use crate::service::ranking::{self, Walk};
+use crate::service::session::Caller;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, invalid_cursor};
 use crate::v1::scalar::{Id, parse_id};
@@ -66,8 +68,8 @@ struct FeedPreferences {
 
 /// Report watch times
 ///
-/// Repeats are harmless. Reports without a token, and those of videos that you cannot see, are ignored. Requires the
-/// feature `discovery`.
+/// Repeats are harmless. Reports of guests and suspended users, and of videos that neither you nor guests can see, are ignored.
+/// Requires the feature `discovery`.
 #[utoipa::path(
     post, path = "/v1/views", tag = "feeds", request_body = ViewReports,
     responses((status = 202, description = "The views will be stored within about a second"))
@@ -80,16 +82,22 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         return Err(ApiError::invalid(Code::BodyMalformed, "views", message));
     }
     call.require_level(level::VIEWS).await?;
-    let Some(user) = reader.viewer() else {
-        return Ok(StatusCode::ACCEPTED.into_response());
+    let accepted = Ok(StatusCode::ACCEPTED.into_response());
+    let Some(caller @ Caller { user, .. }) = reader.caller else {
+        return accepted;
     };
+    call.limit_user(LimitScope::WritePerUser, caller)?;
     let (view, mut signals) = (&reader.view, Vec::with_capacity(views.len()));
     let least_ms = Tuning::read(view)?.watched_ms_min;
     for report in views {
         let id = VideoId(parse_id("video_id", &report.video_id)?);
         let link = report.key.as_deref().and_then(url::link);
         let video = VideoRef { id, link };
-        if let Some(record) = visibility::video(view, Some(user), video, Context::Interaction)? {
+        // A guest's view needs half the reads, and anybody may watch what a guest may.
+        let visible = |viewer| visibility::video(view, viewer, video, Context::Interaction);
+        if let Some(record) =
+            visible(None)?.map_or_else(|| visible(Some(user)), |it| Ok(Some(it)))?
+        {
             let half_ms = record.media.map(|it| it.original.duration_ms / 2);
             signals.push(match half_ms.unwrap_or(u64::MAX).min(least_ms) {
                 needed_ms if report.watched_ms >= needed_ms => (id, Signal::Watched),
@@ -97,8 +105,10 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
             });
         }
     }
-    call.app.views.add(view, user, signals)?;
-    Ok(StatusCode::ACCEPTED.into_response())
+    if !signals.is_empty() && visibility::standing(view, user)?.state == UserState::Active {
+        call.app.views.add(view, user, signals)?;
+    }
+    accepted
 }
 
 /// List recommended videos
@@ -123,15 +133,14 @@ pub(super) async fn trending_feed(call: V1Call) -> HandlerResult {
     ranked_feed(&call, false).await
 }
 
-/// Ranks change between pages, so the cursor lists the videos shown so far. Its sort key is the last author.
 async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
     let paging = Paging::of(call)?;
-    let mut shown = (Vec::new(), UserId(paging.after.unwrap_or(0)));
+    let mut walk = Walk::default();
     if paging.after.is_some() {
-        shown.0 = postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?;
+        walk = postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?;
     }
     let reader = paging.read().await?;
-    let page = ranking::page(&call.app, &reader, is_for_you, &mut shown, paging.limit);
+    let page = ranking::page(&call.app, &reader, is_for_you, &mut walk, paging.limit);
     let (ranked, has_more) = page.await?;
     let (items, reasons): (Vec<_>, Vec<_>) = ranked.into_iter().unzip();
     call.app.fetcher.warm(&items);
@@ -156,8 +165,8 @@ async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
             title,
         });
     }
-    let payload = postcard::to_stdvec(&shown.0).expect("numbers can be encoded");
-    let next_cursor = has_more.then(|| paging.encode(shown.1.0, reader.position.index, &payload));
+    let payload = postcard::to_stdvec(&walk).expect("numbers can be encoded");
+    let next_cursor = has_more.then(|| paging.encode(0, reader.position.index, &payload));
     Ok(ok(&VideoPage { items, next_cursor }))
 }
 
@@ -178,7 +187,7 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
 
 /// List the videos that you have watched
 ///
-/// A view appears after about a second, and stays for 6 days by default.
+/// A view appears on other nodes after about a second, and stays for 6 days by default.
 #[utoipa::path(
     get, path = "/v1/me/history", tag = "feeds", params(Paging),
     responses((status = 200, description = "Latest first, by the first view", body = VideoPage))
@@ -189,9 +198,15 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
     let reader = paging.catch_up(reader).await?;
     let generation = viewing::preferences(&reader.view, caller.user)?.generation;
     index.built().await;
+    let recent = call.app.views.recent(caller.user, generation);
     let listed = index.read(reader.position, |index: &FeedIndex| -> Vec<_> {
-        let history = index.history(caller.user, generation);
-        let rest = history.skip_while(|it| paging.after.is_some_and(|after| it.0 >= after));
+        let stored = || index.history(caller.user, generation);
+        let recent = recent.iter().rev().filter(|it| it.1 == Signal::Watched);
+        let recent = recent.take(paging.limit).map(|it| (u64::MAX, it.0));
+        let new = recent.filter(|it| stored().all(|old| old.1 != it.1));
+        let rest = new
+            .chain(stored())
+            .skip_while(|it| paging.after.is_some_and(|after| it.0 >= after));
         rest.take(paging.fetch()).collect()
     });
     let mut listed = listed.await.ok_or(Code::Unavailable)?;
@@ -205,7 +220,7 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
 
 /// Clear your history
 ///
-/// The for-you feed also forgets what you have seen and liked. View counts stay.
+/// The for-you feed also forgets your taste and what you have seen. View counts stay.
 #[utoipa::path(
     delete, path = "/v1/me/history", tag = "feeds",
     responses((status = 204, description = "The history is empty"))

@@ -1,5 +1,6 @@
 // A short notice at the bottom of the screen, which screen readers announce.
 import { html } from "./html.js";
+import { route } from "../lib/route.js";
 import { Store, useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 
@@ -24,3 +25,6 @@ export function Notice() {
   const button = undo && html` <button onClick=${onClick}>${t("undo")}</button>`;
   return html`<div class="notice" role="status">${text && html`<span>${text}${button}</span>`}</div>`;
 }
+
+// What could be undone is no longer on the screen.
+route.follow(() => { if (notice.value?.undo) notice.value = null; });
