@@ -52,6 +52,7 @@ export async function discoveryStory({ browser, home, third, out, step }) {
     await gil.button("Clear the search").click();
     await gil.sees("Trending now");
     await gil.link("The lake festival").waitFor();
+    await gil.page.getByRole("searchbox").blur();
     await lookAt(gil, "search", out);
   });
 

@@ -35,6 +35,7 @@ export async function addSample(node) {
   for (const person of Object.values(people)) {
     if (person !== lin) await person.call("PUT", `users/${lin.id}/follow`);
     await Promise.all(videos.map((video) => person.call("PUT", `videos/${video.id}/like`)));
+    await person.call("POST", "views", { views: videos.map(({ id }) => ({ video_id: id, watched_ms: 6_000 })) });
   }
   const path = `videos/${videos.at(-1).id}/comments`;
   let comment;

@@ -66,7 +66,7 @@ export async function lookAtScreens(browser, url, storageState, out) {
         const picture = `${name}-${size}-${colorScheme}`;
         await person.page.screenshot({ path: `${out}/${picture}.jpg`, quality: 85 });
         if (!AUDITED.includes(`${size}-${colorScheme}`)) continue;
-        for (const fault of await audit(person.page)) faults.push(`${picture}: ${fault}`);
+        for (const fault of await faultsOf(person.page)) faults.push(`${picture}: ${fault}`);
       }
     }
     faults.push(...person.faults);
@@ -85,7 +85,7 @@ export async function lookAt(person, name, out) {
     await person.inTheme(colorScheme);
     await settled(person.page);
     await person.page.screenshot({ path: `${out}/${name}-${variant}.jpg`, quality: 85 });
-    for (const fault of await audit(person.page)) person.faults.push(`${name}-${variant}: ${fault}`);
+    for (const fault of await faultsOf(person.page)) person.faults.push(`${name}-${variant}: ${fault}`);
   }
   await person.page.setViewportSize(before);
 }
@@ -94,7 +94,7 @@ export async function lookAt(person, name, out) {
 export async function glanceAt(person, name, out) {
   await settled(person.page);
   await person.page.screenshot({ path: `${out}/${name}.jpg`, quality: 85 });
-  for (const fault of await audit(person.page)) person.faults.push(`${name}: ${fault}`);
+  for (const fault of await faultsOf(person.page)) person.faults.push(`${name}: ${fault}`);
 }
 
 /** Waits until all pictures are there and nothing moves but the video and its line. */
@@ -105,6 +105,12 @@ async function settled(page) {
     const isOver = (one) => one.playState === "finished" || one.effect.getTiming().iterations === Infinity;
     return images && movements.every(isOver);
   });
+}
+
+/** Content that is too wide makes a phone enlarge the whole page, which displaces dialogs and notices. */
+async function faultsOf(page) {
+  const width = await page.evaluate(() => Math.max(innerWidth, document.documentElement.scrollWidth));
+  return [...(width > page.viewportSize().width ? [`the page is ${width} px wide`] : []), ...(await audit(page))];
 }
 
 /** Returns the grave faults that axe-core finds in a page. */

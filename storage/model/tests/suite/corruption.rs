@@ -82,6 +82,7 @@ fn world() -> World {
     crate::deletion::add_data(&mut world, videos[4]);
     crate::moderation::populate(&mut world, users[0], videos[1]);
     crate::moderation::take_down(&mut world, videos[4]);
+    world.run("", crate::acme::update(1));
     world
 }
 
@@ -217,6 +218,7 @@ fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
 /// Kinds that the recount has nothing to compare with: facts that are stored only once, and what is
 /// remembered for an hour.
 const ALONE: &[&str] = &[
+    "Acme",
     "Backups",
     "BlobHolds",
     "BucketKnown",
