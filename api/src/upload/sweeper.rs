@@ -85,10 +85,17 @@ impl Sweeper {
         }
         self.mark().await?;
         let is_claimed = self.check_marks().await?;
-        for folder in self.folders(is_claimed) {
-            let mut keys = self.blobs.list(&folder);
+        for folder in self.folders(is_claimed).into_iter().map(Some).chain([None]) {
+            let mut keys = match &folder {
+                Some(folder) => self.blobs.list(folder),
+                // After a restore, the local disk has blobs under the id of the former cluster.
+                None => self.blobs.list_private(),
+            };
             while let Some(entry) = keys.next().await {
                 let (key, age_s) = entry?;
+                if folder.is_none() && key.starts_with(&self.cluster) {
+                    continue;
+                }
                 swept.seen += 1;
                 if self.retire(&key, Duration::from_secs(age_s)).await? {
                     self.blobs.delete(&key).await?;

@@ -94,6 +94,15 @@ pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restore
         RestoreSource::Backups(location) => from_backup(data, location, order).await?,
         RestoreSource::Node(node) => from_node(data, node, order).await?,
     };
+    if let RestoreSource::Node(node) = &order.from
+        && is_there(&node.join(local::FILE))?
+    {
+        restored.warnings.push(format!(
+            "the videos were not copied: before the start, copy videos.json and, if it exists, the directory \
+             `videos` from {}. It holds their only copy",
+            node.display()
+        ));
+    }
     let count = restored.report.difference_count;
     if count > 0 {
         restored.warnings.push(format!(
@@ -240,6 +249,7 @@ async fn copy_videos(
         videos::restore(&named, &listed, &plan.store, &bucket).await?
     } else {
         (order.tell)("no bucket is named, so the videos are copied into the data directory …");
+        local::create_directory(directory)?;
         let blobs = local::open_blobs(directory)?;
         let missing = videos::restore(&named, &listed, &plan.store, &blobs).await?;
         VideoPlace::set_local(directory)?;

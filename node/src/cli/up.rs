@@ -58,6 +58,9 @@ fn serve_domain(domain: String, flags: &mut ServeArgs) -> Result<()> {
         };
         flags.public_url.get_or_insert(url);
     }
+    if flags.https_certificate_file.is_some() || file.https.certificate_file.is_some() {
+        return Ok(());
+    }
     if flags.acme_domain.is_empty() {
         flags.acme_domain = file.https.acme.domains;
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 const SCHEME: &str = "s3://";
 /// The folders of a data directory whose contents a node deletes or moves.
-const CLEARED: [&str; 8] = [
+const CLEARED: [&str; 9] = [
     "backup",
     "cache",
     "drill",
@@ -16,6 +16,7 @@ const CLEARED: [&str; 8] = [
     "restore-test",
     "spool",
     "state",
+    "videos",
 ];
 
 /// A directory, or a folder in a bucket.

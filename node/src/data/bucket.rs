@@ -154,6 +154,8 @@ impl MonitoredBucket {
             let s3 = to.settings(SavedKeys::default());
             let checked = check(&build(&s3)?).await;
             checked.map_err(|problem| anyhow::anyhow!(advice::of(&problem, &s3)))?;
+            // Also stores keys that come from this node's environment.
+            let to = Destination::of(&s3)?;
             local.set_destination(&to)?;
             let s3 = to.settings(local.keys.clone());
             let bucket = build(&s3)?;

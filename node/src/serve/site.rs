@@ -16,7 +16,7 @@ use ring::hmac;
 
 use crate::config::cluster_settings::PUBLIC_PRESET;
 use crate::config::settings::Config;
-use crate::data::bucket::local::VideoPlace;
+use crate::data::bucket::local::{self, VideoPlace};
 use crate::data::directory::{DataDirectory, is_there};
 use crate::membership::init;
 
@@ -48,6 +48,10 @@ pub(crate) fn initialise(config: &Config) -> Result<()> {
             return initialise(config);
         }
     };
+    if config.s3.is_named() && !is_established {
+        // An earlier run without a bucket may have failed before it stored anything.
+        return directory.remove(local::FILE);
+    }
     if config.s3.is_named() || VideoPlace::read(&directory)?.is_some() {
         return Ok(());
     }
@@ -108,22 +112,29 @@ async fn set_up(
     if level::of(&view().await?)? < level::FIRST_ADMIN {
         return Ok(None);
     }
-    if setting::revision(&view().await?)? == 0 {
-        let backups = has_local_videos.then_some(("backup.with_blobs", "true"));
-        let edits = PUBLIC_PRESET.into_iter().chain(backups);
-        let edits = edits.map(|(name, value)| SettingEdit {
-            name: name.to_owned(),
-            value: value.to_owned(),
-            seen: 0,
-        });
+    let stored = setting::stored(&view().await?)?;
+    let backups = has_local_videos.then_some(("backup.with_blobs", "true"));
+    let mut edits = Vec::new();
+    for (name, value) in PUBLIC_PRESET.into_iter().chain(backups) {
+        let (name, value, seen) = (name.to_owned(), value.to_owned(), 0);
+        // A value that the operator has set or reset stays.
+        if !stored.contains_key(&name) {
+            edits.push(SettingEdit { name, value, seen });
+        }
+    }
+    if !edits.is_empty() {
         let change = ChangeSettings {
-            edits: edits.collect(),
+            edits,
             author: "yin up".to_owned(),
             reason: "the preset for public sites".to_owned(),
         };
         propose(replica, Operation::ChangeSettings(change)).await?;
     }
     if site::value(&view().await?, &site::REGISTRATION)?.as_deref() != Some("invite") {
+        tracing::warn!(
+            "there is no link for the first admin, because the setting `registration` is not `invite`: sign up, \
+             and run `yin user role NAME admin`"
+        );
         return Ok(None);
     }
     // Every run derives the same code, so there is only one link.

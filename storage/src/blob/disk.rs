@@ -47,11 +47,15 @@ impl Disk {
         })
     }
 
-    /// Creates the directory, and removes the unfinished files of an earlier run.
-    pub(super) fn prepare(&self) -> io::Result<()> {
-        if_found(fs::remove_dir_all(self.root.join(UNFINISHED)))?;
-        fs::create_dir_all(self.root.join(UNFINISHED))?;
-        File::open(self.root.join(".."))?.sync_all()
+    pub(super) fn create_directory(root: &Path) -> io::Result<()> {
+        fs::create_dir_all(root.join(UNFINISHED))?;
+        File::open(root)?.sync_all()?;
+        File::open(root.join(".."))?.sync_all()
+    }
+
+    /// Removes the unfinished files of an earlier run. Fails if their directory is missing, as on an unmounted disk.
+    pub(super) fn clean(&self) -> io::Result<()> {
+        fs::read_dir(self.root.join(UNFINISHED))?.try_for_each(|it| fs::remove_file(it?.path()))
     }
 
     /// `guard` is held until the file has its name or is removed.
@@ -134,7 +138,8 @@ impl Disk {
                     let entry = entry?;
                     let key = format!("{folder}{}", entry.file_name().to_string_lossy());
                     let is_wanted = key.starts_with(&prefix);
-                    if key == UNFINISHED || !(is_wanted || prefix.starts_with(&key)) {
+                    let is_blob = key != UNFINISHED && key != "lost+found";
+                    if !is_blob || !(is_wanted || prefix.starts_with(&key)) {
                         continue;
                     }
                     match if_found(entry.metadata())? {
@@ -153,10 +158,9 @@ impl Disk {
         .await
     }
 
-    /// Removes the directory with everything in it.
-    pub(super) async fn remove(&self) -> Result<(), Error> {
-        let root = self.root.clone();
-        blocking(|| if_found(fs::remove_dir_all(root)).map(drop)).await
+    pub(super) fn remove_directory(&self) -> io::Result<()> {
+        fs::remove_dir(self.root.join(UNFINISHED))?;
+        fs::remove_dir(&self.root)
     }
 
     fn path(&self, key: &str) -> Result<PathBuf, Error> {

@@ -5,7 +5,7 @@
 //! between. The files that remain are the work that remains, so an interrupted move needs no record of its progress.
 use std::collections::BTreeSet;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
@@ -27,13 +27,29 @@ pub struct LocalBlobs {
 }
 
 impl LocalBlobs {
-    /// Creates the directory if it is missing, and removes the unfinished files of an earlier run.
+    /// Prepares a new directory for [`LocalBlobs::open`].
     ///
     /// # Errors
-    /// When the directory cannot be written.
+    /// When it cannot be written.
+    pub fn create_directory(directory: &Path) -> io::Result<()> {
+        Disk::create_directory(directory)
+    }
+
+    /// Removes the directory after a move.
+    ///
+    /// # Errors
+    /// When it is not empty, or is a mount point.
+    pub fn remove_directory(&self) -> io::Result<()> {
+        self.disk.remove_directory()
+    }
+
+    /// Removes the unfinished files of an earlier run.
+    ///
+    /// # Errors
+    /// When the directory was not prepared, or cannot be written.
     pub fn open(directory: PathBuf) -> io::Result<Self> {
         let disk = Disk::new(directory);
-        disk.prepare()?;
+        disk.clean()?;
         Ok(Self {
             disk,
             bucket: Arc::default(),
@@ -51,21 +67,15 @@ impl LocalBlobs {
         self.bucket.get().is_some()
     }
 
-    /// Returns the blobs on the disk, after waiting for those that are being written. If there are none and the move
-    /// has begun, removes the directory.
+    /// Returns the blobs on the disk, after waiting for those that are being written.
     ///
     /// # Errors
     /// When the disk fails.
     pub async fn unmoved(&self) -> Result<Vec<StoredBlob>, Error> {
-        let is_moving = self.is_moving();
-        if is_moving {
+        if self.is_moving() {
             drop(self.writers.write().await);
         }
-        let blobs = self.disk.clone().list(String::new()).await?;
-        if is_moving && blobs.is_empty() {
-            self.disk.remove().await?;
-        }
-        Ok(blobs)
+        self.disk.clone().list(String::new()).await
     }
 
     /// Copies a blob to the bucket, and deletes it from the disk. Only one caller may move a given blob.
@@ -153,6 +163,15 @@ impl Blobs for LocalBlobs {
         };
         stream::once(both).try_flatten().boxed()
     }
+
+    fn list_private(&self) -> BoxStream<'static, Result<(String, u64), Error>> {
+        if self.is_moving() {
+            return stream::empty().boxed();
+        }
+        let listed = stream::once(self.disk.clone().list(String::new()));
+        let keys = listed.map_ok(|all| stream::iter(all).map(|it| Ok((it.key, it.age_s))));
+        keys.try_flatten().boxed()
+    }
 }
 
 #[cfg(test)]
@@ -178,6 +197,8 @@ mod tests {
     async fn blobs_stay_readable_at_every_step_of_a_move() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("blobs");
+        assert!(LocalBlobs::open(dir.path().to_owned()).is_err());
+        LocalBlobs::create_directory(&root).unwrap();
         let blobs = LocalBlobs::open(root.clone()).unwrap();
         let body: Bytes = (0..700_000_u32).map(|it| (it % 251) as u8).collect();
         for key in ["a/b/1", "a/bc/2", "a/d/gone"] {
@@ -209,7 +230,8 @@ mod tests {
             }
             blobs.move_blob(&blob.key, "").await.unwrap();
         }
-        assert!(blobs.unmoved().await.unwrap().is_empty() && !root.exists());
+        assert!(blobs.unmoved().await.unwrap().is_empty());
+        blobs.remove_directory().unwrap();
         assert_eq!(keys(&*bucket, "").await, all);
         assert!(read(&*bucket, "a/late", ByteRange::Whole).await == body);
     }

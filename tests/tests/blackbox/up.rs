@@ -150,7 +150,14 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     std::fs::remove_dir_all(&data).unwrap();
     let restore = format!("restore --with-blobs --from {}", path(&backups));
     ask(&cluster, &restore).await.unwrap();
+    let orphan = data.join("videos/of-the-former-cluster.mp4");
+    let file = std::fs::File::create(&orphan).unwrap();
+    file.set_modified(std::time::UNIX_EPOCH).unwrap();
     assert_eq!(up(&mut cluster).await, None);
+    wait::until("a sweep", PATIENCE, || async {
+        (!orphan.exists()).then_some(())
+    })
+    .await;
     assert_eq!(v1(&client, "/v1/site", "").await["registration"], "open");
     watch(&client, &ada, &uploads).await;
 

@@ -40,7 +40,7 @@ pub(crate) struct Destination {
     region: String,
     path_style: bool,
     answer_timeout_ms: u64,
-    /// The access key, the secret key and the session token. `None`: those of the node's environment.
+    /// The access key, the secret key and the session token. `None`: AWS provides them.
     keys: Option<(String, String, Option<String>)>,
 }
 
@@ -84,13 +84,25 @@ impl VideoPlace {
 
     /// Records that the node in `directory` stores its videos there.
     pub(crate) fn set_local(directory: &DataDirectory) -> Result<()> {
+        create_directory(directory)?;
         directory.save(FILE, &Self::default())
     }
 }
 
+pub(crate) fn create_directory(directory: &DataDirectory) -> Result<()> {
+    let path = directory.path().join(DIRECTORY);
+    LocalBlobs::create_directory(&path).with_context(|| format!("creating {}", path.display()))
+}
+
 pub(crate) fn open_blobs(directory: &DataDirectory) -> Result<LocalBlobs> {
     let path = directory.path().join(DIRECTORY);
-    LocalBlobs::open(path.clone()).with_context(|| format!("opening {}", path.display()))
+    LocalBlobs::open(path.clone()).with_context(|| {
+        format!(
+            "opening the videos in {0}: mount or restore that directory. If they are lost, run `mkdir -p \
+             {0}/.unfinished`",
+            path.display()
+        )
+    })
 }
 
 impl Destination {
@@ -211,6 +223,9 @@ impl MoveVideos {
                 ..place.clone()
             };
             self.local.directory.save(FILE, &moved)?;
+            if let Err(error) = self.blobs.remove_directory() {
+                tracing::info!(%error, "the empty directory of the videos was not removed");
+            }
             *place = moved;
             tracing::info!(target: "audit", "all videos have moved to the bucket");
             return Ok(Progress::Done);
