@@ -78,7 +78,7 @@ async fn sign_up(client: &Client, name: &str, invite: Option<&str>) -> Result<Lo
     Ok(Login { id, token })
 }
 
-/// Starts a site without quotas or rate limits, and returns its admin.
+/// Starts a site without quotas, and returns its admin.
 async fn open_site(cluster: &mut Cluster) -> Login {
     let code = up(cluster).await;
     let admin = sign_up(&cluster.nodes[0].client(), "ada", code.as_deref()).await;
@@ -158,7 +158,10 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
         (!orphan.exists()).then_some(())
     })
     .await;
-    assert_eq!(v1(&client, "/v1/site", "").await["registration"], "open");
+    assert_eq!(
+        v1(&client, "/v1/site", &ada.token).await["registration"],
+        "open"
+    );
     watch(&client, &ada, &uploads).await;
 
     let too_early = ask(&cluster, "token").await.unwrap_err();
