@@ -8,8 +8,10 @@ use serde::Deserialize;
 
 use crate::config::flags::ServeArgs;
 use crate::config::host_port::HostPort;
+use crate::config::https::HttpsConfig;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
+use crate::data::bucket::local::SavedKeys;
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;
@@ -22,7 +24,7 @@ pub(crate) struct Config {
     pub(crate) data: PathBuf,
     pub(crate) http: HttpConfig,
     /// The certificate that enables HTTPS on the client address.
-    pub(crate) https: api::HttpsFiles,
+    pub(crate) https: HttpsConfig,
     pub(crate) cluster: ClusterConfig,
     pub(crate) s3: S3Config,
     pub(crate) backup: BackupConfig,
@@ -36,6 +38,9 @@ pub(crate) struct Config {
     pub(crate) pprof: PprofConfig,
     /// Limits of the HTTP API; see `api::Options`.
     pub(crate) api: api::Options,
+    /// Whether the command is `yin up`.
+    #[serde(skip)]
+    pub(crate) is_up: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -89,6 +94,9 @@ pub(crate) struct S3Config {
     /// Set for `[backup.s3]`, whose credentials are in other environment variables.
     #[serde(skip)]
     pub(crate) is_for_backups: bool,
+    /// The keys that `yin bucket move` stored. They override all others.
+    #[serde(skip)]
+    pub(crate) saved_keys: SavedKeys,
 }
 
 /// The secrets of backups. Unlike the cluster's settings `backup.…`, they are never replicated.
@@ -176,6 +184,11 @@ impl Default for ClusterConfig {
 }
 
 impl S3Config {
+    /// Returns whether the operator has named a server or a bucket.
+    pub(crate) fn is_named(&self) -> bool {
+        self.endpoint.is_some() || self.bucket != Self::default().bucket
+    }
+
     /// Returns the prefix of its environment variables, and its section in the configuration file.
     pub(crate) fn names(&self) -> (&'static str, &'static str) {
         if self.is_for_backups {
@@ -198,6 +211,7 @@ impl Default for S3Config {
             session_token_file: None,
             answer_timeout_ms: 4_000,
             is_for_backups: false,
+            saved_keys: SavedKeys::default(),
         }
     }
 }
@@ -332,11 +346,17 @@ impl Config {
         set_optional(&mut self.admin.token_file, flags.admin_token_file.as_ref());
         set_optional(&mut self.pprof.listen, flags.pprof_listen.as_ref());
         set_optional(&mut self.pprof.token_file, flags.pprof_token_file.as_ref());
-        set_optional(
-            &mut self.https.certificate_file,
-            flags.https_certificate_file.as_ref(),
-        );
-        set_optional(&mut self.https.key_file, flags.https_key_file.as_ref());
+        let (https, certificate) = (&mut self.https, flags.https_certificate_file.as_ref());
+        set_optional(&mut https.certificate_file, certificate);
+        set_optional(&mut https.key_file, flags.https_key_file.as_ref());
+        set_optional(&mut https.redirect_listen, flags.redirect_listen.as_ref());
+        set_optional(&mut https.acme.email, flags.acme_email.as_ref());
+        set_optional(&mut https.acme.ca_file, flags.acme_ca_file.as_ref());
+        set_optional(&mut https.acme.profile, flags.acme_profile.as_ref());
+        set(&mut https.acme.directory, flags.acme_directory.as_ref());
+        if !flags.acme_domain.is_empty() {
+            https.acme.domains.clone_from(&flags.acme_domain);
+        }
         if !flags.join.is_empty() {
             self.cluster.join.clone_from(&flags.join);
         }
@@ -355,13 +375,12 @@ impl Config {
             }
             // Browsers block requests from an HTTPS page to such a URL.
             if self.https.is_set() && url.starts_with("http://") {
-                bail!(
-                    "http.advertise_url must start with https://, because https.certificate_file is set"
-                );
+                bail!("http.advertise_url must start with https://, because HTTPS is enabled");
             }
         }
         // Validate everything before joining. A node that failed afterwards would remain as a dead member.
         self.api.check()?;
+        self.https.check()?;
         self.mailer()?;
         self.trace.collector()?;
         let timing = self.timing();

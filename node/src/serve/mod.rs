@@ -1,4 +1,5 @@
 //! `yin serve`: startup, wiring and shutdown of a node. Start reading at [`node`].
+mod acme;
 pub(crate) mod edge;
 pub(crate) mod erasure;
 pub(crate) mod gossip_reporter;
@@ -15,5 +16,6 @@ mod push;
 pub(crate) mod run_count;
 pub(crate) mod services;
 pub(crate) mod signals;
+pub(crate) mod site;
 pub(crate) mod startup;
 pub(crate) mod webhooks;

@@ -1,5 +1,6 @@
 //! Black-box tests of the built binary: several nodes, real faults, the public API.
 mod accounts;
+mod acme;
 mod admin;
 mod alerts;
 mod app;
@@ -62,6 +63,7 @@ mod texts;
 mod traces;
 mod traffic;
 mod unread;
+mod up;
 mod upgrade;
 mod verify;
 mod zones;

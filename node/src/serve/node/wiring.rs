@@ -159,11 +159,14 @@ impl RunningNode {
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
+        jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
         jobs.push(Box::new(Backfill { replica: replica() }));
         let settings = &self.services.settings;
         jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
         jobs.push(Push::job(replica(), settings.clone()));
         jobs.push(community::metrics_job(replica()));
+        let acme = self.tasks.acme.iter();
+        jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));
         jobs.extend(self.cache.clone().map(|it| media_cache::job(it, replica())));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
