@@ -1,4 +1,4 @@
-//! The leader's job that orders and renews the certificate.
+//! Orders and renews the certificate. The leader does that; other voters step in if a renewal is overdue.
 //!
 //! Each run takes one step at the CA and commits its result: create the account, create an order, finish it. Only
 //! a committed order is finalised, so a change of leader at any moment leads to one certificate.
@@ -13,7 +13,7 @@ use instant_acme::{
 use jobs::{Job, Progress, Spec};
 use model::acme::{AcmeState, UpdateAcme};
 use model::command::Reply;
-use raft::interface::Consistency;
+use raft::interface::{Consistency, Role};
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -21,14 +21,12 @@ use transport::identity::SealKey;
 use transport::tls::{valid_from, valid_until};
 
 use super::client::Ca;
-use super::secrets::{Issued, OpenOrder, Request, Secrets};
+use super::secrets::{OpenOrder, PAUSE_MAX_S, Request, Secrets};
 use super::{WITHIN, read_state};
 use crate::membership::admission::ClusterAdmission;
 use crate::random;
 
 const HOUR_S: u64 = 3_600;
-/// The longest pause after a certificate was issued. It limits the orders that a wrong clock can cause.
-const PAUSE_MAX_S: u64 = 6 * HOUR_S;
 /// How often one attempt polls its order. The delay grows by [`POLL_STEP`], so this is 116 s in all.
 const POLLS_MAX: u32 = 30;
 const POLL_STEP: Duration = Duration::from_millis(250);
@@ -42,6 +40,8 @@ pub(super) struct OrderCertificate {
     plan: Plan,
     /// Selects this node's moment in a renewal window.
     jitter: u16,
+    /// The result of a step whose commit failed. Repeating the step instead would ignore the backoff.
+    uncommitted: Option<AcmeState>,
 }
 
 /// When to renew `chain`, and when to ask the CA again, in Unix time.
@@ -63,22 +63,35 @@ struct Leaf {
 #[async_trait]
 impl Job for OrderCertificate {
     fn spec(&self) -> Spec {
-        let spec = Spec::leader("order-https-certificate").every(Duration::from_secs(1));
+        let spec = Spec::every_node("order-https-certificate").every(Duration::from_secs(1));
         spec.from_level(model::level::ACME)
     }
 
     async fn work(&mut self) -> Result<Progress> {
-        let seal = self.node.directory.seal_key()?;
-        let seal = seal.context("this voter has no seal.json: copy it from another voter")?;
+        self.commit().await?;
+        let is_leader = self.node.replica.status().role == Role::Leader;
+        let Some(seal) = self.node.directory.seal_key()? else {
+            ensure!(!is_leader, "seal.json is missing: copy it from a voter");
+            return Ok(Progress::Done);
+        };
         let (state, secrets) = self.load(Consistency::Local, &seal).await?;
+        if !is_leader && (secrets.request != self.wanted || !is_overdue(&state.chain)?) {
+            return Ok(Progress::Done);
+        }
         if secrets.request == self.wanted && !self.is_due(&state, &secrets).await? {
             return Ok(Progress::Done);
         }
         // A new leader may not have applied the last step of its predecessor yet.
         let (mut state, mut secrets) = self.load(Consistency::Linearizable, &seal).await?;
         if secrets.request != self.wanted {
-            secrets.adopt(&self.wanted);
-            state.failure = None;
+            let may_order = secrets.adopt(&self.wanted, unix_s(SystemTime::now()));
+            state.failure = (!may_order).then(|| {
+                format!(
+                    "the https.acme settings keep changing, so the next HTTPS certificate is ordered at {}: use \
+                     the same settings on all nodes",
+                    calendar(secrets.paused_until_s)
+                )
+            });
         } else if !self.is_due(&state, &secrets).await? {
             return Ok(Progress::Done);
         } else if let Err(error) = self.step(&mut state, &mut secrets).await {
@@ -86,11 +99,8 @@ impl Job for OrderCertificate {
         }
         state.revision += 1;
         state.sealed = secrets.seal(&seal)?;
-        // If another leader was first, this has no effect, and the next run continues from its step.
-        let update = UpdateAcme { state }.into();
-        if let Reply::Rejected(rejection) = self.node.replica.propose(update, WITHIN).await? {
-            bail!("storing the ACME state: {rejection}");
-        }
+        self.uncommitted = Some(state);
+        self.commit().await?;
         Ok(Progress::More)
     }
 }
@@ -103,7 +113,20 @@ impl OrderCertificate {
             wanted,
             plan: Plan::default(),
             jitter: u16::from_ne_bytes(random::bytes()),
+            uncommitted: None,
         }
+    }
+
+    /// If another node was first, the commit has no effect, and the next run continues from that node's step.
+    async fn commit(&mut self) -> Result<()> {
+        if let Some(state) = self.uncommitted.clone() {
+            let update = UpdateAcme { state }.into();
+            if let Reply::Rejected(rejection) = self.node.replica.propose(update, WITHIN).await? {
+                bail!("storing the ACME state: {rejection}");
+            }
+            self.uncommitted = None;
+        }
+        Ok(())
     }
 
     /// A restored cluster has a new seal key, so it starts again without an account or a certificate.
@@ -122,7 +145,7 @@ impl OrderCertificate {
     async fn is_due(&mut self, state: &AcmeState, secrets: &Secrets) -> Result<bool> {
         let now_s = unix_s(SystemTime::now());
         // A longer pause was set by a wrong clock.
-        if (1..=2 * PAUSE_MAX_S).contains(&secrets.paused_until_s.saturating_sub(now_s)) {
+        if (1..=PAUSE_MAX_S).contains(&secrets.paused_until_s.saturating_sub(now_s)) {
             return Ok(false);
         }
         let issued = secrets.issued.as_ref();
@@ -165,9 +188,9 @@ impl OrderCertificate {
 
     /// Takes the next step at the CA, and records its result in the arguments.
     async fn step(&self, state: &mut AcmeState, secrets: &mut Secrets) -> Result<()> {
+        let contact = self.wanted.email.as_ref().map(|it| format!("mailto:{it}"));
+        let contact = contact.as_deref();
         let Some(credentials) = secrets.account.clone() else {
-            let contact = self.wanted.email.as_ref().map(|it| format!("mailto:{it}"));
-            let contact = contact.as_deref();
             let new = NewAccount {
                 contact: contact.as_slice(),
                 terms_of_service_agreed: true,
@@ -182,10 +205,23 @@ impl OrderCertificate {
         let credentials = serde_json::from_str(&credentials)?;
         let account = self.ca.account().from_credentials(credentials).await?;
         let Some(open) = secrets.order.clone() else {
-            let url = self.create_order(&account, &state.chain).await?;
+            if contact.is_some()
+                && let Err(error) = account.update_contacts(contact.as_slice()).await
+            {
+                tracing::warn!(%error, "the CA did not accept https.acme.email");
+            }
+            // Some CAs respond to an unknown predecessor with a server error, so it is named only a few times.
+            let issued = secrets.issued.as_ref().filter(|_| secrets.failures < 4);
+            let issued = issued.filter(|it| it.request.covers(&self.wanted));
+            let former = issued.map(|_| state.chain.as_str());
+            let url = self.create_order(&account, former).await?;
             let key = KeyPair::generate()?.serialize_pem();
             tracing::info!(url, "ordering an HTTPS certificate");
-            secrets.order = Some(OpenOrder { url, key });
+            secrets.order = Some(OpenOrder {
+                url,
+                key,
+                failures: 0,
+            });
             return Ok(());
         };
         let mut order = account.order(open.url).await?;
@@ -193,19 +229,14 @@ impl OrderCertificate {
             secrets.order = None;
             return Err(reason(&mut order).await?);
         };
-        let pause_s = (Leaf::of(&chain)?.lifetime_s / 4).clamp(1, PAUSE_MAX_S);
-        secrets.paused_until_s = unix_s(SystemTime::now()) + pause_s;
-        (secrets.order, secrets.failures) = (None, 0);
-        secrets.issued = Some(Issued {
-            request: self.wanted.clone(),
-            key: open.key,
-        });
+        let lifetime_s = Leaf::of(&chain)?.lifetime_s;
+        secrets.complete(open.key, unix_s(SystemTime::now()), lifetime_s);
         (state.chain, state.failure) = (chain, None);
         Ok(())
     }
 
     /// Returns the URL of a new order. It names the chain that it replaces, which exempts it from rate limits.
-    async fn create_order(&self, account: &Account, former: &str) -> Result<String> {
+    async fn create_order(&self, account: &Account, former: Option<&str>) -> Result<String> {
         let names = self.wanted.domains.iter().map(|name| match name.parse() {
             Ok(address) => Identifier::Ip(address),
             Err(_) => Identifier::Dns(name.clone()),
@@ -215,14 +246,14 @@ impl OrderCertificate {
             Some(profile) => NewOrder::new(&names).profile(profile),
             None => NewOrder::new(&names),
         };
-        if !former.is_empty()
+        if let Some(former) = former
             && let Some(id) = Leaf::of(former)?.id
         {
             match account.new_order(&new().replaces(id)).await {
                 Ok(order) => return Ok(order.url().to_owned()),
-                // For example, it is replaced already, or belongs to another account or CA.
+                Err(error) if !rejects_replacement(&error) => return Err(error.into()),
                 Err(error) => {
-                    tracing::info!(%error, "ordering without naming the previous certificate")
+                    tracing::info!(%error, "ordering without naming the previous certificate");
                 }
             }
         }
@@ -253,6 +284,25 @@ impl OrderCertificate {
         params.distinguished_name = DistinguishedName::new();
         let request = params.serialize_request(&KeyPair::from_pem(key)?)?;
         Ok(request.der().to_vec())
+    }
+}
+
+/// Returns whether the leader has missed the latest time of renewal, for example because it has no ACME settings.
+fn is_overdue(chain: &str) -> Result<bool> {
+    if chain.is_empty() {
+        return Ok(false);
+    }
+    let leaf = Leaf::of(chain)?;
+    Ok(unix_s(SystemTime::now()) > leaf.begins_s + leaf.lifetime_s * 74 / 100)
+}
+
+/// Returns whether an order may succeed without `replaces`: the certificate is replaced already, belongs to
+/// another account or CA, or the CA ignores that field.
+fn rejects_replacement(error: &Error) -> bool {
+    match error {
+        Error::Api(problem) => problem.status.is_none_or(|it| it < 500 && it != 429),
+        Error::Unsupported(_) => true,
+        other => other.to_string().contains("replaces field mismatch"),
     }
 }
 

@@ -14,6 +14,10 @@ const CONTEXT: &[u8] = b"yin acme secrets";
 /// The first delay after a failure. Let's Encrypt allows five failed validations per hour.
 const RETRY_FIRST_S: u64 = 60;
 const RETRY_MAX_S: u64 = 3_600;
+/// An order is abandoned after this many failed attempts, which take about six hours.
+const ORDER_ATTEMPTS_MAX: u32 = 12;
+/// The longest pause. It also separates certificates for settings that keep changing.
+pub(super) const PAUSE_MAX_S: u64 = 12 * 3_600;
 
 /// The settings that determine an order.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +50,7 @@ pub(super) struct OpenOrder {
     pub(super) url: String,
     /// PEM.
     pub(super) key: String,
+    pub(super) failures: u32,
 }
 
 /// Belongs to the chain in the state.
@@ -54,6 +59,10 @@ pub(super) struct Issued {
     pub(super) request: Request,
     /// PEM.
     pub(super) key: String,
+    /// Unix time.
+    pub(super) at_s: u64,
+    /// How many certificates in a row, up to this one, replaced one for other settings within a week.
+    pub(super) changes: u32,
 }
 
 impl Request {
@@ -97,13 +106,37 @@ impl Secrets {
         }
     }
 
-    /// Switches to other settings. They may have removed the cause of a failure, so the backoff ends.
-    pub(super) fn adopt(&mut self, wanted: &Request) {
+    /// Switches to other settings. They may have removed the cause of a failure, so the backoff ends. Returns
+    /// `false` if their certificate must wait, because leaders with different settings may be taking turns.
+    pub(super) fn adopt(&mut self, wanted: &Request, now_s: u64) -> bool {
         let former = std::mem::replace(&mut self.request, wanted.clone());
-        if (&former.directory, &former.email) != (&wanted.directory, &wanted.email) {
+        if former.directory != wanted.directory {
             self.account = None;
         }
-        (self.order, self.failures, self.paused_until_s) = (None, 0, 0);
+        if !(former.covers(wanted) && wanted.covers(&former)) {
+            self.order = None;
+        }
+        let issued = self.issued.as_ref();
+        let issued = issued.filter(|it| it.changes >= 2 && !it.request.covers(wanted));
+        self.paused_until_s = issued.map_or(0, |it| it.at_s + PAUSE_MAX_S);
+        self.failures = 0;
+        self.paused_until_s <= now_s
+    }
+
+    /// Records that the open order, with this key, has ended with a certificate.
+    pub(super) fn complete(&mut self, key: String, now_s: u64, lifetime_s: u64) {
+        let former = self.issued.take();
+        let former = former.filter(|it| !it.request.covers(&self.request));
+        let former = former.filter(|it| now_s < it.at_s + 7 * 24 * 3_600);
+        self.issued = Some(Issued {
+            request: self.request.clone(),
+            key,
+            at_s: now_s,
+            changes: former.map_or(0, |it| it.changes + 1),
+        });
+        (self.order, self.failures) = (None, 0);
+        // This limits the orders that a wrong clock or a wrong suggestion can cause.
+        self.paused_until_s = now_s + (lifetime_s / 4).clamp(1, PAUSE_MAX_S / 2);
     }
 
     /// Counts a failure, and doubles the pause.
@@ -112,9 +145,10 @@ impl Secrets {
         self.paused_until_s = now_s + delay_s.min(RETRY_MAX_S);
         self.failures = self.failures.saturating_add(1);
         // An order survives an outage of the CA, but one that can never finish must not block all others.
-        if self.failures.is_multiple_of(4) {
-            self.order = None;
-        }
+        self.order.take_if(|order| {
+            order.failures += 1;
+            order.failures >= ORDER_ATTEMPTS_MAX
+        });
     }
 }
 
@@ -141,6 +175,21 @@ mod tests {
                 .account
         };
         assert_eq!([1, 2].map(account), [secrets.account, None]);
+    }
+
+    #[test]
+    fn alternating_settings_do_not_exhaust_the_rate_limit() {
+        let mut secrets = Secrets::default();
+        let may_order = ["a", "b", "a", "b"].map(|name| {
+            let wanted = Request {
+                domains: [name.to_owned()].into(),
+                ..Request::default()
+            };
+            let may_order = secrets.adopt(&wanted, 1);
+            secrets.complete(String::new(), 1, 100);
+            may_order
+        });
+        assert_eq!(may_order, [true, true, true, false]);
     }
 
     #[test]
