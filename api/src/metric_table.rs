@@ -82,6 +82,13 @@ pub fn describe() {
         "Traces that were dropped because the export queue was full: a \
          steady rise means that trace.sample_one_in is too small"
     );
+    describe_https();
+    describe_delivery();
+    describe_indexes();
+    begin();
+}
+
+fn describe_https() {
     describe_gauge!(
         "yin_https_certificate_expires_seconds",
         Unit::Seconds,
@@ -93,9 +100,6 @@ pub fn describe() {
         Unit::Seconds,
         "The whole validity period of the served HTTPS certificate that expires first"
     );
-    describe_delivery();
-    describe_indexes();
-    begin();
 }
 
 fn describe_indexes() {

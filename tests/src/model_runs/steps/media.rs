@@ -19,11 +19,10 @@ impl Steps {
     /// There are so few nodes and lease ids that they often match.
     pub(super) fn media_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
         let (video, file) = (video(rng, oracle), self.blob(rng));
-        let (width, height) = (16, 9);
         let need = [Need::Nothing, Need::Smaller, Need::Playable, Need::Playable][rng.index(4)];
         let properties = Properties {
-            width,
-            height,
+            width: 16,
+            height: 9,
             duration_ms: 1,
             need,
         };
@@ -78,13 +77,7 @@ impl Steps {
                 oldest: is_so.then_some(Timestamp(self.now)),
             }
             .into(),
-            24 if is_so => UpdateAcme {
-                state: AcmeState {
-                    revision: rng.below(4),
-                    ..AcmeState::default()
-                },
-            }
-            .into(),
+            24 if is_so => update_acme(lease + 1),
             24 => ReportErasure {
                 place: Place::Node(node),
                 clean_before: Timestamp(self.now),
@@ -109,4 +102,12 @@ fn result(rng: &mut Rng, file: BlobRef) -> JobResult {
             height,
         }]),
     }
+}
+
+fn update_acme(revision: u64) -> Operation {
+    let state = AcmeState {
+        revision,
+        ..AcmeState::default()
+    };
+    UpdateAcme { state }.into()
 }
