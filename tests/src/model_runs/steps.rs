@@ -78,20 +78,7 @@ impl Steps {
         self.pass_time(rng);
         let stamp = Timestamp(self.now.saturating_add_signed(self.skew));
         if !self.sent.is_empty() && rng.in_thousand(140) {
-            let back = if rng.in_thousand(700) {
-                rng.index(self.sent.len().min(8))
-            } else {
-                rng.index(self.sent.len())
-            };
-            let mut again = self.sent[self.sent.len() - 1 - back].clone();
-            again.stamp = stamp;
-            if rng.in_thousand(300) {
-                // The client repeats it, so its entry node makes a new request.
-                again.request = self.request();
-                again.issued = self.issued(rng, oracle);
-                self.sent.push(again.clone());
-            }
-            return again;
+            return self.repeat(rng, oracle, stamp);
         }
         let actor = self.actor(rng, oracle);
         let me = actor
@@ -149,6 +136,24 @@ impl Steps {
         };
         self.sent.push(command.clone());
         command
+    }
+
+    /// Returns an earlier command again.
+    fn repeat(&mut self, rng: &mut Rng, oracle: &Oracle, stamp: Timestamp) -> Command {
+        let back = if rng.in_thousand(700) {
+            rng.index(self.sent.len().min(8))
+        } else {
+            rng.index(self.sent.len())
+        };
+        let mut again = self.sent[self.sent.len() - 1 - back].clone();
+        again.stamp = stamp;
+        if rng.in_thousand(300) {
+            // The client repeats it, so its entry node makes a new request.
+            again.request = self.request();
+            again.issued = self.issued(rng, oracle);
+            self.sent.push(again.clone());
+        }
+        again
     }
 
     fn request(&mut self) -> RequestId {
