@@ -123,13 +123,13 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     let (client, data) = (cluster.nodes[0].client(), cluster.nodes[0].data.clone());
     let code = up(&mut cluster).await.expect("a link");
     let uninvited = sign_up(&client, "eve", None).await;
-    assert_eq!(uninvited.err().unwrap(), "invitation_required");
+    assert_eq!(uninvited.err().unwrap(), 2061, "an invitation is required");
     cluster.kill(0);
     assert_eq!(up(&mut cluster).await.as_ref(), Some(&code));
     let ada = sign_up(&client, "ada", Some(&code)).await.unwrap();
     assert_eq!(v1(&client, "/v1/me", &ada.token).await["role"], "admin");
     let second = sign_up(&client, "eve", Some(&code)).await;
-    assert_eq!(second.err().unwrap(), "invitation_not_found");
+    assert_eq!(second.err().unwrap(), 2062, "the invitation is used up");
     let mut uploads = Uploads::new();
     assert!(upload(&client, &ada, 600_000, &mut uploads).await);
 
