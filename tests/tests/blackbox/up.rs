@@ -54,7 +54,8 @@ async fn ask(cluster: &Cluster, words: &str) -> Result<String, String> {
     let output = asking.arg("--data").arg(&cluster.nodes[0].data).output();
     let output = tokio::time::timeout(2 * PATIENCE, output).await;
     let output = output.expect("it ends").expect("it starts");
-    let [printed, errors] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    let [printed, errors] =
+        [output.stdout, output.stderr].map(|it| String::from_utf8(it).expect("UTF-8"));
     output.status.success().then_some(printed).ok_or(errors)
 }
 
@@ -65,16 +66,31 @@ fn move_command(cluster: &Cluster) -> String {
 
 async fn v1(client: &Client, path: &str, token: &str) -> Value {
     let request = client.raw(Method::GET, path).bearer_auth(token);
-    request.send().await.unwrap().json().await.unwrap()
+    request
+        .send()
+        .await
+        .expect("a response")
+        .json()
+        .await
+        .expect("JSON")
 }
 
 async fn sign_up(client: &Client, name: &str, invite: Option<&str>) -> Result<Login, Value> {
     let body = json!({"name": name, "password": "correct horse", "invite": invite});
     let request = client.raw(Method::POST, "/v1/users").json(&body);
-    let body: Value = request.send().await.unwrap().json().await.unwrap();
+    let body: Value = request
+        .send()
+        .await
+        .expect("a response")
+        .json()
+        .await
+        .expect("JSON");
     let token = body["token"].as_str().ok_or(body["code"].clone())?;
-    let (id, token) = (body["user"]["id"].as_str().unwrap(), token.to_owned());
-    let id = id.parse().unwrap();
+    let (id, token) = (
+        body["user"]["id"].as_str().expect("an id"),
+        token.to_owned(),
+    );
+    let id = id.parse().expect("a number");
     Ok(Login { id, token })
 }
 
@@ -87,9 +103,11 @@ async fn open_site(cluster: &mut Cluster) -> Login {
         "quota.uploads_per_day --default",
         "quota.comments_per_day --default",
     ] {
-        ask(cluster, &format!("config set {change}")).await.unwrap();
+        ask(cluster, &format!("config set {change}"))
+            .await
+            .expect("a valid setting");
     }
-    admin.unwrap()
+    admin.expect("the admin")
 }
 
 /// Uploads a new video of about `bytes`. Returns whether that was acknowledged.
@@ -111,9 +129,12 @@ async fn watch(client: &Client, login: &Login, uploads: &Uploads) {
     for (title, file) in uploads {
         let video = videos.iter().find(|it| it["title"] == **title);
         let url = video.expect("no video is lost")["play_url"].as_str();
-        let response = reqwest::get(url.unwrap()).await.unwrap();
+        let response = reqwest::get(url.expect("a URL")).await.expect("a response");
         assert_eq!(response.status(), 200, "{url:?}");
-        assert!(response.bytes().await.unwrap() == *file, "{url:?} differs");
+        assert!(
+            response.bytes().await.expect("a body") == *file,
+            "{url:?} differs"
+        );
     }
 }
 
