@@ -115,7 +115,7 @@ pub(super) async fn search_users(call: V1Call) -> HandlerResult {
 
 /// Search for hashtags
 ///
-/// Finds the hashtags of public videos, also by their pinyin.
+/// Finds the hashtags of public videos.
 #[utoipa::path(
     get, path = "/v1/search/tags", tag = "search", params(Words, Paging),
     responses((status = 200, description = "An exact match first, then by videos", body = HashtagPage))

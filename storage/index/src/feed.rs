@@ -25,7 +25,7 @@ use crate::Index;
 /// A view links its video with this many of the user's previous ones.
 const LINKED: usize = 8;
 /// The links of one video. A new one replaces the weakest.
-const LINKS_MAX: usize = 64;
+const LINKS_MAX: usize = 32;
 /// A user's further signals are dropped while this many are stored.
 const USER_SIGNALS_MAX: usize = 10_000;
 /// The weight of a view at the epoch. Weights grow with time instead of fading.
@@ -117,6 +117,8 @@ impl FeedIndex {
         let mut viewed = Vec::new();
         for group in groups {
             let mut entries = self.users.remove(&group.user).unwrap_or_default();
+            // Doubling would waste a quarter of their memory.
+            entries.reserve_exact(group.signals.len());
             for &(video, signal) in &group.signals {
                 let (slot, generation) = (self.slot(video), group.generation);
                 if let Some(at) = position(&entries, slot, signal) {

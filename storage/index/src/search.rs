@@ -177,7 +177,7 @@ impl Index for Search {
         let mut search = Self {
             videos: ring(Kind::Titles),
             users: ring(Kind::Names),
-            tags: Table::new(Kind::Names),
+            tags: Table::new(Kind::Titles),
             free_tags: Vec::new(),
         };
         let totals = view.read(&key::Watermarks {})?.unwrap_or_default();

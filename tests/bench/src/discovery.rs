@@ -47,6 +47,8 @@ impl Discovery {
                 let mut fill = Command::new(std::env::current_exe()?.with_file_name("fill"));
                 fill.args([part, "--objects", &self.videos, "--data"]);
                 fill.arg(data).arg("--roster").arg(dir.join("roster"));
+                // jemalloc would otherwise keep freed pages for ten more seconds.
+                fill.env("MALLOC_CONF", "dirty_decay_ms:0");
                 memory = run(fill)?;
             }
             Ok(())

@@ -3,6 +3,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
 use model::page::Page;
+use smallvec::SmallVec;
 
 use super::query::{Match, Query};
 use super::text::{self, Gram};
@@ -31,8 +32,8 @@ pub(super) struct Table {
     texts: Vec<Box<str>>,
     /// By slot: a unique number of at most [`RANK_BITS`] bits. Higher ranks come first.
     pub(super) ranks: Vec<u64>,
-    /// Ascending slots.
-    postings: HashMap<Gram, Vec<u32>>,
+    /// Ascending slots. Most hashtags have very few.
+    postings: HashMap<Gram, SmallVec<[u32; 4]>>,
 }
 
 impl Table {
@@ -73,7 +74,7 @@ impl Table {
                 let list = self.postings.entry(gram).or_default();
                 // Doubling would waste a third of the index.
                 if list.len() == list.capacity() {
-                    list.reserve_exact(list.len() / 4 + 2);
+                    list.reserve_exact(list.len() / 8 + 4);
                 }
                 if list.last() < Some(&number) {
                     list.push(number);
@@ -175,7 +176,7 @@ impl Table {
     }
 
     fn list(&self, gram: Gram) -> &[u32] {
-        self.postings.get(&gram).map_or(&[], Vec::as_slice)
+        self.postings.get(&gram).map_or(&[], SmallVec::as_slice)
     }
 
     fn grams(&self, document: &str) -> Vec<Gram> {

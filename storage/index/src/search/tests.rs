@@ -125,7 +125,7 @@ fn results_follow_likes_edits_and_deletions() {
     check(&world, "猫", "#貓|#猫#貓|猫1|#猫粮;猫|猫王;貓 2|猫粮 1");
     let user = world.index.users(&Query::new("猫王"), None, 1)[0];
     world.run(Some(1), model::relation::Follow { user });
-    check(&world, "mao", ";猫王|猫;貓 2|猫粮 1");
+    check(&world, "mao", ";猫王|猫;");
 
     let (video, title) = (videos[2], Some("#狗".to_owned()));
     world.run(Some(0), EditVideo { video, title });

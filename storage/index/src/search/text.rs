@@ -8,7 +8,7 @@ use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
 /// Grams are hashed to this many bits, which bounds the number of lists. A collision only adds candidates.
-const GRAM_BITS: u32 = 18;
+const GRAM_BITS: u32 = 16;
 /// The longest beginning of a word that is a gram.
 const PREFIX_MAX: usize = 6;
 /// Normalization can expand a character to 18. The rest of such a text is ignored.

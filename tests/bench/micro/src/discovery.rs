@@ -4,7 +4,7 @@ use harness::rng::{Rng, mix};
 use index::Index as _;
 use model::command::Operation;
 use model::favorite::Like;
-use model::viewing::{Group, RecordViews, Signal};
+use model::viewing::{self, CountViews, Group, RecordViews, Signal};
 use serde_json::{Value, json};
 use storage::state::SharedView;
 
@@ -44,6 +44,11 @@ pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
         let groups = vec![group];
         filler.push(None, RecordViews { groups }.into())?;
     }
+    // On a running node, no view stays uncounted for more than a minute.
+    filler.flush()?;
+    let progress = viewing::progress(&filler.store.view()?)?;
+    let (batches, views) = ((progress.counted, progress.last), Vec::new());
+    filler.push(None, CountViews { batches, views }.into())?;
     let tokens = Vec::from_iter((0..users).map(crate::roster::token));
     let queries = Vec::from_iter((0..1_000).map(|_| word(&mut rng)));
     Ok(json!([tokens, world.videos, queries]))
