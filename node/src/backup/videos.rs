@@ -11,6 +11,7 @@ use storage::state::SharedView;
 use crate::backup::store::BackupStore;
 use crate::backup::stored_file::StoredFile;
 use crate::backup::throttle::Throttle;
+use crate::data::bucket::local::content_type;
 
 /// The number of blobs per read from the state.
 const BLOBS_AT_ONCE: usize = 1_000;
@@ -99,14 +100,4 @@ async fn copy(file: &StoredFile, store: &BackupStore, bucket: &dyn Blobs) -> Res
         writer.write(chunk).await?;
     }
     Ok(writer.finish().await?)
-}
-
-/// Nodes respond with the type in their state. This one is for other readers of the bucket.
-pub(crate) fn content_type(key: &str) -> &'static str {
-    match key.rsplit_once('.') {
-        Some((_, "mp4" | "mov")) => "video/mp4",
-        Some((_, "webm")) => "video/webm",
-        Some((_, "jpg" | "jpeg")) => "image/jpeg",
-        _ => "application/octet-stream",
-    }
 }

@@ -1,20 +1,32 @@
 //! A node's configuration. Flags override environment variables, which override the file.
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
+use parking_lot::Mutex;
 use raft::options::{Limits, Timing};
 use serde::Deserialize;
+use storage::blob::credentials::Keys;
 
 use crate::config::flags::ServeArgs;
 use crate::config::host_port::HostPort;
 use crate::config::https::HttpsConfig;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
-use crate::data::bucket::local::SavedKeys;
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;
+
+/// Keys from `videos.json`. They can be replaced while clients use them.
+#[derive(Clone, Default)]
+pub(crate) struct SavedKeys(pub(crate) Arc<Mutex<Option<Keys>>>);
+
+impl std::fmt::Debug for SavedKeys {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SavedKeys")
+    }
+}
 
 /// The complete configuration of a node. Only `data` has no default.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -29,8 +29,8 @@ use storage::blob::unusable::UnusableBucket;
 use storage::breaker::CircuitBreaker;
 use tokio::sync::watch;
 
-use self::local::{Destination, LocalVideos, SavedKeys, VideoPlace};
-use crate::config::settings::S3Config;
+use self::local::{Destination, LocalVideos, VideoPlace};
+use crate::config::settings::{S3Config, SavedKeys};
 use crate::data::directory::DataDirectory;
 use crate::random;
 

@@ -12,8 +12,8 @@ const CRATES: &[(&str, Lines)] = &[
         &[
             &["server", "metric_table"],
             &["douyin", "v1"],
-            &["service"],
-            &["upload", "delivery", "edge", "mail", "push"],
+            &["service", "push"],
+            &["upload", "delivery", "edge", "mail"],
             &["http", "limits", "traces"],
             &["options", "seam", "words"],
         ],

@@ -23,6 +23,8 @@ fn guessed_absence(path: &str, text: &str) -> Vec<String> {
     let code = code(text);
     let (ships, _) = split_tests(&code);
     let dense: String = ships.split_whitespace().collect();
+    // A file type has already been read.
+    let dense = dense.replace(".file_type().is_dir()", "");
     [".exists()", ".is_dir()", ".ok().flatten()"]
         .into_iter()
         .filter(|guess| dense.contains(guess))

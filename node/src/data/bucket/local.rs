@@ -15,8 +15,7 @@ use storage::blob::credentials::Keys;
 use storage::blob::local::{LocalBlobs, StoredBlob};
 use tokio::sync::Notify;
 
-use crate::backup::videos::content_type;
-use crate::config::settings::S3Config;
+use crate::config::settings::{S3Config, SavedKeys};
 use crate::data::directory::DataDirectory;
 
 pub(crate) const FILE: &str = "videos.json";
@@ -67,16 +66,6 @@ pub(crate) struct LocalVideos {
     wake: Notify,
 }
 
-/// Keys from [`FILE`]. They can be replaced while clients use them.
-#[derive(Clone, Default)]
-pub(crate) struct SavedKeys(pub(super) Arc<Mutex<Option<Keys>>>);
-
-impl std::fmt::Debug for SavedKeys {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SavedKeys")
-    }
-}
-
 impl VideoPlace {
     pub(crate) fn read(directory: &DataDirectory) -> Result<Option<Self>> {
         directory.load(FILE)
@@ -86,6 +75,16 @@ impl VideoPlace {
     pub(crate) fn set_local(directory: &DataDirectory) -> Result<()> {
         create_directory(directory)?;
         directory.save(FILE, &Self::default())
+    }
+}
+
+/// Nodes respond with the type in their state. This one is for other readers of the bucket.
+pub(crate) fn content_type(key: &str) -> &'static str {
+    match key.rsplit_once('.') {
+        Some((_, "mp4" | "mov")) => "video/mp4",
+        Some((_, "webm")) => "video/webm",
+        Some((_, "jpg" | "jpeg")) => "image/jpeg",
+        _ => "application/octet-stream",
     }
 }
 
