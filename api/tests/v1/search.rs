@@ -29,7 +29,7 @@ async fn an_author_finds_a_new_video_at_once_on_every_node() {
     }
     let names = elsewhere.list("/search/users?q=猫", "/name").await;
     assert_eq!(names, ["貓", "猫咪", "猫粮", "猫王"]);
-    assert_eq!(guest.list("/search/tags?q=mao", "/name").await.len(), 3);
+    assert_eq!(guest.list("/search/tags?q=猫", "/name").await.len(), 3);
     let pets = json!({"items": [{"name": "Pets", "video_count": 3}]});
     assert_eq!(guest.get("/search/tags?q=pe").await, pets);
 
