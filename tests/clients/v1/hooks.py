@@ -17,6 +17,8 @@ CLIP, IMAGE = (pathlib.Path(os.environ[name]).read_bytes() for name in ["CLIP", 
 rng = random.Random(os.environ["YIN_SEED"])
 paths = json.loads(pathlib.Path("openapi.json").read_text())["paths"]
 unreached = {f"{method.upper()} {path}" for path, item in paths.items() for method in item}
+# A stream never ends. events.py tests it.
+unreached.remove("GET /v1/events")
 
 
 class Mailbox:
