@@ -88,7 +88,11 @@ impl UploadForm for Form {
 
     fn add(&mut self, head: PartHead, value: Bytes) {
         let value = head.encoding.decode(value);
-        self.texts.insert(head.name, value);
+        // The Kotlin client of openapi-generator 7.26 also sends the optional fields that are not set.
+        let is_unset = matches!(&value[..], b"" | b"null");
+        if !(is_unset && Self::OPTIONAL.contains(&head.name.as_str())) {
+            self.texts.insert(head.name, value);
+        }
     }
 
     fn title(&self) -> Result<&str, ApiError> {
