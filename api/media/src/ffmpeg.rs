@@ -65,12 +65,15 @@ impl TranscodeError {
 
     /// Classifies a run by its status and its last lines of output. ffmpeg 5.1 may exit with 0 after a write error.
     fn check(status: ExitStatus, printed: &str) -> Result<(), Self> {
-        const MACHINE_FAULTS: [&str; 6] = [
+        const MACHINE_FAULTS: [&str; 9] = [
             "Cannot allocate memory",
             "Disk quota exceeded",
             "Input/output error",
             "No space left on device",
+            "Read-only file system",
             "Resource temporarily unavailable",
+            "Stale file handle",
+            "Structure needs cleaning",
             "Too many open files",
         ];
         let is_transient = match (status.signal(), status.code()) {
@@ -318,6 +321,7 @@ mod tests {
                 "Error writing trailer: No space left on device",
                 true,
             ),
+            (exit(1), "Error writing: Read-only file system", true),
             (exit(127), "error while loading shared libraries", true),
             (ExitStatus::from_raw(libc::SIGKILL), "", true),
         ] {
