@@ -59,11 +59,18 @@ pub(super) struct FeedReason {
     title: Option<String>,
 }
 
-#[derive(Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
+#[derive(Serialize, ToSchema)]
 struct FeedPreferences {
     /// If `false`, the order of the for-you feed does not depend on what you watch, like or follow.
     personalized: bool,
+}
+
+/// An absent member stays unchanged.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct FeedPreferencesUpdate {
+    #[schema(nullable = false)]
+    personalized: Option<bool>,
 }
 
 /// Report watch times
@@ -267,12 +274,14 @@ pub(super) async fn get_feed_preferences(call: V1Call) -> HandlerResult {
 
 /// Change your feed preferences
 #[utoipa::path(
-    patch, path = "/v1/me/feed-preferences", tag = "feeds", request_body = FeedPreferences,
+    patch, path = "/v1/me/feed-preferences", tag = "feeds", request_body = FeedPreferencesUpdate,
     responses((status = 200, description = "The new preferences", body = FeedPreferences))
 )]
 pub(super) async fn update_feed_preferences(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let FeedPreferences { personalized } = call.json()?;
+    let Some(personalized) = call.json::<FeedPreferencesUpdate>()?.personalized else {
+        return get_feed_preferences(call).await;
+    };
     let operation = TuneFeed::Personalize(personalized);
     call.write(Some(caller.token), operation.into()).await?;
     Ok(ok(&FeedPreferences { personalized }))

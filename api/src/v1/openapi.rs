@@ -22,7 +22,7 @@ use crate::v1::{ENDPOINTS, V1};
 const DESCRIPTION: &str = "Short videos, users, comments and chat. Ids are strings, and times are RFC 3339 in UTC. \
     Optional members are absent, never null, and later versions may add members. Send the token of a session as \
     `Authorization: Bearer TOKEN`. A list has `items` and, unless it is the last page, `next_cursor`. Errors are \
-    `application/problem+json` (RFC 9457).";
+    `application/problem+json` (RFC 9457). For resumable uploads, point a tus 1.0 client at `/v1/uploads`.";
 const IDEMPOTENCY_KEY: &str = "A unique key of 1 to 255 characters. A retry with the same key within an hour, \
     on any node, takes effect only once.";
 

@@ -63,6 +63,8 @@ async fn views_count_once_and_shape_the_feed_until_the_history_is_cleared() {
         anna.send(&route, json!({"personalized": false})).await;
         assert_eq!(anna.titles("/feeds/for-you").await, expected, "{route}");
     }
+    let unchanged = anna.send("PATCH /me/feed-preferences", json!({})).await;
+    assert_eq!(unchanged.is(200)["personalized"], false);
 
     // Clearing also covers what another node has yet to commit, and allows no second count.
     elsewhere.watch(&[hit], 9_000).await;
