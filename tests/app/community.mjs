@@ -130,7 +130,10 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
     await theo.menu("Profile").click();
     await theo.page.locator(".grid").getByText("Taken down").waitFor();
     await theo.menu("Inbox").click();
+    const badge = theo.menu("Inbox").locator("em");
+    await badge.waitFor();
     await theo.link("Account status 1").click();
+    await badge.waitFor({ state: "detached" });
     await theo.sees("Your video was taken down");
     await theo.reads(REASON);
     await look(theo, "account-status");

@@ -1,6 +1,6 @@
 // What awaits the account's attention: follow requests and moderation decisions. They are loaded together with the
 // profile, so a new role or a suspension also appears without a reload.
-import { account, readPage } from "./account.js";
+import { account, call, readPage } from "./account.js";
 import { coalesced, onEvents } from "./live.js";
 import { loadMe, me } from "./me.js";
 import { has, site } from "./site.js";
@@ -33,6 +33,17 @@ export const refreshNotices = coalesced(async () => {
 export function markSeen(decisions) {
   keep(`seen.${account.value.id}`, decisions.map(versionOf));
   show({ decisions });
+  // After a failure, they stay unread.
+  if (has("notifications")) markAnnouncementsRead().catch(() => {});
+}
+
+/** A read mark also covers all older notifications, so it stops before the oldest unread one of another kind. */
+async function markAnnouncementsRead() {
+  const { items, next_cursor } = await readPage("notifications");
+  const unread = items.filter((item) => !item.read);
+  if (next_cursor && unread.length === items.length) return;
+  const newest = unread[unread.map((item) => item.kind === "moderation").lastIndexOf(false) + 1];
+  if (newest) await call("PUT", "notifications/read", { body: { up_to: newest.id } });
 }
 
 /** The outcome of an appeal makes a decision unseen again. */
