@@ -24,7 +24,7 @@ HIQLITE_TARGET = "$$YIN_CACHE/peers/hiqlite"
 CLIP := tests/fixtures/clip1.mp4
 # Bash also sets SECONDS, so only a value from make's command line is used.
 CHAOS_SECONDS = $(if $(HOURS),$$(( $(HOURS) * 3600 )),$(if $(filter command line,$(origin SECONDS)),$(SECONDS),600))
-CHAOS_FLAGS = --yin "$$CARGO_TARGET_DIR/debug/yin" --clip $(CLIP) --out $(DATA)/jepsen \
+CHAOS_FLAGS = --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --clip $(CLIP) --out $(DATA)/jepsen \
 	$(if $(NODES),--nodes $(NODES)) $(if $(RATE),--rate $(RATE))
 
 help: ## lists the targets
@@ -150,7 +150,7 @@ sim: build ## runs the deterministic cluster simulator (SEEDS=300, FROM=, PROFIL
 model-runs: build ## runs random histories against the state machine (SEEDS=10000, FROM=)
 	@$(ENV); exec "$$CARGO_TARGET_DIR/debug/model" --seeds $(or $(SEEDS),10000) --from $(or $(FROM),1)
 
-chaos: build ## injects faults into a real cluster for ten minutes; needs root (SECONDS=, HOURS=, SEED=, PROFILE=, NODES=, RATE=)
+chaos: build ## injects faults into a real cluster for ten minutes; needs root (SECONDS=, HOURS=, SEED=, PROFILE=, NODES=, RATE=, BINARY=)
 	@$(ENV); exec $(JEPSEN) chaos $(CHAOS_FLAGS) --profile $(or $(PROFILE),all) --seconds $(CHAOS_SECONDS) \
 		$(if $(SEED),--seed $(SEED))
 

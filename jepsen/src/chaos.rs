@@ -241,6 +241,7 @@ impl Running {
             rate: self.chaos.rate,
             clip,
             only: self.chaos.only.clone(),
+            world: Some(self.world.clone()),
         };
         let load = Arc::new(Load::start(target, options, self.begun).await?);
         let scene = Scene {

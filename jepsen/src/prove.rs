@@ -103,6 +103,7 @@ impl SelfTest {
             rate: RATE,
             clip,
             only: Vec::new(),
+            world: None,
         };
         let load = Load::start(Target::new(nodes.collect())?, options, begun).await?;
         Ok(Scene {

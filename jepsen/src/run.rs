@@ -27,7 +27,7 @@ pub(crate) struct Run {
     /// Operations per second across all workloads; 0 means unlimited.
     #[arg(long, default_value_t = 0.0)]
     rate: f64,
-    /// Only these workloads. Default: all.
+    /// Only these workloads. Default: all except moderation, outbox and renditions.
     #[arg(long)]
     only: Vec<String>,
     /// The same seed sends the same requests.
@@ -64,6 +64,7 @@ impl Run {
             rate: self.rate,
             clip,
             only: self.only.clone(),
+            world: None,
         };
         let load = workload::Load::start(target, options, Begun::now()).await?;
         tokio::time::sleep(Duration::from_secs(self.seconds)).await;

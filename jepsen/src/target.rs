@@ -213,20 +213,20 @@ impl Target {
         self.watched(node, answer(sent)).await
     }
 
-    /// Returns the bytes at an absolute URL, or `None` if they certainly do not exist.
-    pub(crate) async fn fetch(&self, node: usize, url: &str) -> Result<Option<Vec<u8>>> {
+    /// Downloads an absolute URL. Returns its path after redirects, and its bytes unless they certainly do not exist.
+    pub(crate) async fn fetch(&self, node: usize, url: &str) -> Result<(String, Option<Vec<u8>>)> {
         self.watched(node, async {
             let sent = self.http.get(url).timeout(UPLOAD_MAX).send().await;
             let answer = sent.context("requesting the content")?;
-            let status = answer.status();
+            let (status, path) = (answer.status(), answer.url().path().to_owned());
             if matches!(status.as_u16(), 404 | 410) {
-                return Ok(None);
+                return Ok((path, None));
             }
             if !status.is_success() {
                 bail!("{url}: {status}");
             }
             let bytes = answer.bytes().await.context("reading the content")?;
-            Ok(Some(bytes.to_vec()))
+            Ok((path, Some(bytes.to_vec())))
         })
         .await
     }

@@ -12,7 +12,9 @@ mod favorites;
 mod feed;
 mod followers;
 mod graph;
+mod outbox;
 mod pace;
+mod renditions;
 mod session;
 mod stage;
 mod unique;
@@ -38,8 +40,8 @@ use crate::target::Target;
 use crate::workload::client::Client;
 use crate::workload::pace::Pace;
 use crate::workload::stage::Stage;
+use crate::world::World;
 
-#[derive(Clone, Debug)]
 pub(crate) struct Options {
     /// The same seed sends the same requests.
     pub(crate) seed: u64,
@@ -52,6 +54,8 @@ pub(crate) struct Options {
     pub(crate) clip: Vec<u8>,
     /// Names of the workloads to run; empty: all.
     pub(crate) only: Vec<String>,
+    /// The cluster, if workloads may administer it. Without it, "all" excludes [`NEEDING_SETUP`].
+    pub(crate) world: Option<Arc<World>>,
 }
 
 /// A promise that is tested. All clients of the workload share it and its [`Recorder`].
@@ -78,14 +82,22 @@ struct Kind {
 /// They add up to 1,000. Cheap operations are frequent, uploads and password checks are rare.
 const KINDS: &[Kind] = &[
     kind("blob", 10, blob::make, blob::check),
-    kind("chat", 126, chat::make, chat::check),
-    kind("comments", 130, comments::make, comments::check),
+    kind("chat", 117, chat::make, chat::check),
+    kind("comments", 120, comments::make, comments::check),
     kind("events", 60, events::make, checkers::ordered_log::check),
-    kind("favorite", 130, favorite::make, favorite::check),
+    kind("favorite", 120, favorite::make, favorite::check),
     kind("favorites", 120, favorites::make, favorites::check),
     kind("feed", 10, feed::make, feed::check),
     kind("followers", 110, followers::make, followers::check),
     kind("graph", 120, graph::make, graph::check),
+    kind(
+        "moderation",
+        20,
+        visibility::make_moderated,
+        checkers::visibility::check,
+    ),
+    kind("outbox", 3, outbox::make, checkers::set_full::check),
+    kind("renditions", 6, renditions::make, renditions::check),
     kind("session", 120, session::make, session::check),
     kind("unique", 4, unique::make, unique::check),
     kind("views", 20, views::make, views::check),
@@ -96,6 +108,9 @@ const KINDS: &[Kind] = &[
         checkers::visibility::check,
     ),
 ];
+
+/// The workloads that need a moderator, a webhook or ffmpeg.
+const NEEDING_SETUP: [&str; 3] = ["moderation", "outbox", "renditions"];
 
 const fn kind(name: &'static str, weight: u32, make: Make, check: fn(&[Call]) -> Verdict) -> Kind {
     Kind {
@@ -134,9 +149,12 @@ impl Load {
     /// # Errors
     /// If a name is unknown, or the users and videos cannot be made.
     pub(crate) async fn start(target: Target, options: Options, begun: Begun) -> Result<Self> {
-        let kinds = chosen(&options.only)?;
+        let mut kinds = chosen(&options.only)?;
+        if options.world.is_none() && options.only.is_empty() {
+            kinds.retain(|kind| !NEEDING_SETUP.contains(&kind.name));
+        }
         let progress = Progress::default();
-        let stage = Stage::set(target.clone(), options.seed, options.clip)
+        let stage = Stage::set(target.clone(), options.seed, options.clip, options.world)
             .await
             .context("preparing users and videos")?;
         let mut running = Vec::new();

@@ -158,6 +158,10 @@ pub enum Restriction {
     Audience,
     /// The author has blocked the viewer. Guests still see the video.
     Block,
+    /// A moderator has taken the video down.
+    Takedown,
+    /// A moderator has suspended the author.
+    Suspension,
 }
 
 /// Stands for the digest of bytes that certainly do not exist.

@@ -1,4 +1,4 @@
-//! Checks deletions, blocks and audience changes. After a restriction is acknowledged, no read returns the video
+//! Checks deletions, blocks, audiences and moderation. After a restriction is acknowledged, no read returns the video
 //! until the restriction is lifted. While there is no restriction, every read returns it.
 //!
 //! [`requests`] defines the requests that the simulator and the chaos workload send for this checker.

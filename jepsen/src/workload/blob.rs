@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use crate::target::{Answer, Response};
 use crate::workload::Workload;
-use crate::workload::client::{Boxed, Client, items};
+use crate::workload::client::{Boxed, Client, items, text};
 use crate::workload::stage::{Rotation, Stage, User};
 
 /// After so many uploads comes the next author. Every read lists them all.
@@ -146,21 +146,26 @@ impl Blob {
     async fn fetch(&self, client: &mut Client, author: &User, video: &Value) -> bool {
         let mut is_whole = true;
         for (part, url) in [(blob::PLAY, "play_url"), (COVER, "cover_url")] {
-            let action = |digest| Action::Download {
+            let action = |part: &str, digest| Action::Download {
                 key: author.id.clone(),
                 name: text(&video["title"]),
                 part: part.into(),
                 digest,
             };
-            client.invoke(action(None));
+            client.invoke(action(part, None));
             let fetched = client.target.fetch(client.node, &text(&video[url])).await;
-            let (kind, digest, error) = match fetched {
+            // A job replaces a cover that timed out during the upload, but never the content at a path.
+            let part = match &fetched {
+                Ok((path, _)) if part == COVER => format!("{COVER} {path}"),
+                _ => part.into(),
+            };
+            let (kind, digest, error) = match fetched.map(|(_, bytes)| bytes) {
                 Ok(Some(bytes)) => (Kind::Ok, Some(digest(&bytes)), None),
                 Ok(None) => (Kind::Ok, Some(ABSENT.to_owned()), None),
                 Err(error) => (Kind::Fail, None, Some(format!("{error:#}"))),
             };
             is_whole &= kind == Kind::Ok;
-            client.end(kind, action(digest), error);
+            client.end(kind, action(&part, digest), error);
         }
         is_whole
     }
@@ -230,22 +235,23 @@ async fn tus(
 /// Lists the author's videos by their hashtag. Returns whether the node responded.
 async fn search(client: &mut Client, author: &User) -> bool {
     let path = format!("/v1/tags/by{}/videos?limit=100", author.id);
-    let read = client.read_v1(&path, |body| Action::ReadSet {
-        key: author.id.clone(),
-        elements: body.filter(|it| it["next_cursor"].is_null()).map(|body| {
-            let videos = items(&body["items"]).iter();
-            videos.map(|video| text(&video["title"])).collect()
-        }),
-    });
+    let read = client.read_v1(&path, |page| titles(author, page));
     read.await.is_some()
 }
 
-fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
+/// Returns the action to record for a `/v1` page of the author's videos.
+pub(super) fn titles(author: &User, page: Option<&Value>) -> Action {
+    Action::ReadSet {
+        key: author.id.clone(),
+        elements: page.filter(|it| it["next_cursor"].is_null()).map(|page| {
+            let videos = items(&page["items"]).iter();
+            videos.map(|video| text(&video["title"])).collect()
+        }),
+    }
 }
 
 /// Returns half of the SHA-256 in hex. That is enough to tell the videos apart.
-fn digest(bytes: &[u8]) -> String {
+pub(super) fn digest(bytes: &[u8]) -> String {
     let digest = Sha256::digest(bytes);
     let half = digest.iter().take(16);
     half.map(|byte| format!("{byte:02x}")).collect()

@@ -142,7 +142,8 @@ impl Client {
         self.has_read(response.map_or_else(|it| it, Answer::from), action)
     }
 
-    fn has_read(
+    /// Records the end of a read.
+    pub(crate) fn has_read(
         &mut self,
         answer: Answer,
         action: impl Fn(Option<&Value>) -> Action,
@@ -180,6 +181,10 @@ fn shorten(error: String) -> String {
 
 pub(crate) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[][..], Vec::as_slice)
+}
+
+pub(crate) fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
 }
 
 /// Returns the video with this id from the answer.

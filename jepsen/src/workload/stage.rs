@@ -3,12 +3,15 @@
 //! Passwords are slow to hash on purpose, and videos are large. So most workloads share a pool of
 //! users. A key (a video or user) is replaced after a number of operations.
 
-use anyhow::{Result, bail};
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail};
 use harness::rng::Rng;
 use parking_lot::Mutex;
 
 use crate::target::{Answer, Body, Request, Target};
 use crate::workload::client::{id, items};
+use crate::world::World;
 
 #[derive(Clone, Debug)]
 pub(crate) struct User {
@@ -25,6 +28,7 @@ pub(crate) struct Stage {
     pub(crate) pool: Vec<User>,
     /// Part of all names and texts of this run.
     pub(crate) run: String,
+    world: Option<Arc<World>>,
 }
 
 const POOL: usize = 8;
@@ -35,10 +39,16 @@ pub(crate) const TRIES: usize = 5;
 
 impl Stage {
     /// Registers the pool.
-    pub(crate) async fn set(target: Target, seed: u64, clip: Vec<u8>) -> Result<Self> {
+    pub(crate) async fn set(
+        target: Target,
+        seed: u64,
+        clip: Vec<u8>,
+        world: Option<Arc<World>>,
+    ) -> Result<Self> {
         let mut stage = Self {
             target,
             clip,
+            world,
             pool: Vec::new(),
             run: format!("{:x}", seed & 0xffff_ffff),
         };
@@ -47,6 +57,18 @@ impl Stage {
             stage.pool.push(user);
         }
         Ok(stage)
+    }
+
+    /// Returns the cluster, for a workload that must administer it.
+    pub(crate) fn world(&self) -> Result<&World> {
+        self.world
+            .as_deref()
+            .context("only `jepsen chaos` can run this workload")
+    }
+
+    /// Returns the name under which [`Stage::user`] registers `name`.
+    pub(crate) fn account_name(&self, name: &str) -> String {
+        format!("j{}-{name}", self.run)
     }
 
     /// Returns the author of a workload's videos.
@@ -67,7 +89,7 @@ impl Stage {
 
     /// Registers a user, or logs in if it already exists.
     pub(crate) async fn user(&self, name: &str) -> Result<User> {
-        let name = format!("j{}-{name}", self.run);
+        let name = self.account_name(name);
         let request = |path| {
             Request::new(path)
                 .with("username", &name)

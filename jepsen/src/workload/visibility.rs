@@ -1,12 +1,14 @@
 //! Deletes videos and accounts, blocks a viewer and changes audiences. After such a change is acknowledged, no
 //! node returns the video to a read that must see the change: in neither API, and not as media.
+//!
+//! In the workload `moderation`, the changes are reports, takedowns and suspensions instead.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result, bail};
 use async_trait::async_trait;
-use checkers::history::Kind;
-use checkers::visibility::requests::{Account, Probe, Subject, is_conclusive};
+use checkers::history::{Action, Kind};
+use checkers::visibility::requests::{self, Account, Probe, Subject, is_conclusive};
 
 use crate::target::{Answer, Request, classify};
 use crate::workload::Workload;
@@ -21,32 +23,56 @@ const LAST_SUBJECTS: usize = 8;
 struct Visibility {
     studio: Studio,
     subjects: Rotation<Subject>,
+    moderator: Option<User>,
 }
 
 /// Creates the subjects.
 struct Studio {
     stage: Stage,
+    /// The beginning of the authors' names.
+    prefix: &'static str,
     viewer: User,
     attempts: AtomicUsize,
 }
 
 pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+    Box::pin(prepare(stage, "visibility", None))
+}
+
+pub(super) fn make_moderated(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
-        let studio = Studio {
-            stage: stage.clone(),
-            viewer: stage.user("viewer").await?,
-            attempts: AtomicUsize::new(0),
-        };
-        let mut first = studio.subject().await;
-        for _ in 1..TRIES {
-            if first.is_err() {
-                first = studio.subject().await;
-            }
-        }
-        let subjects = Rotation::new(first?, CHANGES_MAX);
-        let made: Arc<dyn Workload> = Arc::new(Visibility { studio, subjects });
-        Ok(made)
+        let (moderator, name) = (stage.user("mod").await?, stage.account_name("mod"));
+        stage
+            .world()?
+            .administer(&["user", "role", &name, "moderator"])
+            .await?;
+        prepare(stage, "moderated", Some(moderator)).await
     })
+}
+
+async fn prepare(
+    stage: &Stage,
+    prefix: &'static str,
+    moderator: Option<User>,
+) -> Result<Arc<dyn Workload>> {
+    let studio = Studio {
+        stage: stage.clone(),
+        prefix,
+        viewer: stage.user(&format!("{prefix}-viewer")).await?,
+        attempts: AtomicUsize::new(0),
+    };
+    let mut first = studio.subject().await;
+    for _ in 1..TRIES {
+        if first.is_err() {
+            first = studio.subject().await;
+        }
+    }
+    let subjects = Rotation::new(first?, CHANGES_MAX);
+    Ok(Arc::new(Visibility {
+        studio,
+        subjects,
+        moderator,
+    }))
 }
 
 #[async_trait]
@@ -55,7 +81,11 @@ impl Workload for Visibility {
         client.roam();
         if client.rng.below(4) == 0 {
             let subject = self.subjects.take(|_| self.studio.subject()).await;
-            return change(client, &subject).await;
+            let (request, action) = match &self.moderator {
+                Some(it) => subject.moderation(client.rng.index(Subject::MODERATIONS), &it.token),
+                None => subject.change(client.rng.index(Subject::CHANGES)),
+            };
+            return change(client, &request, action).await;
         }
         let subject = self.subjects.any(&mut client.rng);
         let probe = subject.probe(client.rng.index(Subject::PROBES));
@@ -80,9 +110,11 @@ impl Studio {
         let (stage, target) = (&self.stage, &self.stage.target);
         let attempt = self.attempts.fetch_add(1, Ordering::Relaxed);
         let node = attempt % target.node_count();
-        let name = format!("visibility-{attempt}");
+        let name = format!("{}-{attempt}", self.prefix);
         let author = stage.user(&name).await?;
-        let sent = target.publish(node, &author.token, &name, stage.clip.clone(), None);
+        // A takedown bars the file, so no other video may have it.
+        let clip = harness::clip::with_filler(&stage.clip, name.as_bytes());
+        let sent = target.publish(node, &author.token, &name, clip, None);
         let published = sent.await;
         let list = Request::new("/douyin/publish/list/")
             .with("user_id", &author.id)
@@ -108,12 +140,11 @@ impl Studio {
     }
 }
 
-async fn change(client: &mut Client, subject: &Subject) {
-    let (request, action) = subject.change(client.rng.index(Subject::CHANGES));
+async fn change(client: &mut Client, request: &requests::Request, action: Option<Action>) {
     if let Some(action) = &action {
         client.invoke(action.clone());
     }
-    let exchanged = client.target.exchange(client.node, &request).await;
+    let exchanged = client.target.exchange(client.node, request).await;
     let Some(action) = action else {
         return;
     };
@@ -121,6 +152,10 @@ async fn change(client: &mut Client, subject: &Subject) {
     let answer = match classify(exchanged) {
         Ok(_) => return client.end(Kind::Ok, action, None),
         Err(Answer::Refused(_, why)) if is_deleted(&why) => Answer::Unknown(why),
+        // There was no restriction to lift.
+        Err(Answer::Refused(_, why)) if why.contains("action_not_applicable") => {
+            Answer::NotDone(why)
+        }
         Err(answer) => answer,
     };
     client.wrote(answer, action);

@@ -88,7 +88,7 @@ pub(crate) async fn version(yin: &Path) -> Result<String> {
     Ok(command(yin, &["--version"]).await?.trim().to_owned())
 }
 
-async fn command(yin: &Path, arguments: &[&str]) -> Result<String> {
+pub(super) async fn command(yin: &Path, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new(yin);
     command.args(arguments);
     run_within(PATIENCE, command).await

@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use harness::wait;
 
 use super::power;
 
@@ -106,7 +107,12 @@ impl Disk {
     }
 
     async fn unmount(&self) -> Result<()> {
-        super::run("umount", &[super::text(&self.at)]).await
+        let unmount = || async { super::run("umount", &[super::text(&self.at)]).await };
+        // The ffmpeg of a killed node closes its files a moment later.
+        match wait::within(wait::PATIENCE, || async { unmount().await.ok() }).await {
+            Some(()) => Ok(()),
+            None => unmount().await,
+        }
     }
 }
 

@@ -13,6 +13,7 @@ pub(crate) mod mounts;
 pub(crate) mod net;
 pub(crate) mod node;
 mod power;
+pub(crate) mod receiver;
 pub(crate) mod s3;
 pub(crate) mod s3_proxy;
 pub(crate) mod scratch;
@@ -33,6 +34,7 @@ use abilities::Abilities;
 use disk::Disk;
 use net::{Net, Spawner};
 use node::Node;
+use receiver::Receiver;
 use s3::S3;
 use scratch::Scratch;
 
@@ -88,6 +90,7 @@ pub(crate) struct World {
     pub(crate) begun: Begun,
     pub(crate) net: Net,
     pub(crate) s3: S3,
+    pub(crate) receiver: Receiver,
     nodes: RwLock<Vec<Arc<Node>>>,
     token: String,
     config: PathBuf,
@@ -100,9 +103,16 @@ impl World {
     ///
     /// # Errors
     /// If something does not start.
-    pub(crate) async fn start(ground: Ground, options: Options, begun: Begun) -> Result<Arc<Self>> {
+    pub(crate) async fn start(
+        ground: Ground,
+        mut options: Options,
+        begun: Begun,
+    ) -> Result<Arc<Self>> {
         let scratch = Scratch::make()?;
         logs::make_folder(&options.out.join("logs")).context("creating the log folder")?;
+        let s3 = S3::start(&ground.net, &options, &scratch.plain).await?;
+        let receiver = Receiver::start(s3.address.ip()).await?;
+        options.config += &format!("[api]\npush_trusted_origins = [{:?}]\n", receiver.origin);
         let config = scratch.plain.join("yin.toml");
         std::fs::write(&config, &options.config).context("writing the configuration")?;
         let uncached = options
@@ -114,13 +124,13 @@ impl World {
         } else {
             None
         };
-        let s3 = S3::start(&ground.net, &options, &scratch.plain).await?;
         let mut world = Self {
             options,
             abilities: ground.abilities,
             begun,
             net: ground.net,
             s3,
+            receiver,
             nodes: RwLock::default(),
             token: String::new(),
             config,
@@ -148,6 +158,18 @@ impl World {
 
     pub(crate) fn node(&self, n: usize) -> Arc<Node> {
         self.nodes.read()[n].clone()
+    }
+
+    /// Runs a command of `yin` on the first node.
+    ///
+    /// # Errors
+    /// If the command fails.
+    pub(crate) async fn administer(&self, arguments: &[&str]) -> Result<()> {
+        let node = self.node(0);
+        let arguments = [arguments, &["--data", text(&node.data)]].concat();
+        admin::command(&self.options.yin, &arguments)
+            .await
+            .map(drop)
     }
 
     /// Returns a path that is removed at the end of the run.

@@ -177,8 +177,6 @@ impl Node {
             .args(serve(&self.data, self.http, &cluster, world.s3.address))
             .args(world.serve_flags(self, life.token.as_deref()))
             .envs(KEYS)
-            // The checker requires that a cover stays the same, but a job would replace one that timed out.
-            .env("YIN_MEDIA_JOBS_MAX", "0")
             .env("YIN_LOG", says)
             .env("RUST_BACKTRACE", "0");
         print_to(&mut command, &self.log)?;

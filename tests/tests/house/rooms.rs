@@ -114,7 +114,7 @@ pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 8] = [
 /// Libraries that only some packages may use, so that they can be replaced.
 pub(crate) const HOMES: [(&str, &[&str]); 16] = [
     ("argon2", &["api"]),
-    ("axum", &["api", "bench", "node", "ratchet"]),
+    ("axum", &["api", "bench", "jepsen", "node", "ratchet"]),
     ("chitchat", &["gossip"]),
     (
         "clap",

@@ -56,6 +56,8 @@ impl Subject {
     pub const PROBES: usize = 16;
     /// The number of different [`Subject::change`]s.
     pub const CHANGES: usize = 14;
+    /// The number of different [`Subject::moderation`]s.
+    pub const MODERATIONS: usize = 7;
     /// The [`Subject::change`] that likes the video.
     pub const LIKE: usize = 0;
 
@@ -115,6 +117,34 @@ impl Subject {
             is_on,
         });
         (request, action)
+    }
+
+    /// Like [`Subject::change`], for a report or an action of the moderator with this `token`. A report has no action.
+    pub fn moderation(&self, number: usize, token: &str) -> (Request, Option<Action>) {
+        let video = self.video.clone();
+        let post = |path: &str, token: &str, members: &str| Request {
+            method: "POST",
+            path: path.into(),
+            token: Some(token.into()),
+            body: format!(r#"{{"video_id":"{video}",{members}}}"#),
+        };
+        let (kind, by, is_on) = match number {
+            0 => ("take_down", Restriction::Takedown, true),
+            1 | 2 => ("restore", Restriction::Takedown, false),
+            3 => ("suspend", Restriction::Suspension, true),
+            4 | 5 => ("unsuspend", Restriction::Suspension, false),
+            _ => {
+                return (
+                    post("/v1/reports", &self.viewer.token, r#""category":"spam""#),
+                    None,
+                );
+            }
+        };
+        let members = format!(r#""kind":"{kind}","reason":"a test""#);
+        (
+            post("/v1/moderation/actions", token, &members),
+            Some(Action::Restrict { video, by, is_on }),
+        )
     }
 
     /// Returns read `number`, modulo [`Subject::PROBES`].
