@@ -36,7 +36,7 @@ const UNKNOWN_BACKLOG_MAX: usize = 2_000;
 const LOOKUPS_MAX: usize = 32;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delays before the retries, in seconds.
-const RETRY_DELAYS_S: [u64; 2] = [2, 8];
+const RETRY_DELAYS_S: [u64; 3] = [2, 8, 30];
 /// The time for one message, with its retries and waits. A known service that responds within 750 ms can be sent
 /// the largest backlog in this time.
 const DEADLINE: Duration = Duration::from_secs(60);
