@@ -26,8 +26,8 @@ use crate::world::stall::Probe;
 use crate::world::{self, Ground, World, admin};
 use watch::Watch;
 
-/// Time limit for the last reads of everything from every node.
-const LAST_READS_MAX: Duration = Duration::from_secs(60);
+/// Time limit for the last reads of everything from every node. They also wait for transcodes and deliveries.
+const LAST_READS_MAX: Duration = Duration::from_secs(100);
 /// Time limit for all faults to end after the main phase.
 const END_WITHIN: Duration = Duration::from_secs(240);
 

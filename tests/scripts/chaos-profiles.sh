@@ -28,8 +28,8 @@ fi
 jepsen=$1
 shift
 
-# A run takes about 75 s, so this leaves time for three retries.
-retries_until=$((75 * ${#profiles[@]} + 255))
+# A run takes about 100 s, so this leaves time for three retries.
+retries_until=$((100 * ${#profiles[@]} + 300))
 
 violations=() failures=() unknowns=() passes=()
 for profile in "${profiles[@]}"; do

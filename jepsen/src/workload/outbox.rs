@@ -3,7 +3,7 @@
 //! Each step registers a user, which causes a webhook event. It then subscribes a device, and follows or messages the
 //! user, which causes a push message. The final read is what the [`Receiver`] got.
 //!
-//! Push is best effort, but its three attempts take up to 40 s, and a partition lasts at most 12 s.
+//! Push is best effort, but its attempts span 40 s, and a partition lasts at most 12 s.
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};

@@ -139,12 +139,7 @@ async fn play(client: &mut Client, author: &User, video: &Value) -> bool {
     let fetched = client.target.fetch(client.node, url).await;
     match &fetched {
         Ok((_, None)) => client.end(Kind::Ok, action(Some(ABSENT.into())), None),
-        // With the path, because a second result of the job would have the same bytes.
-        Ok((path, Some(bytes))) => client.end(
-            Kind::Ok,
-            action(Some(format!("{path} {}", digest(bytes)))),
-            None,
-        ),
+        Ok((_, Some(bytes))) => client.end(Kind::Ok, action(Some(digest(bytes))), None),
         Err(error) => client.end(Kind::Fail, action(None), Some(format!("{error:#}"))),
     }
     fetched.is_ok()

@@ -85,7 +85,7 @@ impl Workload for Visibility {
                 Some(it) => subject.moderation(client.rng.index(Subject::MODERATIONS), &it.token),
                 None => subject.change(client.rng.index(Subject::CHANGES)),
             };
-            return change(client, &request, action).await;
+            return change(client, &request, action, self.moderator.is_none()).await;
         }
         let subject = self.subjects.any(&mut client.rng);
         let probe = subject.probe(client.rng.index(Subject::PROBES));
@@ -140,7 +140,12 @@ impl Studio {
     }
 }
 
-async fn change(client: &mut Client, request: &requests::Request, action: Option<Action>) {
+async fn change(
+    client: &mut Client,
+    request: &requests::Request,
+    action: Option<Action>,
+    may_delete: bool,
+) {
     if let Some(action) = &action {
         client.invoke(action.clone());
     }
@@ -148,13 +153,14 @@ async fn change(client: &mut Client, request: &requests::Request, action: Option
     let Some(action) = action else {
         return;
     };
+    let lifts = matches!(action, Action::Restrict { is_on: false, .. });
     let is_deleted = |why: &str| why.contains("token_invalid") || why.contains("video_not_found");
     let answer = match classify(exchanged) {
         Ok(_) => return client.end(Kind::Ok, action, None),
-        Err(Answer::Refused(_, why)) if is_deleted(&why) => Answer::Unknown(why),
-        // There was no restriction to lift.
-        Err(Answer::Refused(_, why)) if why.contains("action_not_applicable") => {
-            Answer::NotDone(why)
+        Err(Answer::Refused(_, why)) if may_delete && is_deleted(&why) => Answer::Unknown(why),
+        // The node claims that the restriction is already lifted, so later reads must agree.
+        Err(Answer::Refused(_, why)) if lifts && why.contains("action_not_applicable") => {
+            return client.end(Kind::Ok, action, None);
         }
         Err(answer) => answer,
     };
