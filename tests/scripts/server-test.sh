@@ -196,7 +196,7 @@ until_true "the old build runs again" ready
 inside bash -euc '
 systemctl stop yin
 mv /var/lib/yin /opt/first
-systemd-run --quiet --unit=first --setenv=YIN_S3_ACCESS_KEY=yin --setenv=YIN_S3_SECRET_KEY=a-long-secret \
+systemd-run --quiet --unit=first --uid=yin --setenv=YIN_S3_ACCESS_KEY=yin --setenv=YIN_S3_SECRET_KEY=a-long-secret \
     /opt/test/yin serve --data /opt/first --http-listen 127.0.0.1:8081 --cluster-listen 127.0.0.1:7002 \
     --s3-endpoint http://127.0.0.1:9000 --s3-path-style
 '
