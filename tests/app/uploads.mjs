@@ -150,7 +150,9 @@ await glanceAt(ada, "upload-rejected", out);
 
 console.log("a proxy's size limit makes the chunks smaller, and posting again after a lost response makes one video");
 const tooLarge = { status: 413, headers: { "Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "*" } };
-await ada.page.route("**/v1/uploads/*", (route) => route.fulfill(tooLarge), { times: 1 });
+// With `times: 1`, the removal of the route races with the app's next request, which is then handled twice.
+let requests = 0;
+await ada.page.route("**/v1/uploads/*", (route) => (requests++ === 0 ? route.fulfill(tooLarge) : route.fallback()));
 await ada.page.goto("about:blank");
 await ada.page.goto(`${survivor.url}/#/upload`);
 await choose("IMG_4714.mp4");
