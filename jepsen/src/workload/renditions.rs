@@ -18,7 +18,7 @@ use crate::workload::stage::{Rotation, Stage, User};
 const CLIP: &[u8] = include_bytes!("../../../tests/fixtures/hevc.mp4");
 /// The number of uploads after which the next author is used. One page lists them all.
 const UPLOADS_MAX: u64 = 20;
-/// One step in this many is an upload. A transcode takes about a second of CPU time.
+/// One step in this many is an upload, which limits the CPU time spent on transcoding.
 const UPLOAD_ONE_IN: u64 = 8;
 
 struct Renditions {

@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 pub(crate) struct Receiver {
     /// Where the nodes reach it, such as `http://10.0.0.1:4000`.
     pub(crate) origin: String,
-    /// With the time of the latest request.
+    /// The names of the deliveries, and the time of the latest request.
     received: Arc<Mutex<(BTreeSet<String>, Instant)>>,
 }
 
