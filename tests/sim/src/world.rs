@@ -37,6 +37,8 @@ use super::trace::{Trace, note};
 
 /// Time limit for the preparation, and for the clients' last requests.
 const STAGE_WITHIN_MS: u64 = 60_000;
+/// How much longer faults may continue in a run whose coverage is insufficient.
+const EXTRA_FAULTS_MAX_MS: u64 = 60_000;
 /// How often one random node's counters are recounted.
 const RECOUNT_EVERY_MS: u64 = 300;
 /// How often the driver looks for stopped replicas.
@@ -46,7 +48,7 @@ const LOOK_EVERY_MS: u64 = 20;
 #[derive(Clone)]
 pub struct Options {
     pub seed: u64,
-    /// How long faults go on, in simulated seconds.
+    /// Minimum duration of the fault phase, in simulated seconds.
     pub seconds: u64,
     pub profile: Profile,
     pub trace: Trace,
@@ -233,6 +235,12 @@ impl World {
         self.later(self.options.seconds.min(1) * 200, Deed::Strike);
         let until = clock::now_ms() + self.options.seconds * 1_000;
         while clock::now_ms() < until {
+            self.tick()?;
+        }
+        // Faults are random, so some runs have not had a leader change yet.
+        while clock::now_ms() < until + EXTRA_FAULTS_MAX_MS
+            && matches!(self.enough(), Verdict::Unknown(_))
+        {
             self.tick()?;
         }
         self.mend()?;

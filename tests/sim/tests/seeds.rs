@@ -28,10 +28,13 @@ fn sim(arguments: &[&str]) -> Output {
 fn passed(output: &Output) -> String {
     let told = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr);
+    // Omit the seeds that passed, so that a truncated CI log still shows the cause.
+    let failures = told.lines().filter(|line| !line.contains(" pass: "));
     assert!(
         output.status.success(),
-        "{}\n{told}\n{errors}",
-        output.status
+        "{}\n{}\n{errors}",
+        output.status,
+        failures.collect::<Vec<_>>().join("\n")
     );
     told
 }
@@ -113,6 +116,12 @@ fn new_seeds_pass() {
     println!("{told}");
     let runs = told.lines().filter(|line| line.starts_with("seed "));
     assert_eq!(runs.count(), count);
+}
+
+/// Without the extension, these runs would have no fault and be inconclusive.
+#[test]
+fn faults_continue_until_coverage_is_sufficient() {
+    passed(&sim(&["--seed", "1", "--count", "6", "--seconds", "0"]));
 }
 
 /// A check that cannot fail proves nothing, so the history is damaged first.

@@ -28,6 +28,7 @@ pub(crate) struct Flags {
     #[arg(long)]
     seed: u64,
     /// Duration of the fault phase, in simulated seconds. Default: 10, or 30 for every fourth seed.
+    /// It is extended by up to 60 seconds while coverage is insufficient.
     #[arg(long)]
     seconds: Option<u64>,
     /// Number of seeds, each run in its own process.
