@@ -67,7 +67,7 @@ pub(crate) async fn media(
         Some(_) => (SIGNED_STALE_MAX, PRIVATE),
         None => (Duration::from_secs(app.options().media_stale_s_max), PUBLIC),
     };
-    let located = find(&app, stale_max, |view| match kind.as_str() {
+    let find = |view: &SharedView| match kind.as_str() {
         "video" | "cover" => locate(view, &kind, VideoId(id), tag, grant.as_ref()),
         "avatar" => {
             let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
@@ -75,19 +75,32 @@ pub(crate) async fn media(
             Ok(profile::current_avatar(view, AvatarId { user, tag })?.map(Located::Current))
         }
         _ => Err(Code::FileNotFound.into()),
-    });
-    match located.await? {
-        Located::Current(blob) => {
-            let video = (kind != "avatar").then_some(VideoId(id));
-            let file = MediaFile { video, blob };
-            serve(&app, &permit, &method, &headers, file, keep).await
-        }
-        Located::ReplacedBy(blob) => {
-            let mut location = url::file_name(VideoId(id), &blob);
-            location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
-            Ok(Redirect::temporary(&location).into_response())
+    };
+    // Staleness is bounded, so that a node that is cut off does not serve a removed video indefinitely. The node
+    // catches up before it responds with 404: its view may lack a new file, or name one that has since been
+    // replaced and deleted from the bucket.
+    for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
+        let within = app.options().read_timeout();
+        let located = find(&app.parts.replica.read(consistency, within).await?.view)?;
+        match located {
+            Some(Located::Current(blob)) => {
+                let video = (kind != "avatar").then_some(VideoId(id));
+                let file = MediaFile { video, blob };
+                let may_be_stale = matches!(consistency, Consistency::Bounded(_));
+                let served = serve(&app, &permit, &method, &headers, file, &keep, may_be_stale);
+                if let Some(response) = served.await? {
+                    return Ok(response);
+                }
+            }
+            Some(Located::ReplacedBy(blob)) => {
+                let mut location = url::file_name(VideoId(id), &blob);
+                location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
+                return Ok(Redirect::temporary(&location).into_response());
+            }
+            None => {}
         }
     }
+    Err(Code::FileNotFound.into())
 }
 
 enum Located {
@@ -189,32 +202,17 @@ fn number(text: &str) -> Option<u64> {
         .filter(|id| *id <= ID_MAX)
 }
 
-/// Looks up a blob in a view that is at most `stale_max` old, so that a node that is cut off does not serve a
-/// removed video indefinitely. A node that does not find it catches up: the client may have seen it elsewhere.
-async fn find<T>(
-    app: &App,
-    stale_max: Duration,
-    query: impl Fn(&SharedView) -> Result<Option<T>, ApiError>,
-) -> Result<T, ApiError> {
-    for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
-        let within = app.options().read_timeout();
-        let reading = app.parts.replica.read(consistency, within).await?;
-        if let Some(found) = query(&reading.view)? {
-            return Ok(found);
-        }
-    }
-    Err(Code::FileNotFound.into())
-}
-
+/// Returns `None` if the bucket lacks the file and the view that named it `may_be_stale`.
 async fn serve(
     app: &App,
     permit: &RequestPermit,
     method: &Method,
     headers: &HeaderMap,
     file: MediaFile,
-    keep: HeaderValue,
-) -> HandlerResult {
-    let blob = &file.blob;
+    keep: &HeaderValue,
+    may_be_stale: bool,
+) -> Result<Option<Response>, ApiError> {
+    let (blob, keep) = (&file.blob, keep.clone());
     let etag = etag(&blob.sha256);
     let requested = RequestedBytes::of(method, headers, &etag, blob.bytes);
     let mut response = head(requested, &etag, &blob.content_type, blob.bytes, keep)?;
@@ -228,11 +226,14 @@ async fn serve(
             app.bucket.check(RESTART_MAX).await?;
             permit.trace.time_bucket("bucket read", player.play()).await
         };
+        if may_be_stale && matches!(stream, Err(blob::Error::NotFound { .. })) {
+            return Ok(None);
+        }
         let stream = stream.inspect_err(|error| log_if_missing(error, bytes))?;
         let stream = stream.inspect_err(move |error| log_if_missing(error, bytes));
         *response.body_mut() = Body::from_stream(stream);
     }
-    Ok(response)
+    Ok(Some(response))
 }
 
 /// Reports a blob that is not in the bucket, or not all of its `bytes` bytes.

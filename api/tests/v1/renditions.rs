@@ -214,6 +214,32 @@ async fn the_author_chooses_a_cover_and_the_old_url_leads_to_it() {
     }
 }
 
+/// A CDN would cache a 404, although the URL is still valid.
+#[tokio::test]
+async fn a_stale_node_does_not_report_a_replaced_file_as_missing() {
+    let (cluster, anonymous) = start(3).await;
+    let anna = anonymous.register("anna").await;
+    let video = anna.upload(form(H264)).await.is(201);
+    let url = video["cover_url"].as_str().unwrap();
+    let url = cluster.nodes[2].url(&url[url.find("/media/").unwrap()..]);
+    let head = reqwest::Client::new().head(&url).send().await.unwrap();
+    assert_eq!(head.status(), 200);
+    cluster.cut(1, 3);
+    cluster.cut(2, 3);
+
+    let route = format!("PUT /videos/{}/cover", id(&video));
+    assert_eq!(anna.send(&route, json!({"time_ms": 0})).await.status, 202);
+    let (job, lease) = (claim(&cluster, &video, Task::Cover).await, 1);
+    let result = JobResult::Cover(store(&cluster, "chosen", "image/jpeg").await);
+    done(&cluster, FinishJob { job, lease, result }).await;
+    let keys = cluster.blobs.keys();
+    let replaced = keys.iter().find(|key| key.contains("/c/")).unwrap();
+    cluster.blobs.delete(replaced).await.unwrap();
+
+    assert_eq!(reqwest::get(&url).await.unwrap().status(), 503);
+    assert_eq!(fetch(&video["cover_url"]).await, b"chosen");
+}
+
 #[tokio::test]
 async fn a_video_that_is_too_long_is_rejected() {
     let mut options = options();

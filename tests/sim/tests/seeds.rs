@@ -14,7 +14,11 @@ const NEW: usize = 100;
 const NEW_LONG: usize = 1_000;
 
 /// Seeds that once showed a bug, with their profile: see `tests/TRACK-RECORD.md`.
-const FOUND: &[(u64, &str)] = &[(1_795_478_002_133, "mixed"), (1_795_493_289_043, "mixed")];
+const FOUND: &[(u64, &str)] = &[
+    (1_795_478_002_133, "mixed"),
+    (1_795_493_289_043, "mixed"),
+    (2_273_428_130_455, "mixed"),
+];
 
 fn sim(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim"))
