@@ -74,8 +74,8 @@ fn run(flags: &Flags) -> Result<bool, String> {
     Ok(well == rows.len())
 }
 
-/// One row for each mutant. Real clusters use little processor time, so their rows run in parallel
-/// with the rest.
+/// One row for each mutant. Real clusters run one at a time, in parallel with the other finders: several at once
+/// would overload two cores and cause timeouts.
 fn look_for_all(
     flags: &Flags,
     finders: &Finders,
@@ -89,18 +89,11 @@ fn look_for_all(
     let (real, others): (Vec<&Assigned>, Vec<&Assigned>) = chosen
         .iter()
         .partition(|it| matches!(it.finder, Finder::Chaos(_)));
+    let rows_of = |all: Vec<&Assigned>| all.into_iter().map(row_of).collect::<Result<Vec<_>, _>>();
     let mut rows = std::thread::scope(|scope| {
-        let beside: Vec<_> = real
-            .iter()
-            .map(|assigned| scope.spawn(|| row_of(assigned)))
-            .collect();
-        let mut rows = others
-            .iter()
-            .map(|it| row_of(it))
-            .collect::<Result<Vec<_>, _>>()?;
-        for row in beside {
-            rows.push(row.join().map_err(|_| "a row's thread panicked")??);
-        }
+        let clusters = scope.spawn(|| rows_of(real));
+        let mut rows = rows_of(others)?;
+        rows.extend(clusters.join().map_err(|_| "a row's thread panicked")??);
         Ok::<_, String>(rows)
     })?;
     rows.sort_by_key(|row| row.number);
