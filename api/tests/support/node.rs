@@ -94,6 +94,8 @@ impl Cluster {
 
     /// Like [`Cluster::with`], with builds that know only the feature levels up to `level`.
     pub(crate) async fn with_level(count: u64, options: api::Options, level: u32) -> Self {
+        // For tests that use reqwest directly. Only the first call can install it.
+        let _ = rustls::crypto::ring::default_provider().install_default();
         let hub = Hub::new();
         let blobs = MemoryBlobs::new(1 << 30);
         let mut nodes = Vec::new();
