@@ -209,7 +209,7 @@ function asOverPlainHttp(context) {
 
 /** The next request to this path is applied, but its response is lost. The app's retry is then rejected. */
 function loseResponse(person, path) {
-  return person.context.route(`**/v1/${path}`, (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  return person.routeOnce(`**/v1/${path}`, (route) => route.fetch().then(() => route.abort()));
 }
 
 function copied(person) {

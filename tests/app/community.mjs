@@ -83,11 +83,11 @@ async function joinAndPost({ mira, guest, theo, node, step, look }) {
     await guest.open(`#/video/${video.id}`);
     await guest.sees("This video isn’t available.");
     // The first response has media URLs that the server rejects, like those of a page that was open for hours.
-    await guest.context.route(`**/v1/videos/${video.id}?*`, async (route) => {
+    await guest.routeOnce(`**/v1/videos/${video.id}?*`, async (route) => {
       const json = await call(node, undefined, "GET", route.request().url().split("/v1/")[1]);
       const play_url = json.play_url.replace(/\?.*/, "?expired");
       await route.fulfill({ headers: { "Access-Control-Allow-Origin": "*" }, json: { ...json, play_url, sources: [] } });
-    }, { times: 1 });
+    });
     const link = new URL(video.share_url);
     await guest.page.goto(new URL(link.pathname + link.search, guest.page.url()).href);
     await guest.sees("Sensitive content");

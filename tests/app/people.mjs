@@ -60,6 +60,15 @@ export class Person {
     return person;
   }
 
+  /**
+   * Intercepts only the next request that matches `pattern`. The route stays installed: with Playwright's
+   * `times: 1`, its removal races with the app's next request, which fails with "Route is already handled".
+   */
+  routeOnce(pattern, handle) {
+    let requests = 0;
+    return this.context.route(pattern, (route) => (requests++ === 0 ? handle(route) : route.fallback()));
+  }
+
   /** A button by its name. A count may follow, as in "Like 5". */
   button(name) {
     const usable = this.page.locator(":not([inert] *)");

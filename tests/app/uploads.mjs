@@ -150,9 +150,7 @@ await glanceAt(ada, "upload-rejected", out);
 
 console.log("a proxy's size limit makes the chunks smaller, and posting again after a lost response makes one video");
 const tooLarge = { status: 413, headers: { "Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "*" } };
-// With `times: 1`, the removal of the route races with the app's next request, which is then handled twice.
-let requests = 0;
-await ada.page.route("**/v1/uploads/*", (route) => (requests++ === 0 ? route.fulfill(tooLarge) : route.fallback()));
+await ada.routeOnce("**/v1/uploads/*", (route) => route.fulfill(tooLarge));
 await ada.page.goto("about:blank");
 await ada.page.goto(`${survivor.url}/#/upload`);
 await choose("IMG_4714.mp4");
@@ -160,7 +158,7 @@ await ada.page.getByLabel("Title").fill("Only once");
 await ada.sees("Ready to post");
 assert.ok(patches.some((it) => it.url === patches.at(-1).url && it.offset === 4 * CHUNK));
 const published = new Promise((resolve) => {
-  ada.page.route("**/v1/videos", (route) => route.fetch().then(resolve), { times: 1 });
+  ada.routeOnce("**/v1/videos", (route) => route.fetch().then(resolve));
 });
 await ada.button("Post").click();
 await published;
