@@ -90,12 +90,20 @@ async function receivePush({ page, context }, origin) {
     devtools.on("ServiceWorker.workerRegistrationUpdated", ({ registrations: [first] }) => first && resolve(first));
   });
   await devtools.send("ServiceWorker.enable");
+  const started = context.waitForEvent("serviceworker", { timeout: 90_000 });
   const subscribed = page.waitForResponse(/push-subscriptions/);
   await page.getByLabel("Push notifications").click();
   assert.equal((await subscribed).status(), 201);
   const data = JSON.stringify({ kind: "like", actor_name: "noa", actor_count: 3, url: "/#/inbox", tag: "like" });
   const { registrationId } = await registered;
+  // Chromium 156 may never list a notification if `getNotifications` is called before `showNotification` resolves.
+  const worker = await started;
+  await worker.evaluate(() => {
+    const show = registration.showNotification.bind(registration);
+    registration.showNotification = (...all) => show(...all).then(() => { globalThis.isShown = true; });
+  });
   await devtools.send("ServiceWorker.deliverPushMessage", { origin, registrationId, data });
+  await until(() => worker.evaluate(() => globalThis.isShown), (isShown) => isShown);
   const shown = () => page.evaluate(async () => {
     const [registration] = await navigator.serviceWorker.getRegistrations();
     return (await registration.getNotifications()).map(({ title, data }) => [title, data.route]);
