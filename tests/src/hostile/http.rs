@@ -28,7 +28,12 @@ pub async fn exchange(
         let mut stream = socket.connect(to).await?;
         // A node may refuse before everything is sent. Its answer can still be read.
         let _ = stream.write_all(bytes).await;
-        while answer.len() < ANSWER_BYTES_MAX && stream.read_buf(&mut answer).await? > 0 {}
+        while answer.len() < ANSWER_BYTES_MAX && stream.read_buf(&mut answer).await? > 0 {
+            // An event stream has no end.
+            if memchr::memmem::find(&answer, b"content-type: text/event-stream").is_some() {
+                break;
+            }
+        }
         io::Result::Ok(())
     };
     // Other checks look whether the node is alive and serves other clients.

@@ -1,6 +1,6 @@
 //! Fuzzes every input of a running cluster.
 //!
-//! [`requests`] and [`videos`] go to the HTTP port. The cluster port receives traffic from [`strangers`],
+//! [`requests`], [`v1`] and [`videos`] go to the HTTP port. The cluster port receives traffic from [`strangers`],
 //! and the [`frames`] of a faulty member. [`bend`] mutates the input, [`watch`] monitors the nodes, and
 //! [`record`] keeps the latest inputs.
 //!
@@ -9,16 +9,17 @@
 pub mod bend;
 pub mod frames;
 pub mod http;
+pub mod openapi;
 pub mod port;
 pub mod record;
 pub mod requests;
 pub mod strangers;
+pub mod v1;
 pub mod videos;
 pub mod watch;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use harness::client::{answered, clip};
@@ -55,11 +56,14 @@ const FRAME_EVERY: Duration = Duration::from_millis(20);
 const REQUEST_PATIENCE: Duration = Duration::from_millis(500);
 const VIDEO_PATIENCE: Duration = Duration::from_secs(20);
 
-/// Senders that run until they are stopped.
+/// In a round, each sender sends the number of inputs that its interval allows in this time, however long that takes.
+const ROUND: Duration = Duration::from_secs(5);
+
+/// Senders that each send a fixed number of inputs, or stop at the first fault.
 pub struct Storm {
     pub record: Arc<Record>,
     seed: u64,
-    stop: Arc<AtomicBool>,
+    rounds: u64,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -68,11 +72,11 @@ impl Storm {
     ///
     /// # Panics
     /// When the cluster refuses any of that. This input is still valid.
-    pub async fn begin(cluster: &Cluster, seed: u64) -> Self {
+    pub async fn begin(cluster: &Cluster, seed: u64, rounds: u64) -> Self {
         let mut storm = Self {
             record: Arc::default(),
             seed,
-            stop: Arc::default(),
+            rounds,
             tasks: Vec::new(),
         };
         let world = Arc::new(world(cluster).await);
@@ -100,7 +104,7 @@ impl Storm {
         Sender {
             rng: Rng::for_purpose(self.seed, purpose),
             record: self.record.clone(),
-            stop: self.stop.clone(),
+            remaining: u128::from(self.rounds) * ROUND.as_millis() / every.as_millis(),
             turns,
         }
     }
@@ -109,12 +113,11 @@ impl Storm {
         self.tasks.push(tokio::spawn(sending));
     }
 
-    /// Stops the senders and waits for their last answers.
+    /// Waits until the senders have finished.
     ///
     /// # Panics
     /// When a sender panicked.
     pub async fn end(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
         for task in self.tasks.drain(..) {
             task.await.expect("no sender panics");
         }
@@ -151,7 +154,7 @@ async fn world(cluster: &Cluster) -> World {
 struct Sender {
     rng: Rng,
     record: Arc<Record>,
-    stop: Arc<AtomicBool>,
+    remaining: u128,
     turns: Interval,
 }
 
@@ -159,7 +162,9 @@ impl Sender {
     /// Waits until the next input is due. Returns false when the sender shall stop.
     async fn may_send(&mut self) -> bool {
         self.turns.tick().await;
-        !self.stop.load(Ordering::Relaxed)
+        let is_due = self.remaining > 0 && self.record.faults().is_empty();
+        self.remaining -= u128::from(is_due);
+        is_due
     }
 }
 

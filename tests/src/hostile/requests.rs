@@ -63,8 +63,8 @@ const LIST: &[(&str, Sort)] = &[
 /// Stands for [`World::media`].
 const MEDIA: &str = "/media";
 
-/// Every route that a client may use.
-const ROUTES: [Route; 22] = [
+/// The Douyin API, pages and files. [`crate::hostile::openapi`] has the operations of `/v1`.
+const ROUTES: [Route; 27] = [
     post("/douyin/user/register/", ACCOUNT),
     post("/douyin/user/login/", ACCOUNT),
     get("/douyin/user/", &[("token", Token), ("user_id", User)]),
@@ -132,6 +132,11 @@ const ROUTES: [Route; 22] = [
     get(MEDIA, &[]),
     get("/static/avatar/1.png", &[]),
     get("/", &[]),
+    get("/app/1/main.js", &[]),
+    get("/@sender0", &[]),
+    get("/v1/docs", &[]),
+    get("/v1/openapi.json", &[]),
+    get("/v1/exports/1", &[]),
     get("/healthz", &[]),
     get("/readyz", &[]),
     get("/metrics", &[]),
@@ -212,11 +217,10 @@ const CHUNKS: [&str; 7] = [
     "fffffffffffffffff",
 ];
 
-const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
 const FORM: &str = "application/x-www-form-urlencoded";
-const MULTIPART: &str = "multipart/form-data; boundary=cut";
+pub(super) const MULTIPART: &str = "multipart/form-data; boundary=cut";
 
-type Field = (&'static str, Vec<u8>);
+pub(super) type Field<'a> = (&'a str, Vec<u8>);
 
 /// Returns the bytes to send on one connection: usually one request.
 pub fn request(world: &World, rng: &mut Rng) -> Vec<u8> {
@@ -229,6 +233,11 @@ pub fn request(world: &World, rng: &mut Rng) -> Vec<u8> {
         bytes.extend(one(world, false, rng));
     }
     bytes.extend(one(world, true, rng));
+    corrupt(bytes, rng)
+}
+
+/// Sometimes changes bytes of a request, and sometimes truncates it.
+pub(super) fn corrupt(mut bytes: Vec<u8>, rng: &mut Rng) -> Vec<u8> {
     if rng.in_thousand(300) {
         bend(&mut bytes, rng);
     }
@@ -268,7 +277,7 @@ fn one(world: &World, is_last: bool, rng: &mut Rng) -> Vec<u8> {
 }
 
 /// Returns the route's parameters. Most are right; some are odd, missing or doubled.
-fn fields(route: &Route, world: &World, rng: &mut Rng) -> Vec<Field> {
+fn fields(route: &Route, world: &World, rng: &mut Rng) -> Vec<Field<'static>> {
     let mut fields = Vec::new();
     for (name, sort) in route.parameters {
         let times = match rng.below(20) {
@@ -304,7 +313,7 @@ fn value(sort: Sort, world: &World, rng: &mut Rng) -> String {
     }
 }
 
-fn odd_value(rng: &mut Rng) -> Vec<u8> {
+pub(super) fn odd_value(rng: &mut Rng) -> Vec<u8> {
     if !rng.in_thousand(250) {
         return rng.pick(&ODD).expect("there are some").to_vec();
     }
@@ -330,19 +339,16 @@ fn urlencoded(fields: &[Field], rng: &mut Rng) -> Vec<u8> {
             text.extend(value);
             continue;
         }
-        for &byte in value {
-            if byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
-                text.push(byte);
-            } else {
-                let digit = |value: u8| DIGITS[usize::from(value)];
-                text.extend([b'%', digit(byte >> 4), digit(byte & 15)]);
-            }
-        }
+        text.extend(escape(value).bytes());
     }
     text
 }
 
-fn multipart(fields: &[Field]) -> Vec<u8> {
+pub(super) fn escape(value: &[u8]) -> String {
+    percent_encoding::percent_encode(value, percent_encoding::NON_ALPHANUMERIC).to_string()
+}
+
+pub(super) fn multipart(fields: &[Field]) -> Vec<u8> {
     let mut body = Vec::new();
     for (name, value) in fields {
         let head = format!("--cut\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n");
@@ -354,7 +360,7 @@ fn multipart(fields: &[Field]) -> Vec<u8> {
     body
 }
 
-fn add_headers(request: &mut Vec<u8>, rng: &mut Rng) {
+pub(super) fn add_headers(request: &mut Vec<u8>, rng: &mut Rng) {
     let count = if rng.in_thousand(20) {
         rng.between(90, 300)
     } else {
@@ -371,7 +377,7 @@ fn add_headers(request: &mut Vec<u8>, rng: &mut Rng) {
 }
 
 /// Adds the body and its length, as a number or in chunks. The length may be wrong.
-fn add_body(request: &mut Vec<u8>, body: &[u8], rng: &mut Rng) {
+pub(super) fn add_body(request: &mut Vec<u8>, body: &[u8], rng: &mut Rng) {
     let kind = rng.below(10);
     if kind > 1 {
         let length = body.len().to_string();

@@ -1,10 +1,9 @@
 //! Fuzzes requests, frames and videos. No node may panic, leak memory or diverge, and normal clients must
 //! still be served.
 //!
-//! `YIN_HOSTILE_SECONDS` sets the duration. The default is 5 s, or an hour with `YIN_LONG=1`.
+//! `YIN_FUZZ_ROUNDS` sets the number of inputs. The default is one round, or 150 with `YIN_LONG=1`.
 //! `YIN_SEED` repeats what a run sent.
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, RandomState};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,11 +19,10 @@ use tests::hostile::frames::{FRAMES, MESSAGES};
 use tests::hostile::record::Record;
 use tests::hostile::strangers::{INTRUSIONS, JOINS, PACKETS};
 use tests::hostile::watch::Watch;
-use tests::hostile::{REQUESTS, Storm, VIDEOS};
+use tests::hostile::{REQUESTS, Storm, VIDEOS, v1};
 use tokio::task::JoinHandle;
 
-const SECONDS: u64 = 5;
-const SECONDS_LONG: u64 = 3_600;
+const ROUNDS_LONG: u64 = 150;
 /// Small caches, and write buffers that are flushed with each snapshot. So any growth is a leak.
 const CONFIG: &str = "
 value_cache_bytes = 4194304
@@ -40,47 +38,40 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How often a normal client sends its requests.
 const VISIT_EVERY: Duration = Duration::from_secs(2);
 
-/// Reads a number from the environment.
-fn told(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(
-        text.parse::<u64>()
-            .unwrap_or_else(|error| panic!("{name}={text}: {error}")),
-    )
-}
-
-fn length() -> Duration {
-    let usual = if tier::is_long() {
-        SECONDS_LONG
-    } else {
-        SECONDS
-    };
-    Duration::from_secs(told("YIN_HOSTILE_SECONDS").unwrap_or(usual))
+fn rounds() -> u64 {
+    match std::env::var("YIN_FUZZ_ROUNDS") {
+        Ok(text) => text.parse().expect("YIN_FUZZ_ROUNDS is a number"),
+        Err(_) if tier::is_long() => ROUNDS_LONG,
+        Err(_) => 1,
+    }
 }
 
 #[tokio::test]
 async fn mutated_input_harms_only_its_sender() {
     let _exclusive = concurrency::exclusive().await;
-    let seed = told("YIN_SEED").unwrap_or_else(|| RandomState::new().hash_one("seed"));
-    let length = length();
-    println!("YIN_SEED={seed}, {} s", length.as_secs());
+    let (seed, rounds) = (tier::seed(), rounds());
+    println!("YIN_SEED={seed} YIN_FUZZ_ROUNDS={rounds}");
     let cluster = Cluster::start_configured(3, CONFIG).await;
     let mut watch = Watch::begin(&cluster.nodes);
-    let mut storm = Storm::begin(&cluster, seed).await;
+    let mut storm = Storm::begin(&cluster, seed, rounds).await;
     let visits = tokio::spawn(keep_visiting(cluster.clients(), storm.record.clone()));
 
-    let begun = Instant::now();
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    // If the machine stands still, the storm takes longer to get through.
-    let is_over = |record: &Record| {
-        let is_through = silent_kinds(&record.counts()).is_empty();
-        begun.elapsed() >= length && (is_through || begun.elapsed() >= length + PATIENCE)
+    let record = storm.record.clone();
+    let sending = async {
+        v1::fuzz(&cluster.nodes, &record, seed, rounds).await;
+        storm.end().await;
     };
-    while !is_over(&storm.record) && storm.record.faults().is_empty() {
-        looks.tick().await;
-        tell(&storm.record, watch.look());
+    let watching = async {
+        let mut looks = tokio::time::interval(LOOK_EVERY);
+        while record.faults().is_empty() {
+            looks.tick().await;
+            tell(&record, watch.look());
+        }
+    };
+    tokio::select! {
+        () = sending => {}
+        () = watching => {}
     }
-    storm.end().await;
     end_visits(visits, &storm.record).await;
     if storm.record.faults().is_empty() {
         let last = visit_patiently(&cluster.clients(), "last").await;
