@@ -284,6 +284,13 @@ impl Cluster {
         .await
     }
 
+    pub(crate) async fn appoint_admin(&self, name: &str) -> anyhow::Result<()> {
+        let mut command = self.command()?;
+        command.args(["user", "role", name, "admin", "--data"]);
+        command.arg(self.layout.data_of(Part::Node(0)));
+        run_within(COMMAND_WITHIN, command).await.map(drop)
+    }
+
     /// Makes the first node's identity, once per cluster.
     async fn found(&self) -> anyhow::Result<()> {
         if self.has_identity(0) {
@@ -339,6 +346,8 @@ impl Cluster {
             .args(serve(&self.layout.data_of(part), http, &cluster, s3))
             .args(["--zone", &format!("zone{}", node + 1)])
             .args(["--s3-bucket", BUCKET])
+            // The web app fails over only to nodes whose URL is of the same kind as the one that it was opened at.
+            .args(["--public-url", &self.layout.http_url(node)])
             .args([
                 "--admin-listen",
                 &self.layout.admin_address(node).to_string(),

@@ -2,7 +2,7 @@
 use crate::cluster::Cluster;
 use crate::layout::{NODES, Part};
 use crate::progress::say;
-use crate::sample::{PASSWORD, PEOPLE};
+use crate::sample::{ADMIN, PASSWORD, PEOPLE};
 
 /// Prints the guide. `in_background` means that the cluster continues after this program.
 pub(crate) fn print(cluster: &Cluster, in_background: bool) {
@@ -26,8 +26,9 @@ pub(crate) fn print(cluster: &Cluster, in_background: bool) {
 Three nodes and an S3 server are running. {ending}
 
   users      {people}; all have the password {PASSWORD}
+  admin      {ADMIN}, who has an open report to handle at {first}/#/moderation
   logs       {data}/logs
-  operators  http://{page}/ shows the whole cluster. Use any user name, and the password
+  operators  http://localhost:{page}/ shows the whole cluster. Use any user name, and the password
              in {node1}/admin.token
 
 Try these commands in another terminal:
@@ -51,7 +52,7 @@ Try these commands in another terminal:
 Open {first}/ in a browser, and log in as {user}. {second}/ and {third}/ serve the same app.
 {first}/v1/docs describes the API."#,
         people = PEOPLE.join(", "),
-        page = layout.admin_address(0),
+        page = layout.admin_address(0).port(),
         node1 = node1.display(),
     ));
 }

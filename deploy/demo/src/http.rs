@@ -183,7 +183,7 @@ impl Api {
                 tokio::time::sleep(retry_after(&answer)).await;
                 continue;
             }
-            if status == StatusCode::ACCEPTED {
+            if matches!(status, StatusCode::CREATED | StatusCode::ACCEPTED) {
                 return Ok(Answer::Done(Value::Null));
             }
             let body = answer

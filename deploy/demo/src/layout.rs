@@ -64,7 +64,7 @@ impl Layout {
     }
 
     pub(crate) fn http_url(&self, node: usize) -> String {
-        format!("http://{}", loopback(self.ports.http[node]))
+        format!("http://localhost:{}", self.ports.http[node])
     }
 
     /// Returns where the node's page for operators is. If another program uses that port, the node runs without

@@ -188,6 +188,7 @@ async fn make_ready(cluster: &mut Cluster, clips: PathBuf) -> anyhow::Result<()>
         sample::seed(&api, &clips, &progress)
             .await
             .context("loading the sample data")?;
+        cluster.appoint_admin(sample::ADMIN).await?;
         progress.finish();
         Ok(())
     };

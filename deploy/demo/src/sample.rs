@@ -1,5 +1,5 @@
-//! Sample data: six people, twelve clips, follows, likes, views, comments and chats. All of it goes through
-//! the public API.
+//! Sample data: six people, twelve clips, follows, likes, views, comments, chats and a report. All of it goes
+//! through the public API.
 //!
 //! Each step first checks whether an interrupted run has already done it.
 use std::path::Path;
@@ -16,7 +16,10 @@ pub(crate) const PASSWORD: &str = "yin-demo";
 
 pub(crate) const PEOPLE: [&str; 6] = ["mei", "anton", "李雷", "sofia", "kofi", "noor"];
 
-/// Author (index in [`PEOPLE`]), file, title.
+pub(crate) const ADMIN: &str = PEOPLE[0];
+
+/// Author (index in [`PEOPLE`]), file, title. The last clip looks best. It is also the most liked and the most
+/// watched, so every feed opens on it.
 const CLIPS: [(usize, &str, &str); 12] = [
     (0, "clip1.mp4", "One: a slow blue morning #colour #calm"),
     (1, "clip2.mp4", "Two: test bars, but dancing #colour"),
@@ -28,8 +31,8 @@ const CLIPS: [(usize, &str, &str); 12] = [
     (3, "clip8.mp4", "Eight: time passes #calm"),
     (1, "../app/clips/sea.mp4", "By the sea #travel #calm"),
     (4, "../app/clips/dunes.mp4", "Dunes #travel"),
-    (2, "../app/clips/lanterns.mp4", "元宵节的灯笼 #travel #旅行"),
     (5, "../app/clips/city.mp4", "City lights #travel"),
+    (2, "../app/clips/lanterns.mp4", "元宵节的灯笼 #travel #旅行"),
 ];
 
 /// (follower, followed). Two users that follow each other are friends.
@@ -49,32 +52,35 @@ const FOLLOWS: [(usize, usize); 12] = [
 ];
 
 /// (user, clip).
-const LIKES: [(usize, usize); 18] = [
-    (0, 1),
-    (0, 3),
-    (0, 7),
+const LIKES: [(usize, usize); 14] = [
+    (0, 8),
     (1, 0),
-    (1, 2),
-    (1, 6),
-    (2, 0),
+    (1, 10),
+    (1, 11),
     (2, 3),
-    (2, 5),
-    (3, 0),
-    (3, 1),
+    (2, 9),
     (3, 2),
-    (4, 0),
-    (4, 3),
+    (3, 9),
+    (3, 11),
     (4, 5),
-    (5, 0),
+    (4, 10),
+    (4, 11),
     (5, 4),
-    (5, 6),
+    (5, 11),
 ];
 
-/// The clips that the first users have watched. mei has only begun with travel, and is recommended the rest of it.
-const VIEWS: [&[usize]; 4] = [&[8], &[8, 10, 11, 9], &[2, 3, 4, 5], &[9, 8, 10, 0]];
+/// The clips that each user has watched. mei has only begun with travel, and is recommended the rest of it.
+const VIEWS: [&[usize]; 6] = [
+    &[8],
+    &[8, 11, 10, 9],
+    &[2, 3, 4, 5],
+    &[9, 8, 11, 0],
+    &[8, 11, 10],
+    &[8, 11],
+];
 
 /// (user, clip, text).
-const COMMENTS: [(usize, usize, &str); 9] = [
+const COMMENTS: [(usize, usize, &str); 11] = [
     (1, 0, "What a colour!"),
     (2, 0, "早安"),
     (4, 0, "Where was this?"),
@@ -84,6 +90,8 @@ const COMMENTS: [(usize, usize, &str); 9] = [
     (1, 3, "It never gets old."),
     (3, 4, "Like a pond."),
     (4, 6, "Keep walking, seven."),
+    (3, 11, "I could watch this all evening."),
+    (5, 11, "What did you wish for?"),
 ];
 
 /// (sender, receiver, text), in order.
@@ -167,7 +175,10 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         api.submit("/v1/views", &person.token, &body).await?;
         progress.step();
     }
-    Ok(())
+    // While the report is open, repeating it changes nothing.
+    let text = "This is a test pattern, posted to fill the feed.";
+    let report = json!({"video_id": videos[1], "category": "spam", "text": text});
+    api.submit("/v1/reports", &people[5].token, &report).await
 }
 
 /// Checks that every node shows the same clips in the feed, and that each can be fetched.

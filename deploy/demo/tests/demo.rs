@@ -245,6 +245,28 @@ fn the_documented_examples_work() {
     for node in 0..3 {
         demo.shows(node, 12);
     }
+    assert!(!guide.contains("127.0.0.1"), "{guide}");
+    let login = guide.lines().find(|it| it.contains("token=$(")).unwrap();
+    let as_admin = r#"-H "Authorization: Bearer $token""#;
+    let get = |header: &str, path: &str| {
+        demo.example(
+            "sh",
+            &format!("{login}\ncurl -s {header} localhost:8080/v1/{path}?limit=1"),
+        )
+    };
+    assert!(get(as_admin, "moderation/reports").contains("a test pattern"));
+    for header in ["", as_admin] {
+        let is_first = || {
+            get(header, "feeds/for-you")
+                .contains("元宵节的灯笼")
+                .then_some(())
+        };
+        block_on(harness::wait::until(
+            "the lanterns to be first",
+            PATIENCE,
+            || async { is_first() },
+        ));
+    }
     let hints: Vec<_> = guide.lines().filter(|it| it.contains("curl")).collect();
     let printed = demo.example("sh", &hints.join("\n"));
     assert_eq!(
