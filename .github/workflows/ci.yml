@@ -25,4 +25,6 @@ jobs:
           restore-keys: |
             yin-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}-
             yin-${{ runner.os }}-
-      - run: .ci/run
+      # Network and disk faults need root.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - run: sudo chown -R "$USER" ~/.cache/yin ~/.cargo
