@@ -4,7 +4,11 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help bench bench-before bench-delivery bench-depth bench-discovery bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
-	check-deploy rocksdb release-rocksdb deps demo-deps test-deps long-deps clean-data
+	check-deploy rocksdb release-rocksdb explore deps packages demo-deps test-deps long-deps clean-data
+
+ifneq ($(shell uname -s),Linux)
+$(error yin builds only on Linux. Use a development container: see "Setup" in CONTRIBUTING.md)
+endif
 
 ENV := source deploy/env.sh
 # The release build links RocksDB statically and uses jemalloc.
@@ -107,7 +111,7 @@ build: test-deps rocksdb ## builds all programs with the development profile
 
 # The unit tests of all libraries, the model's suite, the HTTP API on in-process nodes, and the repository rules.
 CHECK_TESTS := --lib --test suite --test contract --test house
-check: test-deps rocksdb lint ## for the edit loop: runs rustfmt, clippy and the fast in-process tests
+check: demo-deps rocksdb lint ## for the edit loop: runs rustfmt, clippy and the fast in-process tests
 	@$(HUGE_PAGES) tests/scripts/test.sh --in-process $(CHECK_TESTS)
 
 test: test-deps rocksdb ## runs all tests except the long ones; ends with "N passed, N failed" (YIN_SEED=)
@@ -128,6 +132,9 @@ test-long: long-deps release ## runs all tests, all chaos profiles and the timin
 	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
 		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) chaos-profiles distance; \
 		else echo "SKIPPED server-test.sh, the chart's pods, chaos-profiles and distance: they need root"; fi
+
+explore: test-deps rocksdb ## runs the randomized tests with new seeds (MINUTES=10)
+	@tests/scripts/explore.sh $(or $(MINUTES),10)
 
 foreign-s3: build ## tests the error messages for common bucket misconfigurations; needs Go
 	@tests/scripts/foreign-s3.sh
@@ -170,7 +177,7 @@ mutants: deps rocksdb ## checks that the tests detect injected bugs (MUTANT=cana
 	@$(ENV); exec "$$CARGO_TARGET_DIR/mutants/bin/mutants" --tries $(or $(TRIES),10) \
 		$(if $(MUTANT),--only $(MUTANT)) $(if $(ROTATE),--rotate $(ROTATE))
 
-lint: deps ## checks formatting, and runs clippy with warnings as errors
+lint: packages ## checks formatting, and runs clippy with warnings as errors
 	@$(ENV); cargo fmt --all --check
 	@$(ENV); cargo clippy --workspace --all-targets --locked -- -D warnings
 
@@ -178,7 +185,7 @@ fmt: ## formats the Rust code
 	@cargo fmt --all
 
 # Links to private items are allowed, since these pages are only for developers of yin.
-docs: deps ## builds the crates' documentation, with warnings as errors
+docs: packages ## builds the crates' documentation, with warnings as errors
 	@$(ENV); RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --locked
 
 book: ## builds the manual in target/book; needs mdbook (YIN_SOURCE_URL=: base URL of links to the repository)
@@ -193,13 +200,16 @@ check-deps: ## checks dependencies: licences, banned crates, sources, unused cra
 check-deploy: ## checks the scripts, Dockerfile, compose file, systemd unit, alerts and workflows
 	@tests/scripts/check-deploy.sh
 
-rocksdb: deps ## downloads or compiles RocksDB into ~/.cache/yin
+rocksdb: packages ## downloads or compiles RocksDB into ~/.cache/yin
 	@deploy/rocksdb.sh
+	@deploy/cargo-config.sh
 
-release-rocksdb: deps
+release-rocksdb: packages
 	@deploy/rocksdb.sh static
 
-deps: ## installs missing system packages with apt-get
+deps: rocksdb ## installs missing packages and RocksDB; plain cargo and rust-analyzer work after it
+
+packages:
 	@deploy/install-deps.sh
 
 demo-deps:

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Installs missing system packages and prints their names.
 #
-#   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make, curl, and
-#                                   Maven, which downloads RocksDB (deploy/rocksdb.sh)
+#   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make and curl
+#   deploy/install-deps.sh --maven  also Maven, which downloads RocksDB (deploy/rocksdb.sh)
 #   deploy/install-deps.sh --demo   also ffmpeg, which transcodes uploads
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
 #                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
@@ -17,6 +17,7 @@ set -euo pipefail
 packages=(ca-certificates curl g++ libclang-dev make)
 case ${1:-} in
     "") ;;
+    --maven) packages+=(maven) ;;
     --demo) command -v ffmpeg >/dev/null || packages+=(ffmpeg) ;;
     --tests) packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 strace) ;;
     --long)
@@ -24,20 +25,19 @@ case ${1:-} in
         packages+=(iproute2 mariadb-server redis-server tini)
         packages+=(aardvark-dns buildah debootstrap iptables netavark podman runc)
         command -v firefox >/dev/null || packages+=(firefox-esr)
+        command -v mvn >/dev/null || packages+=(maven)
         command -v javac >/dev/null || packages+=(default-jdk-headless)
         ;;
     --ci)
         packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 python3-venv shellcheck strace systemd)
         ;;
     *)
-        echo "usage: deploy/install-deps.sh [--demo | --tests | --long | --ci]" >&2
+        echo "usage: deploy/install-deps.sh [--maven | --demo | --tests | --long | --ci]" >&2
         exit 2
         ;;
 esac
-# The package maven includes a Java runtime, so a Maven that was installed by hand is enough.
-command -v mvn >/dev/null || packages+=(maven)
 
-if [ $# -gt 0 ] && [ "$1" != --demo ]; then
+if [ $# -gt 0 ] && [ "$1" != --demo ] && [ "$1" != --maven ]; then
     packages+=(python3-aiosmtpd)
     # Programs for the web app's tests. Some systems have them in packages with other names.
     for program in chromium node npm; do

@@ -48,7 +48,7 @@ fetch_shared() {
         say "no published library is known for this platform ($version, $(uname -m))"
         return 1
     fi
-    if ! command -v mvn >/dev/null; then
+    if ! command -v mvn >/dev/null && ! "$YIN_ROOT/deploy/install-deps.sh" --maven; then
         say "Maven, which fetches the published library, is not installed"
         return 1
     fi

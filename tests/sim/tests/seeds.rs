@@ -1,4 +1,4 @@
-//! Runs the simulator in CI: fixed seeds, seeds derived from the commit, and one seed twice to
+//! Runs the simulator in CI: fixed seeds, seeds derived from `YIN_SEED`, and one seed twice to
 //! check determinism. `make sim` runs more.
 use std::path::Path;
 use std::process::{Command, Output};
@@ -9,7 +9,7 @@ use harness::tier;
 const FIXED: (u64, u64) = (1, 50);
 /// Number of seeds with the profile `machines`.
 const MACHINES: &str = "8";
-/// Number of seeds that depend on the commit, normally and in long runs.
+/// Number of seeds that depend on `YIN_SEED`, normally and in long runs.
 const NEW: usize = 100;
 const NEW_LONG: usize = 1_000;
 

@@ -17,7 +17,7 @@ fn fixed_seeds_break_no_law() {
     assert_eq!(figures.untested().join(" "), operational);
 }
 
-/// Uses different seeds for each commit. A failure prints the command that repeats it.
+/// The seeds follow from `YIN_SEED`. A failure prints the command that repeats it.
 #[test]
 fn new_seeds_break_no_law() {
     let from = tier::seed() << 16;
