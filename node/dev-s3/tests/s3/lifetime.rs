@@ -7,7 +7,7 @@ use object_store::ObjectStoreExt;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::{Running, options};
+use crate::{Running, install_tls, options};
 
 #[tokio::test]
 async fn bad_options_say_what_to_do() {
@@ -109,6 +109,7 @@ async fn a_dropped_server_stops_listening() {
 
 #[tokio::test]
 async fn connections_have_a_bound() {
+    install_tls();
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(Options {
         connections_max: 2,
