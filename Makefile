@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help bench bench-before bench-delivery bench-depth bench-discovery bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
-	check-deploy rocksdb release-rocksdb explore deps packages demo-deps test-deps long-deps clean-data
+	check-deploy rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
 ifneq ($(shell uname -s),Linux)
 $(error yin builds only on Linux. Use a development container: see "Setup" in CONTRIBUTING.md)
@@ -111,7 +111,7 @@ build: test-deps rocksdb ## builds all programs with the development profile
 
 # The unit tests of all libraries, the model's suite, the HTTP API on in-process nodes, and the repository rules.
 CHECK_TESTS := --lib --test suite --test contract --test house
-check: demo-deps rocksdb lint ## for the edit loop: runs rustfmt, clippy and the fast in-process tests
+check: check-packages rocksdb lint ## for the edit loop: runs rustfmt, clippy and the fast in-process tests
 	@$(HUGE_PAGES) tests/scripts/test.sh --in-process $(CHECK_TESTS)
 
 test: test-deps rocksdb ## runs all tests except the long ones; ends with "N passed, N failed" (YIN_SEED=)
@@ -211,6 +211,9 @@ deps: rocksdb ## installs missing packages and RocksDB; plain cargo and rust-ana
 
 packages:
 	@deploy/install-deps.sh
+
+check-packages:
+	@deploy/install-deps.sh --check
 
 demo-deps:
 	@deploy/install-deps.sh --demo

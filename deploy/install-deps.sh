@@ -4,6 +4,7 @@
 #   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make and curl
 #   deploy/install-deps.sh --maven  also Maven, which downloads RocksDB (deploy/rocksdb.sh)
 #   deploy/install-deps.sh --demo   also ffmpeg, which transcodes uploads
+#   deploy/install-deps.sh --check  also for `make check`: ffmpeg, git and python3
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
 #                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
 #   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini,
@@ -19,6 +20,7 @@ case ${1:-} in
     "") ;;
     --maven) packages+=(maven) ;;
     --demo) command -v ffmpeg >/dev/null || packages+=(ffmpeg) ;;
+    --check) packages+=(ffmpeg git python3) ;;
     --tests) packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 strace) ;;
     --long)
         packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount mpv openssl python3 python3-venv strace)
@@ -32,12 +34,12 @@ case ${1:-} in
         packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 python3-venv shellcheck strace systemd)
         ;;
     *)
-        echo "usage: deploy/install-deps.sh [--maven | --demo | --tests | --long | --ci]" >&2
+        echo "usage: deploy/install-deps.sh [--maven | --demo | --check | --tests | --long | --ci]" >&2
         exit 2
         ;;
 esac
 
-if [ $# -gt 0 ] && [ "$1" != --demo ] && [ "$1" != --maven ]; then
+if [[ ${1:-} =~ ^--(tests|long|ci)$ ]]; then
     packages+=(python3-aiosmtpd)
     # Programs for the web app's tests. Some systems have them in packages with other names.
     for program in chromium node npm; do

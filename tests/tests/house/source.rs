@@ -63,8 +63,8 @@ fn visit(folder: &Path, prefix: &str, files: &mut Vec<File>) {
         let entry = entry.expect("the tree can be read");
         let name = entry.file_name().into_string().expect("names are UTF-8");
         let path = format!("{prefix}{name}");
-        // Git's folder, and two that .gitignore names.
-        if [".git", "target", "data"].contains(&path.as_str()) {
+        // Git's folder, and generated paths that .gitignore names.
+        if [".git", "target", "data", ".cargo/local.toml"].contains(&path.as_str()) {
             continue;
         }
         let kind = entry.file_type().expect("the tree can be read");
