@@ -60,7 +60,7 @@ pub async fn fuzz(nodes: &[Node], record: &Record, seed: u64, rounds: u64) {
         match status {
             Some(..300) => succeeded += 1,
             Some(status) => {
-                println!("{method} {path} rejects the well-formed request with {status}")
+                println!("{method} {path} rejects the well-formed request with {status}");
             }
             None => record.fault(format!("{method} {path} was not reached")),
         }
