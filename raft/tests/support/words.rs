@@ -20,7 +20,8 @@ static REQUESTS: AtomicU64 = AtomicU64::new(1);
 /// Creates a proposal with a new request id.
 pub(crate) fn proposal(operation: Operation) -> Proposal {
     let number = REQUESTS.fetch_add(1, Ordering::Relaxed);
-    let mut request = [0; 16];
+    // The leader's own request ids are a term followed by a small number.
+    let mut request = [0xff; 16];
     request[..8].copy_from_slice(&number.to_be_bytes());
     Proposal {
         request: RequestId(request),
