@@ -8,7 +8,7 @@ pub fn is_long() -> bool {
     std::env::var_os("YIN_LONG").is_some()
 }
 
-/// Returns a seed below 2³² for randomized tests: `YIN_SEED`, which the test scripts derive from the commit hash.
+/// Returns a seed below 2³² for randomized tests: `YIN_SEED`, which cargo and the test scripts set to 1 by default.
 /// Without that variable, the seed is the current time.
 ///
 /// # Panics
