@@ -6,6 +6,7 @@
 pub(crate) mod overview;
 pub(crate) mod report;
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use axum::Router;
@@ -81,10 +82,10 @@ async fn file(Path(name): Path<String>) -> Response {
     (headers, content).into_response()
 }
 
-fn content(name: &str) -> Option<&'static [u8]> {
+fn content(name: &str) -> Option<Cow<'static, [u8]>> {
     let own = FILES.into_iter().find(|(known, _)| *known == name);
     if let Some((_, text)) = own {
-        return Some(text.as_bytes());
+        return Some(text.as_bytes().into());
     }
     let (_, path) = SHARED.into_iter().find(|(known, _)| *known == name)?;
     api::app_file(path)
