@@ -2,8 +2,7 @@
 # Compares what a feed and a like cost in this tree and at an older commit. It counts the instructions and the
 # allocations of the thread that answers a request. If there are over 3 % more here, it exits with 1.
 #
-#   tests/ratchet/compare.sh [COMMIT]    default: the last commit before the settings of the whole cluster, the
-#                                        circuit breakers and the sensitive words
+#   tests/ratchet/compare.sh [COMMIT]    default: release 0.9.0
 #
 # Both trees must have the same crates around the API, because both run the program `reads` of this tree.
 set -euo pipefail
@@ -13,7 +12,7 @@ YIN_ROCKSDB=static
 export YIN_ROCKSDB
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
-commit=${1:-a57ae6c}
+commit=${1:-5368dd1}
 more_max=3
 here=$YIN_ROOT
 old=$YIN_CACHE/compare/$commit
@@ -68,12 +67,6 @@ cost() {
 
 "$here/tests/scripts/old-tree.sh" "$commit" "$old"
 cp -p "$here"/tests/ratchet/src/*.rs "$old/tests/ratchet/src/"
-# The API of an older commit may lack these fields of `NodeParts`.
-for field in follows on_feed traces; do
-    if ! grep -q "pub $field: " "$old"/api/src/*/app.rs; then
-        sed -i "/^ *$field: /d" "$old/tests/ratchet/src/lib.rs"
-    fi
-done
 # The files have the time of their commit, so cargo would take what it has built of another tree.
 find "$old" -name '*.rs' -exec touch {} +
 build "$old" "$scratch/before"
@@ -84,7 +77,7 @@ git -C "$here" ls-files -z --cached --others --exclude-standard |
     tar --extract --touch --directory "$scratch/tree"
 build "$scratch/tree" "$scratch/now"
 
-for kind in feed feed_with_viewer like; do
+for kind in feed feed_with_viewer v1_latest v1_for_you like; do
     before=$(cost "$scratch/before" "$kind")
     now=$(cost "$scratch/now" "$kind")
     echo "$kind $before $now"

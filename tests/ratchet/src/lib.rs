@@ -72,11 +72,18 @@ pub enum Kind {
     Followers,
     /// A like, or the removal of one, with token and position.
     Like,
+    /// The reads of the web app, with token and position.
+    V1Me,
+    V1Latest,
+    V1ForYou,
+    V1Following,
+    V1Video,
+    V1Notifications,
 }
 
 impl Kind {
     /// All kinds of reads. Other threads do a part of each write.
-    pub const READS: [Self; 7] = [
+    pub const READS: [Self; 13] = [
         Self::User,
         Self::UserByToken,
         Self::Feed,
@@ -84,6 +91,12 @@ impl Kind {
         Self::OlderFeed,
         Self::Published,
         Self::Followers,
+        Self::V1Me,
+        Self::V1Latest,
+        Self::V1ForYou,
+        Self::V1Following,
+        Self::V1Video,
+        Self::V1Notifications,
     ];
 
     /// Returns the name in the output and in `allowed.txt`.
@@ -97,6 +110,12 @@ impl Kind {
             Self::Published => "published",
             Self::Followers => "followers",
             Self::Like => "like",
+            Self::V1Me => "v1_me",
+            Self::V1Latest => "v1_latest",
+            Self::V1ForYou => "v1_for_you",
+            Self::V1Following => "v1_following",
+            Self::V1Video => "v1_video",
+            Self::V1Notifications => "v1_notifications",
         }
     }
 }
@@ -153,8 +172,16 @@ impl Served {
     #[inline(never)]
     pub fn ask(&self, kind: Kind, round: usize) -> usize {
         let request = self.request(kind, round);
+        let is_v1 = request.uri().path().starts_with("/v1/");
         let answered = self.runtime.block_on(answer(&self.router, request));
-        assert!(answered.starts_with(b"{\"status_code\":0,"), "{answered:?}");
+        let is_success = if is_v1 {
+            answered.starts_with(br#"{"items":[{"#)
+                || answered.starts_with(br#"{"id":"#)
+                || answered.starts_with(br#"{"user":"#)
+        } else {
+            answered.starts_with(br#"{"status_code":0,"#)
+        };
+        assert!(is_success, "{kind:?}: {answered:?}");
         answered.len()
     }
 
@@ -180,6 +207,12 @@ impl Served {
             Kind::Followers => {
                 format!("/douyin/relation/follower/list/?user_id={id}&token={token}")
             }
+            Kind::V1Me => "/v1/me".to_owned(),
+            Kind::V1Latest => "/v1/feeds/latest".to_owned(),
+            Kind::V1ForYou => "/v1/feeds/for-you".to_owned(),
+            Kind::V1Following => "/v1/feeds/following".to_owned(),
+            Kind::V1Video => format!("/v1/videos/{}", self.videos[who % self.videos.len()]),
+            Kind::V1Notifications => "/v1/notifications".to_owned(),
             Kind::Like => {
                 // Each user likes a video, and the next time takes that back.
                 let turn = round / self.users.len();
@@ -195,8 +228,11 @@ impl Served {
         } else {
             Method::GET
         };
-        let request = Request::builder().method(method).uri(path);
-        let mut request = request.header("Host", "127.0.0.1:8080");
+        let mut request = Request::builder().method(method);
+        if path.starts_with("/v1/") {
+            request = request.header("Authorization", format!("Bearer {token}"));
+        }
+        request = request.uri(path).header("Host", "127.0.0.1:8080");
         if !matches!(kind, Kind::Feed | Kind::OlderFeed | Kind::UserByToken) {
             request = request.header("X-Yin-Session", &self.position);
         }
@@ -209,6 +245,7 @@ impl Served {
 
     fn fill(&mut self, scale: Scale) {
         self.write(None, found());
+        self.write(None, model::level::raise(model::level::LATEST));
         for number in 0..scale.users {
             let secret: [u8; 32] = Sha256::digest(format!("user {number}")).into();
             let token = TokenHash(Sha256::digest(secret).into());

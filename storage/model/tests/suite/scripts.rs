@@ -9,6 +9,8 @@
 //! of publishing, comments `c1`, messages `m1`. The output is the reply, the events and the changed
 //! keys. `show all` also shows the remembered reply and the totals. `> again` repeats the last
 //! request. `> actor: idempotent key word …` is a write with a client's own key.
+//!
+//! A script runs at the current feature level. One that tests an upgrade starts at level 0, and has `raise_level latest`.
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
@@ -63,6 +65,14 @@ fn scripts_play_as_written() {
 }
 
 #[test]
+fn every_script_reaches_the_current_level() {
+    for (path, text) in scripts() {
+        let is_current = !text.contains("> raise_level") || text.contains("> raise_level latest");
+        assert!(is_current || path.ends_with("level.txt"), "{path:?}");
+    }
+}
+
+#[test]
 fn every_operation_has_a_script() {
     let mut played = BTreeSet::new();
     for (_, text) in scripts() {
@@ -110,7 +120,11 @@ fn scripts() -> Vec<(PathBuf, String)> {
 
 /// Returns the script with its actual output.
 fn play(text: &str) -> String {
-    let mut player = Player::default();
+    let mut player = if text.contains("> raise_level") {
+        Player::default()
+    } else {
+        Player::at_latest_level()
+    };
     let mut out = String::new();
     let mut is_output = false;
     for line in text.lines() {

@@ -42,7 +42,7 @@ fn assemble(bencher: Bencher, viewer: Option<usize>) {
 }
 
 /// The whole answer: token check, state reads, page and JSON.
-#[divan::bench(args = [Kind::Feed, Kind::FeedWithViewer, Kind::User])]
+#[divan::bench(args = [Kind::Feed, Kind::FeedWithViewer, Kind::User, Kind::V1Me, Kind::V1Latest, Kind::V1ForYou])]
 fn answer(bencher: Bencher, kind: Kind) {
     static OBSERVED: Once = Once::new();
     OBSERVED.call_once(ratchet::observe);

@@ -48,13 +48,15 @@ pub struct Store {
 }
 
 impl Store {
-    /// Creates an empty state in `dir`.
+    /// Creates an empty state in `dir`, at the latest feature level.
     ///
     /// # Errors
     /// When `dir` holds a state already, or the disk fails.
     pub fn create(dir: &Path, options: Options) -> Result<Self> {
         let state = RocksState::create(dir, &owner(), options)?;
-        Self::with(state, Bytes::from_static(MARKER))
+        let mut store = Self::with(state, Bytes::from_static(MARKER))?;
+        store.apply_one(None, model::level::raise(model::level::LATEST))?;
+        Ok(store)
     }
 
     /// Opens an existing state.

@@ -49,6 +49,18 @@ pub(crate) struct Player {
 }
 
 impl Player {
+    /// Returns a player whose cluster is at the current feature level, with clock and request ids still at zero.
+    pub(crate) fn at_latest_level() -> Self {
+        let mut player = Self::default();
+        let raise = Operation::RaiseLevel(RaiseLevel {
+            to: model::level::LATEST,
+        });
+        let mut command = World::default().command(None, raise);
+        command.request.0 = [0xff; 16];
+        player.world.apply(command);
+        player
+    }
+
     pub(crate) fn play(&mut self, line: Line) -> String {
         let out = match line {
             Line::At(time) => {
@@ -400,7 +412,10 @@ impl Player {
             }),
             "change_settings" => Operation::ChangeSettings(change_settings(args)),
             "raise_level" => Operation::RaiseLevel(RaiseLevel {
-                to: args.word(0).parse().expect("a level"),
+                to: match args.word(0) {
+                    "latest" => model::level::LATEST,
+                    number => number.parse().expect("a level"),
+                },
             }),
             "advance_clock" => Operation::AdvanceClock(AdvanceClock {
                 to: Timestamp(args.word(0).parse().expect("a time")),
