@@ -39,7 +39,7 @@ help: ## lists the targets
 # (deploy/demo/Cargo.toml).
 DEMO_PARTS = -p node -p demo --bins
 demo: demo-deps rocksdb ## runs an S3 server and three nodes with sample data until Ctrl-C (DETACH=1: in the background)
-	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes 10 to 15 minutes on two cores"; fi; \
+	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes 6 to 11 minutes on two cores"; fi; \
 		$(HUGE_PAGES) cargo build --locked $(DEMO_PARTS)
 	@$(ENV); exec $(DEMO) up $(DEMO_FLAGS) --clips tests/fixtures $(if $(filter 1,$(DETACH)),--detach)
 
@@ -106,7 +106,7 @@ release: release-rocksdb ## builds an optimized `yin` for servers, with RocksDB 
 
 # `--test house` gives the libraries the features that the tests need. Otherwise cargo would compile tokio and
 # all that depends on it a second time for the tests.
-build: test-deps rocksdb ## builds all programs with the development profile
+build: rocksdb ## builds all programs with the development profile
 	@$(ENV); $(HUGE_PAGES) cargo build --workspace --locked --bins --test house
 
 # The unit tests of all libraries, the model's suite, the HTTP API on in-process nodes, and the repository rules.
@@ -114,8 +114,8 @@ CHECK_TESTS := --lib --test suite --test contract --test house
 check: check-packages rocksdb lint ## for the edit loop: runs rustfmt, clippy and the fast in-process tests
 	@$(HUGE_PAGES) tests/scripts/test.sh --in-process $(CHECK_TESTS)
 
-test: test-deps rocksdb ## runs all tests except the long ones; ends with "N passed, N failed" (YIN_SEED=)
-	@tests/scripts/test.sh
+test: test-deps rocksdb ## runs the tests; ends with "N passed, N failed" (ALL=1: also the slow ones, as in CI; YIN_SEED=)
+	@$(HUGE_PAGES) tests/scripts/test.sh $(if $(filter 1,$(ALL)),,--quick)
 
 test-long: long-deps release ## runs all tests, all chaos profiles and the timing assertions (three hours or more)
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
@@ -136,13 +136,13 @@ test-long: long-deps release ## runs all tests, all chaos profiles and the timin
 explore: test-deps rocksdb ## runs the randomized tests with new seeds (MINUTES=10)
 	@tests/scripts/explore.sh $(or $(MINUTES),10)
 
-foreign-s3: build ## tests the error messages for common bucket misconfigurations; needs Go
+foreign-s3: test-deps build ## tests the error messages for common bucket misconfigurations; needs Go
 	@tests/scripts/foreign-s3.sh
 
-stores: build ## tests five third-party S3 servers; needs Go, Java with Maven, and Node.js (ONLY=)
+stores: test-deps build ## tests five third-party S3 servers; needs Go, Java with Maven, and Node.js (ONLY=)
 	@tests/stores/run.sh $(ONLY)
 
-clients: build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, tus and event stream clients, Web Push, and nginx, HAProxy and Caddy
+clients: test-deps build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, tus and event stream clients, Web Push, and nginx, HAProxy and Caddy
 	@$(ENV); source tests/scripts/seed.sh; tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/tus.py --yin "$${YIN_RELEASE:-$$CARGO_TARGET_DIR/debug/yin}"
@@ -157,17 +157,17 @@ sim: build ## runs the deterministic cluster simulator (SEEDS=300, FROM=, PROFIL
 model-runs: build ## runs random histories against the state machine (SEEDS=10000, FROM=)
 	@$(ENV); exec "$$CARGO_TARGET_DIR/debug/model" --seeds $(or $(SEEDS),10000) --from $(or $(FROM),1)
 
-chaos: build ## injects faults into a real cluster for ten minutes; needs root (SECONDS=, HOURS=, SEED=, PROFILE=, NODES=, RATE=, BINARY=)
+chaos: test-deps build ## injects faults into a real cluster for ten minutes; needs root (SECONDS=, HOURS=, SEED=, PROFILE=, NODES=, RATE=, BINARY=)
 	@$(ENV); exec $(JEPSEN) chaos $(CHAOS_FLAGS) --profile $(or $(PROFILE),all) --seconds $(CHAOS_SECONDS) \
 		$(if $(SEED),--seed $(SEED))
 
-chaos-profiles: build ## runs seven chaos profiles for one minute each; needs root (SHORT=1: three, as in CI; SEED=)
+chaos-profiles: test-deps build ## runs seven chaos profiles for one minute each; needs root (SHORT=1: three, as in CI; SEED=)
 	@$(ENV); $(if $(SEED),YIN_SEED=$(SEED)) tests/scripts/chaos-profiles.sh $(if $(filter 1,$(SHORT)),--short) $(JEPSEN) $(CHAOS_FLAGS)
 
-chaos-selftest: build ## checks that each fault takes effect and can be healed
+chaos-selftest: test-deps build ## checks that each fault takes effect and can be healed
 	@$(ENV); exec $(JEPSEN) self-test --yin "$$CARGO_TARGET_DIR/debug/yin" --clip $(CLIP)
 
-distance: build ## measures a cluster across three zones with 40 to 180 ms of latency; needs root (ONLY=, PAIRS=, SECONDS=, NODES=, SEED=)
+distance: test-deps build ## measures a cluster across three zones with 40 to 180 ms of latency; needs root (ONLY=, PAIRS=, SECONDS=, NODES=, SEED=)
 	@$(ENV); exec $(JEPSEN) distance --yin "$$CARGO_TARGET_DIR/debug/yin" --clip $(CLIP) --out $(DATA)/jepsen/distance \
 		$(if $(ONLY),--only $(ONLY)) $(if $(PAIRS),--pairs $(PAIRS)) $(if $(NODES),--nodes $(NODES)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED))

@@ -1,4 +1,4 @@
-// The parts of the story about accounts, shared links and rolling upgrades. story.mjs plays them.
+// The story about accounts, shared links and rolling upgrades. story.mjs plays them.
 import { strict as assert } from "node:assert";
 import { readFile } from "node:fs/promises";
 
@@ -11,7 +11,6 @@ import { lookAt } from "./screens.mjs";
 const NAME = "fay & zoë";
 const [SECOND, THIRD, FOURTH] = ["battery staple", "another long one", "the last of them"];
 
-/** One node is dead by now. */
 export async function accountStory({ browser, home, third, out, sample, step }) {
   const { items: videos } = await sample.lin.call("GET", "feeds/latest");
   const video = videos.at(-1);

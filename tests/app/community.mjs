@@ -1,4 +1,4 @@
-// The parts of the story about moderation, privacy and leaving. Three people use three nodes. At the end, the feed and
+// The story about moderation, privacy and leaving. Three people use three nodes. At the end, the feed and
 // the site's limits are as before.
 import { strict as assert } from "node:assert";
 import { execFile } from "node:child_process";
@@ -33,7 +33,6 @@ export async function communityStory({ browser, home, second, third, out, step }
   await reportAndMute(cast);
   await keepPrivate(cast, video);
   await leave(cast, video);
-  await configure({ registration: "open", "quota.uploads_per_day": "--default" });
   for (const person of [mira, guest, theo]) {
     person.hasNoFaults(403, 404, 429);
     await person.context.close();

@@ -1,4 +1,4 @@
-// The part of the story about the feeds, search and the watch history.
+// The story about the feeds, search and the watch history.
 import { strict as assert } from "node:assert";
 
 import { PHONE, Person, loggedIn } from "./people.mjs";

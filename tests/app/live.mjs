@@ -1,4 +1,4 @@
-// The part of the story about notifications, live chat and push. Lin has the app open in two tabs.
+// The story about notifications, live chat and push. Lin has the app open in two tabs.
 import { strict as assert } from "node:assert";
 
 import { PHONE, Person, loggedIn } from "./people.mjs";
@@ -24,7 +24,7 @@ export async function liveStory({ browser, home, out, sample, step }) {
     await lin.link("Activity").click();
     await lin.reads(/and \d others liked your video/);
     for (const page of [lin.page, other]) await badge(page).waitFor({ state: "detached" });
-    const { items: [video] } = await maya.call("GET", "feeds/latest");
+    const { items: [video] } = await maya.call("GET", `users/${sample.noa.id}/videos`);
     await maya.call("POST", `videos/${video.id}/comments`, { text: "@lin you have to see this light" });
     await lin.reads("maya mentioned you");
     await lookAt(lin, "activity", out);
@@ -40,7 +40,6 @@ export async function liveStory({ browser, home, out, sample, step }) {
     await badge(lin.page).waitFor();
     await lin.openFeed("Latest");
     await lin.watches();
-    await lin.page.keyboard.press("ArrowDown");
     await lin.video.getByText("The lake festival").waitFor();
     await lin.button("Share").click();
     await lin.button("Send @maya").click();

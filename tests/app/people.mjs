@@ -28,6 +28,24 @@ export function openBrowser(program, ...flags) {
   return chromium.launch({ executablePath: program, args });
 }
 
+/** If the script fails, saves a screenshot and a trace of each open page in `out`, and exits with status 1. */
+export function traceFailures(out) {
+  Person.isTraced = true;
+  let hasFailed = false;
+  process.on("uncaughtException", async (error) => {
+    console.error(error);
+    if (hasFailed) return;
+    hasFailed = true;
+    for (const [number, person] of Person.all.filter(({ page }) => !page.isClosed()).entries()) {
+      const name = `${out}/failure-${number}`;
+      console.error(`${name}.png and .zip: ${person.page.url()}\n${person.faults.join("\n")}`);
+      await person.page.screenshot({ path: `${name}.png` }).catch(console.error);
+      if (!person.usesFirefox) await person.context.tracing.stop({ path: `${name}.zip` }).catch(console.error);
+    }
+    process.exit(1);
+  });
+}
+
 /** Runs in the page. */
 function recordNotices() {
   globalThis.notices = [];
@@ -39,6 +57,7 @@ function recordNotices() {
 
 export class Person {
   static all = [];
+  static isTraced = false;
   /** Faults of the page itself, such as errors, violations of its security policy, and requests to /douyin. */
   faults = [];
 
@@ -46,6 +65,7 @@ export class Person {
   static async arrive(browser, url, options, prepare) {
     const person = new Person();
     person.context = await browser.newContext({ locale: "en-US", ...options });
+    if (Person.isTraced && !person.usesFirefox) await person.context.tracing.start({ snapshots: true });
     person.page = await person.context.newPage();
     Person.all.push(person);
     // Enough for a busy machine.

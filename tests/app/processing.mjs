@@ -1,20 +1,18 @@
-// The part of the story about transcoding: an upload that Chromium cannot play, its cover, and a slow connection.
+// The story about transcoding: an upload that Chromium cannot play, its cover, and a slow connection.
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { PHONE, Person } from "./people.mjs";
-import { until } from "./sample.mjs";
+import { PHONE, Person, loggedIn } from "./people.mjs";
+import { register, until } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
 const HEVC = new URL("../fixtures/hevc.mp4", import.meta.url).pathname;
 /** A video that takes this long to arrive counts as a measurement, however small it is. */
 const SLOW_MS = 2_500;
 
-/** `storageState` has the uploader's account. */
-export async function processingStory({ browser, home, out, sample, step }, storageState) {
-  if (process.env.YIN_WITHOUT_FFMPEG) return;
-  const ada = await Person.arrive(browser, `${home.url}/#/upload`, { ...PHONE, storageState });
+export async function processingStory({ browser, home, out, sample, step }) {
+  const ada = await Person.arrive(browser, `${home.url}/#/upload`, PHONE, loggedIn(await register(home.url, "ada")));
   const newest = async () => (await sample.lin.call("GET", "feeds/latest")).items;
 
   await step("ada sees her HEVC video being processed, and chooses its cover", async () => {

@@ -3,7 +3,7 @@
 import { strict as assert } from "node:assert";
 import { readFile } from "node:fs/promises";
 
-import { DESKTOP, PHONE, Person, need } from "./people.mjs";
+import { DESKTOP, PHONE, Person, loggedIn, need } from "./people.mjs";
 
 const SIZES = { phone: PHONE, wide: DESKTOP };
 /** Each theme and each size once, since this takes most of the time. */
@@ -13,7 +13,6 @@ const GRAVE = ["serious", "critical"];
 /** What leads to each screen, from the feed on. */
 const SCREENS = {
   feed: async (person) => {
-    await person.page.keyboard.press("ArrowDown");
     await person.page.locator("article[tabindex='0']", { hasText: "The lake festival" }).waitFor();
     await person.watches();
   },
@@ -52,11 +51,12 @@ const SCREENS = {
   },
 };
 
-/** `storageState` has the account whose screens are shown. */
-export async function lookAtScreens(browser, url, storageState, out) {
+export async function screensStory({ browser, home, out, sample: { emil, noa } }) {
+  await noa.call("POST", `conversations/${emil.id}/messages`, { text: "Hi Emil! Where was that?" });
+  await emil.call("POST", `conversations/${noa.id}/messages`, { text: "Just behind my house." });
   const faults = [];
   for (const [size, options] of Object.entries(SIZES)) {
-    const person = await Person.arrive(browser, `${url}/#/latest`, { ...options, storageState });
+    const person = await Person.arrive(browser, `${home.url}/#/latest`, options, loggedIn(emil));
     await person.watches();
     for (const [name, lead] of Object.entries(SCREENS)) {
       await lead(person);
@@ -72,7 +72,6 @@ export async function lookAtScreens(browser, url, storageState, out) {
     faults.push(...person.faults);
     await person.context.close();
   }
-  await putTogether(browser, out);
   assert.deepEqual(faults, []);
 }
 
@@ -123,7 +122,7 @@ export async function audit(page) {
 }
 
 /** The README's pictures: `app-wide.jpg`, and `app-phone.jpg` with four screens side by side. */
-async function putTogether(browser, out) {
+export async function composeReadmeImages({ browser, out }) {
   const image = async (name) => {
     const bytes = await readFile(`${out}/${name}.jpg`);
     return `<img src="data:image/jpeg;base64,${bytes.toString("base64")}">`;

@@ -9,7 +9,7 @@ import { readFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { PHONE, Person, need, openBrowser } from "./people.mjs";
+import { PHONE, Person, need, openBrowser, traceFailures } from "./people.mjs";
 import { call, register } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
@@ -45,6 +45,7 @@ async function relay(pick, passes) {
 /** The app enters a tunnel after so many more bytes of an upload. */
 let untilTunnel = buffer.length / 4;
 const patches = [];
+traceFailures(out);
 const browser = await openBrowser(program);
 const origins = nodes.map(({ url }) => ({ origin: url, localStorage: [{ name: "yin.account", value: JSON.stringify({ id, name, token }) }] }));
 const ada = await Person.arrive(browser, `${nodes[0].url}/#/upload`, { ...PHONE, storageState: { origins } }, async (context) => {

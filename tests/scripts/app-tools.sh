@@ -6,6 +6,10 @@ source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
 version=$(sha256sum "$YIN_ROOT/tests/app/package-lock.json" | cut -c 1-12)
 tools=$YIN_CACHE/tools/app-$version
+mkdir -p "$YIN_CACHE/tools"
+# Concurrent tests wait for one installation.
+exec 9>"$tools.lock"
+flock 9
 if [ ! -e "$tools/done" ]; then
     rm -rf "$tools"
     mkdir -p "$tools"

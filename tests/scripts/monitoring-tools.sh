@@ -16,6 +16,9 @@ collector_stable=1.71.0
 tools=$YIN_CACHE/tools/monitoring-$victoria-$collector
 go=$YIN_ROOT/tests/scripts/go.sh
 mkdir -p "$tools"
+# Concurrent tests wait for one installation.
+exec 9>"$tools/lock"
+flock 9
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -26,7 +29,7 @@ elif command -v prometheus >/dev/null && command -v promtool >/dev/null; then
     ln -sf "$(command -v prometheus)" "$(command -v promtool)" "$tools"
 else
     if ! command -v apt-get >/dev/null; then
-        echo "monitoring-tools: install Prometheus, or set YIN_WITHOUT_PROMETHEUS=1 to skip its tests" >&2
+        echo "monitoring-tools: install Prometheus" >&2
         exit 1
     fi
     if ! apt-get -q download prometheus >&2; then

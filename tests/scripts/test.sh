@@ -1,44 +1,51 @@
 #!/usr/bin/env bash
-# Runs the tests of the workspace. The last two lines are the number of skipped tests and "N passed, N failed".
+# Runs the tests with cargo-nextest, or with `cargo test` where that cannot be installed. The last two lines are the
+# number of skipped tests and "N passed, N failed".
 #
-#   tests/scripts/test.sh [ARGUMENTS]                all tests; the arguments go to `cargo test`
-#   tests/scripts/test.sh --in-process [ARGUMENTS]   for tests that start no node: does not build the programs or
-#                                                    install tools
+#   tests/scripts/test.sh [ARGUMENTS]                all tests, or those that arguments of `cargo test` select
+#   tests/scripts/test.sh --quick [ARGUMENTS]        without the tests in tests/slow.txt
+#   tests/scripts/test.sh --in-process [ARGUMENTS]   like --quick, for tests that start no node: builds no programs
 #
 #   YIN_LONG=1       also runs the ignored tests (use `make test-long`, which provides their prerequisites)
 #   YIN_SEED         overrides the seed (seed.sh)
 #   YIN_FEATURES     cargo features, for example node/jemalloc
-#   TEST_TIMEOUT     seconds for the tests, not counting the build; default 2400
+#   TEST_TIMEOUT     seconds for all tests, not counting the build; default 3600
 #
-# Fails if a test fails, if a test binary crashes or does not build, or on timeout. The output of the tests is also
-# written to $CARGO_TARGET_DIR/test-log.txt.
+# Fails if a test fails, if a test binary crashes or does not build, or on timeout. The output, with the time of each
+# test, is also written to $CARGO_TARGET_DIR/test-log.txt.
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 cd "$YIN_ROOT"
 
-limit=${TEST_TIMEOUT:-2400}
-cargo_flags=(--workspace --locked)
-features=(${YIN_FEATURES:+--features "$YIN_FEATURES"})
 mkdir -p "$CARGO_TARGET_DIR"
 log=$CARGO_TARGET_DIR/test-log.txt
 : >"$log"
 trap 'awk -v status="$?" -f tests/scripts/summary.awk "$log"' EXIT
 source tests/scripts/seed.sh
 
-# Installs the tools and builds the programs that tests start.
-prepare_programs() {
-    local monitoring=() rebuilt
-    if [ -n "${YIN_LONG:-}" ]; then
-        YIN_OLD=${YIN_OLD:-$(tests/scripts/old-yin.sh)}
-        YIN_BEFORE_RENDITIONS=${YIN_BEFORE_RENDITIONS:-$(tests/scripts/old-yin.sh 3dda11e)}
-        export YIN_OLD YIN_BEFORE_RENDITIONS
-        monitoring=(victoria-metrics otel-collector)
-    fi
-    [ -n "${YIN_WITHOUT_CHROMIUM:-}" ] || tests/scripts/app-tools.sh >/dev/null
-    [ -n "${YIN_WITHOUT_PROMETHEUS:-}" ] || tests/scripts/monitoring-tools.sh "${monitoring[@]}" >/dev/null
+limit=${TEST_TIMEOUT:-3600}
+features=(${YIN_FEATURES:+--features "$YIN_FEATURES"})
+cargo_flags=(--workspace --locked "${features[@]}")
+test_flags=()
+mode=all
+if [[ ${1:-} =~ ^--(quick|in-process)$ ]]; then
+    mode=${BASH_REMATCH[1]}
+    shift
+    while read -r kind name; do
+        case $kind in
+            package) cargo_flags+=(--exclude "$name") ;;
+            test) test_flags+=(--skip "$name") ;;
+        esac
+    done <tests/slow.txt
+fi
+[[ " $* " == *" -- "* ]] || set -- "$@" --
+
+# Builds the programs that tests start.
+build_programs() {
+    local rebuilt
     # For `--test house`, see the Makefile's target `build`.
-    cargo build "${cargo_flags[@]}" --bins --test house "${features[@]}"
+    cargo build "${cargo_flags[@]}" --bins --test house
 
     # `make demo` and the tests must share their compiled libraries.
     rebuilt=$(cargo build --locked -p node -p demo --bins "${features[@]}" --message-format=json | sed -n \
@@ -51,29 +58,55 @@ prepare_programs() {
     fi
 }
 
-# Build first, so that the timeout applies only to the tests.
-if [ "${1:-}" = --in-process ]; then
-    shift
-    cargo test "${cargo_flags[@]}" --no-run "${features[@]}" "$@"
-else
-    cargo test "${cargo_flags[@]}" --no-run "${features[@]}" "$@"
-    prepare_programs
-fi
+# Prints what differs between machines, to help explain a failure.
+describe_machine() {
+    local command
+    echo "test: $(nproc) cores, load average $(cut -d ' ' -f 1-3 /proc/loadavg), $(uname -sr), user $(id -u)"
+    for command in "rustc --version" "ffmpeg -version" "chromium --version" "node --version"; do
+        echo "test: $command: $($command 2>/dev/null | sed -n 1p || echo "not installed")"
+    done
+}
 
-# Tests that mount file systems or create network namespaces need root.
-[ "$(id -u)" -eq 0 ] || export YIN_WITHOUT_ROOT=1
-
+threads=$(($(nproc) * 5 / 2))
 if [ -n "${YIN_LONG:-}" ]; then
-    [[ " $* " == *" -- "* ]] || set -- "$@" --
-    set -- "$@" --include-ignored
+    YIN_OLD=${YIN_OLD:-$(tests/scripts/old-yin.sh)}
+    YIN_BEFORE_RENDITIONS=${YIN_BEFORE_RENDITIONS:-$(tests/scripts/old-yin.sh 3dda11e)}
+    export YIN_OLD YIN_BEFORE_RENDITIONS NEXTEST_PROFILE=long RUST_TEST_THREADS=1
+    tests/scripts/monitoring-tools.sh victoria-metrics otel-collector >/dev/null
+    test_flags+=(--include-ignored)
+    threads=1
 fi
+if nextest=$(tests/scripts/nextest.sh); then
+    runner=("$nextest" nextest run --test-threads "${NEXTEST_TEST_THREADS:-$threads}")
+else
+    echo "test: cargo-nextest could not be installed; using \`cargo test\`, which is slower"
+    runner=(cargo test --no-fail-fast)
+fi
+
+# Build first, so that the timeout applies only to the tests.
+cargo test "${cargo_flags[@]}" --no-run "$@"
+[ "$mode" = in-process ] || build_programs
+
+# run ARGUMENTS: runs tests, and sets `status` if one fails. With --foreground, Ctrl-C reaches the runner.
+run() {
+    YIN_PREBUILT=1 YIN_SKIP_LOG=$log timeout --foreground --kill-after=30 "$limit" \
+        "${runner[@]}" "${cargo_flags[@]}" --color never "$@" "${test_flags[@]}" 2>&1 </dev/null |
+        tee --append --ignore-interrupts "$log" || status=$?
+}
 
 began=$SECONDS
 status=0
-timeout --kill-after=30 "$limit" \
-    cargo test "${cargo_flags[@]}" --no-fail-fast --color never "${features[@]}" "$@" 2>&1 | tee "$log" || status=$?
+run "$@"
+if [ "$mode $*" = "all --" ]; then
+    while read -r seed name; do
+        echo "test: YIN_SEED=$seed $name (tests/seeds.txt)"
+        YIN_SEED=$seed PROPTEST_RNG_SEED=$seed run -- --exact "$name"
+    done < <(grep '^[0-9]' tests/seeds.txt)
+fi
 if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then
     echo "test: timed out after $limit s (TEST_TIMEOUT); the preceding lines show which tests were running"
 fi
+[ "$status" -eq 0 ] || describe_machine
 echo "test: $((SECONDS - began)) s, YIN_SEED=$YIN_SEED"
+[ "$mode" != quick ] || echo "test: \`make test ALL=1\` also runs the tests in tests/slow.txt"
 exit "$status"

@@ -7,9 +7,7 @@ use harness::cluster::{Node, S3, command};
 use harness::process::{path, words, yin};
 use harness::wait::{self, PATIENCE};
 use tempfile::TempDir;
-use tokio::sync::SemaphorePermit;
 
-use crate::concurrency;
 use crate::process::{run, run_program};
 
 /// Small enough for the small disks of some tests.
@@ -36,7 +34,6 @@ pub struct Cluster {
     pub s3: S3,
     pub nodes: Vec<Node>,
     pub token: String,
-    _slot: SemaphorePermit<'static>,
 }
 
 impl Cluster {
@@ -94,7 +91,6 @@ impl Cluster {
         mut equip: impl FnMut(&Path, &mut Node),
     ) -> Self {
         provide_tls();
-        let slot = concurrency::cluster_slot().await;
         let dir = tempfile::tempdir().expect("a temporary directory");
         let s3 = S3::new(dir.path().join("s3"), dir.path().join("s3.log"));
         let mut nodes: Vec<Node> = (1..=count).map(|n| node(place(dir.path(), n))).collect();
@@ -106,7 +102,6 @@ impl Cluster {
             s3: s3.expect("a free port"),
             nodes,
             token: String::new(),
-            _slot: slot,
         };
         cluster.start_s3().await;
         cluster.configure(lines);

@@ -6,7 +6,6 @@
 //! Two modules need no processes: [`model_runs`] tests the state machine alone, and [`disk_runs`] the
 //! storage engines below it. The package `sim` simulates a whole cluster.
 pub mod cluster;
-pub mod concurrency;
 pub mod damage;
 pub mod disk_runs;
 pub mod hostile;

@@ -1,11 +1,15 @@
 //! Chat.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::cluster::Configure;
 use model::command::Operation;
+use model::time::Timestamp;
+use raft::clock::Clock;
 use tokio::task::JoinHandle;
 
-use crate::support::client::{User, now_ms};
+use crate::support::client::User;
 use crate::support::node::{Cluster, Node, options};
 
 fn contents(messages: &[serde_json::Value]) -> Vec<&str> {
@@ -65,46 +69,50 @@ async fn a_chat_is_ascending_and_a_poll_brings_only_what_came_in() {
     }
 }
 
+/// Milliseconds since 1970, which only the test advances.
+struct ManualClock(AtomicU64);
+
+impl Clock for ManualClock {
+    fn now(&self) -> Timestamp {
+        Timestamp(self.0.load(Ordering::Relaxed))
+    }
+
+    fn since_boot(&self) -> Duration {
+        Duration::from_millis(self.now().0)
+    }
+}
+
 /// A client that cuts off the milliseconds cannot say which messages of a second it has.
 #[tokio::test]
 async fn a_poll_in_seconds_brings_each_message_once() {
     const COUNT: usize = 30;
-    let cluster = Cluster::one().await;
+    let mut after = 1_800_000_000;
+    let clock = Arc::new(ManualClock(AtomicU64::new((after + 1) * 1_000)));
+    let advance = |ms| clock.0.fetch_add(ms, Ordering::Relaxed);
+    let cluster = Cluster::with_clock(clock.clone()).await;
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
-    let mut after = now_ms() / 1_000 - 1;
-    let sending = async {
-        for number in 0..COUNT {
-            client.tell(&anna, berta.id, &number.to_string()).await.ok();
-            // So the messages are spread over some seconds.
-            tokio::time::sleep(Duration::from_millis(70)).await;
-        }
-    };
     let mut seen = Vec::new();
-    let polling = async {
-        while seen.len() < COUNT {
-            let page = client.chat(&berta, anna.id, &after.to_string()).await;
-            if let Some(last) = page.last() {
-                after = last["create_time"].as_u64().unwrap() / 1_000;
-            }
-            seen.extend(contents(&page).into_iter().map(str::to_owned));
-            tokio::time::sleep(Duration::from_millis(10)).await;
+    for number in 0..2 * COUNT {
+        if number < COUNT {
+            client.tell(&anna, berta.id, &number.to_string()).await.ok();
         }
-    };
-    let both = async { tokio::join!(sending, polling) };
-    tokio::time::timeout(SOON, both).await.unwrap();
+        advance(70);
+        let page = client.chat(&berta, anna.id, &after.to_string()).await;
+        if let Some(last) = page.last() {
+            after = last["create_time"].as_u64().unwrap() / 1_000;
+        }
+        seen.extend(contents(&page).into_iter().map(str::to_owned));
+    }
     let sent: Vec<_> = (0..COUNT).map(|number| number.to_string()).collect();
     assert_eq!(seen, sent);
 
     // A poll that waits gets the message when its second is over, and not when its time is up.
-    let bound = now_ms() / 1_000;
-    let poll = waiting_poll(cluster.first(), &berta, anna.id, bound, LONG_MS);
+    let poll = waiting_poll(cluster.first(), &berta, anna.id, after, LONG_MS);
     until_in_flight(cluster.first(), 1).await;
-    while now_ms() / 1_000 == bound {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
     client.tell(&anna, berta.id, "last").await.ok();
+    advance(2_000);
     assert_eq!(contents(&got(poll).await), ["last"]);
 }
 

@@ -11,7 +11,7 @@ use media::worker::CoverWorker;
 use model::cluster::{Found, Identity, NodeInfo};
 use model::command::{Operation, RequestId};
 use model::id::NodeId;
-use raft::clock::SystemClock;
+use raft::clock::{Clock, SystemClock};
 use raft::interface::{Proposal, Role, Written};
 use raft::position::Position;
 use raft::replica::Replica;
@@ -94,13 +94,22 @@ impl Cluster {
 
     /// Like [`Cluster::with`], with builds that know only the feature levels up to `level`.
     pub(crate) async fn with_level(count: u64, options: api::Options, level: u32) -> Self {
+        Self::start(count, options, level, Arc::new(SystemClock)).await
+    }
+
+    /// Like [`Cluster::one`], with the test's own clock.
+    pub(crate) async fn with_clock(clock: Arc<dyn Clock>) -> Self {
+        Self::start(1, options(), model::level::LATEST, clock).await
+    }
+
+    async fn start(count: u64, options: api::Options, level: u32, clock: Arc<dyn Clock>) -> Self {
         // For tests that use reqwest directly. Only the first call can install it.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let hub = Hub::new();
         let blobs = MemoryBlobs::new(1 << 30);
         let mut nodes = Vec::new();
         for id in 1..=count {
-            nodes.push(Node::start(id, &hub, &blobs, options.clone(), level).await);
+            nodes.push(Node::start(id, &hub, &blobs, options.clone(), level, &clock).await);
         }
         let cluster = Self { hub, blobs, nodes };
         let first = &cluster.nodes[0].replica;
@@ -162,10 +171,11 @@ impl Node {
         blobs: &MemoryBlobs,
         options: api::Options,
         level: u32,
+        clock: &Arc<dyn Clock>,
     ) -> Self {
         let network = hub.join(PeerId(id));
         let log = MemoryLog::new(Syncing::AtOnce);
-        let replica = start_replica(id, level, &network, &log).await;
+        let replica = start_replica(id, level, &network, &log, clock).await;
         let spool = tempfile::tempdir().unwrap();
         let (draining, is_draining) = watch::channel(false);
         let has_room = Arc::new(AtomicBool::new(true));
@@ -182,7 +192,7 @@ impl Node {
             cluster: CLUSTER.to_owned(),
             replica: replica.for_clients(),
             blobs: Arc::new(blobs.clone()),
-            clock: Arc::new(SystemClock),
+            clock: Arc::clone(clock),
             random: Arc::new(SystemRandom),
             blocking: Arc::new(ThreadPool),
             hashing: Arc::new(ThreadPool),
@@ -259,12 +269,13 @@ async fn start_replica(
     level: u32,
     network: &Arc<MemoryNetwork>,
     log: &MemoryLog,
+    clock: &Arc<dyn Clock>,
 ) -> Replica {
     let parts = raft::options::Parts {
         network: network.clone(),
         log: Arc::new(log.clone()),
         state: Arc::new(MemoryState::new()),
-        clock: Arc::new(SystemClock),
+        clock: Arc::clone(clock),
         room: None,
         metadata: Arc::new(MemoryMetadata::default()),
         start: 1,

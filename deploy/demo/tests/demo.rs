@@ -240,6 +240,9 @@ fn code_block(file: &str, needle: &str) -> String {
 
 #[test]
 fn the_documented_examples_work() {
+    if harness::tier::lacks(&["curl", "python3"]) {
+        return;
+    }
     let demo = Demo::new();
     let guide = demo.succeeds(&["up", "--detach"]);
     for node in 0..3 {

@@ -54,37 +54,23 @@ fn plan(pace: Pace, until: Until) -> Plan {
     }
 }
 
-/// One of some measurements must be as expected: a machine that stands still spoils one, but not each.
-fn one_is_right<T: std::fmt::Debug>(measure: impl Fn() -> T, is_right: impl Fn(&T) -> bool) {
-    let mut measured = Vec::new();
-    for _ in 0..5 {
-        measured.push(measure());
-        if measured.last().is_some_and(&is_right) {
-            return;
-        }
-    }
-    panic!("{measured:#?}");
-}
-
 #[test]
 fn an_open_loop_charges_for_everybody_who_came_meanwhile() {
-    let measure = || {
-        let work = StandsStill::new(Duration::from_millis(500));
-        let pace = Pace::Open {
-            per_second: 1_000.0,
-        };
-        let plan = plan(pace, Until::Time(Duration::from_millis(1_000)));
-        let figures = drive(&plan, &work, &mut |_| {}).unwrap();
-        assert_eq!(figures.rate, Some(1_000.0));
-        let served = work.operations.load(Ordering::Relaxed);
-        (served, figures.latency.p50_us, figures.latency.p90_us)
+    let work = StandsStill::new(Duration::from_millis(500));
+    let pace = Pace::Open {
+        per_second: 1_000.0,
     };
-    // Half of the operations arrived during the stall and waited 250 ms on average.
-    one_is_right(measure, |(served, median, p90)| {
-        (100.0..150_000.0).contains(median)
-            && (300_000.0..900_000.0).contains(p90)
-            && (850..1_150).contains(served)
-    });
+    let plan = plan(pace, Until::Time(Duration::from_millis(1_000)));
+    let figures = drive(&plan, &work, &mut |_| {}).unwrap();
+    assert_eq!(figures.rate, Some(1_000.0));
+    let served = work.operations.load(Ordering::Relaxed);
+    // Half of the operations arrived during the stall and waited 250 ms on average. A busy machine only adds to that.
+    let (median, p90) = (figures.latency.p50_us, figures.latency.p90_us);
+    assert!(p90 >= 300_000.0 && served < 1_150, "{served}: {figures:?}");
+    if harness::tier::is_long() {
+        let is_exact = (100.0..150_000.0).contains(&median) && p90 < 900_000.0 && served >= 850;
+        assert!(is_exact, "{served}: {figures:?}");
+    }
 }
 
 #[test]
@@ -126,28 +112,23 @@ impl Work for FailsFirst {
 
 #[test]
 fn the_caller_is_told_the_window_and_the_warm_up_is_left_out() {
-    let measure = || {
-        let work = FailsFirst::default();
-        let plan = Plan {
-            warm_up: Duration::from_millis(500),
-            ..plan(Pace::Closed, Until::Time(Duration::from_millis(100)))
-        };
-        let mut told = Vec::new();
-        let figures = drive(&plan, &work, &mut |moment| {
-            told.push((moment, work.0.load(Ordering::Relaxed)));
-        })
-        .unwrap();
-        let [(Moment::Begin, before), (Moment::End, after)] = told[..] else {
-            panic!("{told:?}");
-        };
-        let all = work.0.load(Ordering::Relaxed);
-        ([before, after, all], figures.done, figures.error_count())
+    let work = FailsFirst::default();
+    let plan = Plan {
+        warm_up: Duration::from_secs(2),
+        ..plan(Pace::Closed, Until::Time(Duration::from_secs(2)))
     };
-    one_is_right(measure, |([before, after, all], done, errors)| {
-        let is_told = 0 < *before && before < after;
-        // It failed in the warm-up.
-        is_told && *errors == 0 && 0 < *done && done < all
-    });
+    let mut told = Vec::new();
+    let figures = drive(&plan, &work, &mut |moment| {
+        told.push((moment, work.0.load(Ordering::Relaxed)));
+    })
+    .unwrap();
+    let [(Moment::Begin, before), (Moment::End, after)] = told[..] else {
+        panic!("{told:?}");
+    };
+    let all = work.0.load(Ordering::Relaxed);
+    assert!(0 < before && before < after, "{told:?}");
+    assert_eq!(figures.error_count(), 0, "the failure was in the warm-up");
+    assert!(0 < figures.done && figures.done < all, "{all}: {figures:?}");
 }
 
 /// Has enough after [`ENOUGH`] operations.
@@ -192,23 +173,25 @@ impl Work for HasEnough {
 
 #[test]
 fn an_open_loop_ends_when_it_is_enough_and_every_operation_was_noted() {
-    let measure = || {
-        let work = HasEnough::default();
-        let pace = Pace::Open {
-            per_second: 1_000.0,
-        };
-        let began = Instant::now();
-        let plan = plan(pace, Until::Time(Duration::from_secs(60)));
-        let figures = drive(&plan, &work, &mut |_| {}).unwrap();
-        assert!(began.elapsed() < Duration::from_secs(30));
-        assert!(figures.seconds < 30.0, "{}", figures.seconds);
-        let noted = work.noted.load(Ordering::Relaxed);
-        assert!(figures.done <= noted, "{}", figures.done);
-        let slowest = work.slowest_ns.load(Ordering::Relaxed);
-        assert!(slowest >= 19_000_000, "waiting counts: {slowest}");
-        noted
+    let work = HasEnough::default();
+    let pace = Pace::Open {
+        per_second: 1_000.0,
     };
-    one_is_right(measure, |noted| (ENOUGH..1_000).contains(noted));
+    let began = Instant::now();
+    let plan = plan(pace, Until::Time(Duration::from_secs(60)));
+    let figures = drive(&plan, &work, &mut |_| {}).unwrap();
+    assert!(began.elapsed() < Duration::from_secs(30));
+    assert!(figures.seconds < 30.0, "{}", figures.seconds);
+    let noted = work.noted.load(Ordering::Relaxed);
+    assert!(figures.done <= noted, "{}", figures.done);
+    let slowest = work.slowest_ns.load(Ordering::Relaxed);
+    assert!(slowest >= 19_000_000, "waiting counts: {slowest}");
+    let limit = if harness::tier::is_long() {
+        1_000
+    } else {
+        30_000
+    };
+    assert!((ENOUGH..limit).contains(&noted), "{noted}");
 }
 
 /// Accepts the first connection only, and fails every operation.

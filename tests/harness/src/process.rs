@@ -4,6 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -284,23 +285,44 @@ fn title(command: &Command) -> String {
     }
 }
 
-/// Returns the path of the built `yin`.
+/// Returns the path of `yin`, beside which are the other programs of the workspace.
+///
+/// Cargo does not rebuild the programs of other packages for a test, so the first call does that, unless
+/// `tests/scripts/test.sh` has (`YIN_PREBUILT`).
 ///
 /// # Panics
-/// When it is not built.
+/// If the build fails.
 pub fn yin() -> PathBuf {
-    let here = std::env::current_exe().expect("this test has a path");
-    let path = here
-        .parent()
-        .and_then(Path::parent)
-        .expect("test binaries lie in target/<profile>/deps")
-        .join("yin");
-    assert!(
-        path.exists(),
-        "{} is missing: run `cargo build -p node` (or `make test`) first",
-        path.display()
-    );
-    path
+    static PATH: LazyLock<PathBuf> = LazyLock::new(|| {
+        let test = std::env::current_exe().expect("this test has a path");
+        let directory = test.ancestors().nth(2);
+        let directory = directory.expect("test binaries are in target/<profile>/deps");
+        if std::env::var_os("YIN_PREBUILT").is_none() {
+            build_programs(directory);
+        }
+        directory.join("yin")
+    });
+    PATH.clone()
+}
+
+/// Builds the workspace's programs into `directory`, which is `target/<profile>`.
+fn build_programs(directory: &Path) {
+    let mut cargo = Command::new(env!("CARGO"));
+    // For `--test house`, see the Makefile's target `build`.
+    cargo.args(["build", "--workspace", "--bins", "--test", "house"]);
+    cargo.arg("--target-dir").args(directory.parent());
+    if !directory.ends_with("debug") {
+        cargo.arg("--profile").args(directory.file_name());
+    }
+    // These describe the test's package. Build scripts that watch them, such as ring's, would run again.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(name);
+        }
+    }
+    let status = cargo.status().expect("cargo can be started");
+    assert!(status.success(), "{cargo:?}: {status}");
 }
 
 /// Turns words into arguments.

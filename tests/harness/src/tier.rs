@@ -1,6 +1,8 @@
-//! What a test needs to know about the run that it is part of: its tier, its seed, and how to report a skip.
+//! What a test needs to know about the run that it is part of: its tier, its seed, and its prerequisites.
+use std::fs::File;
 use std::io::Write;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::path::PathBuf;
+use std::time::Duration;
 
 /// Whether this is `make test-long` (`YIN_LONG` is set). Only that tier asserts how fast the machine is, and some
 /// tests use more rounds or more data in it.
@@ -8,15 +10,23 @@ pub fn is_long() -> bool {
     std::env::var_os("YIN_LONG").is_some()
 }
 
-/// Returns a seed below 2³² for randomized tests: `YIN_SEED`, which cargo and the test scripts set to 1 by default.
-/// Without that variable, the seed is the current time.
+/// Asserts in the long tier that `elapsed` is below `limit`. In other runs the machine may be busy, and only the
+/// test's timeout applies.
+#[track_caller]
+pub fn assert_fast(elapsed: Duration, limit: Duration) {
+    assert!(
+        !is_long() || elapsed < limit,
+        "took {elapsed:?}; the limit is {limit:?}"
+    );
+}
+
+/// Returns the seed of randomized tests: `YIN_SEED`, or 1.
 ///
 /// # Panics
 /// If `YIN_SEED` is not a number below 2³².
 pub fn seed() -> u64 {
     let Ok(text) = std::env::var("YIN_SEED") else {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        return now.expect("it is later than 1970").as_secs() % (1 << 32);
+        return 1;
     };
     let seed: Result<u32, _> = text.parse();
     seed.unwrap_or_else(|error| panic!("YIN_SEED={text}: {error}"))
@@ -25,25 +35,43 @@ pub fn seed() -> u64 {
 
 /// Reports that the current test lacks a prerequisite. Call it on the test's own thread, and then return.
 ///
-/// Rust's test harness cannot skip a running test and counts it as passed. `tests/scripts/summary.awk` finds this
-/// line and counts the test as skipped instead.
+/// Test runners count such a test as passed. `tests/scripts/test.sh` counts it as skipped, from the file that
+/// `YIN_SKIP_LOG` names.
 ///
 /// # Panics
-/// If standard error is closed.
+/// In CI (`CI=true`), which must run every test.
 pub fn skip(reason: &str) {
+    let is_ci = std::env::var("CI").is_ok_and(|value| value == "true");
+    assert!(!is_ci, "CI may not skip this test, which {reason}");
     let thread = std::thread::current();
     let line = format!("SKIPPED {}: {reason}\n", thread.name().unwrap_or("test"));
     // The output of `eprintln!` is captured. A single write keeps the line whole.
-    let written = std::io::stderr().write_all(line.as_bytes());
-    written.expect("standard error is open");
+    let written = match std::env::var_os("YIN_SKIP_LOG") {
+        Some(path) => {
+            let log = File::options().append(true).open(path);
+            log.and_then(|mut log| log.write_all(line.as_bytes()))
+        }
+        None => std::io::stderr().write_all(line.as_bytes()),
+    };
+    written.expect("the skip can be reported");
 }
 
-/// Calls [`skip`] and returns true if `variable`, such as `YIN_WITHOUT_FFMPEG`, is set.
+/// Finds a program in `PATH`. If it is missing, calls [`skip`] and returns `None`.
 #[must_use = "the test must return if it is skipped"]
-pub fn skipped_by(variable: &str) -> bool {
-    let is_set = std::env::var_os(variable).is_some();
-    if is_set {
-        skip(&format!("{variable} is set"));
+pub fn require(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut candidates = std::env::split_paths(&path).map(|folder| folder.join(program));
+    let found = candidates.find(|candidate| candidate.is_file());
+    if found.is_none() {
+        skip(&format!(
+            "needs {program}; see \"Prerequisites\" in CONTRIBUTING.md"
+        ));
     }
-    is_set
+    found
+}
+
+/// Calls [`skip`] and returns true if one of `programs` is not in `PATH`.
+#[must_use = "the test must return if it is skipped"]
+pub fn lacks(programs: &[&str]) -> bool {
+    programs.iter().any(|program| require(program).is_none())
 }

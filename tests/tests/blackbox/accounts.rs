@@ -72,7 +72,14 @@ async fn mailed_code(maildir: &Path, page: &str) -> String {
 }
 
 /// Starts a mail server that stores mails in `maildir`. Returns it and the nodes' configuration.
-pub(crate) async fn start_mail_server(maildir: &Path) -> (Process, String) {
+pub(crate) async fn start_mail_server(maildir: &Path) -> Option<(Process, String)> {
+    let probe = Command::new("/usr/bin/python3")
+        .args(["-c", "import aiosmtpd"])
+        .output();
+    if !probe.is_ok_and(|output| output.status.success()) {
+        harness::tier::skip("needs the package python3-aiosmtpd");
+        return None;
+    }
     let address = free_address().expect("a port");
     // Debian's interpreter has the package python3-aiosmtpd.
     let mut server = Command::new("/usr/bin/python3");
@@ -85,7 +92,7 @@ pub(crate) async fn start_mail_server(maildir: &Path) -> (Process, String) {
          [mail]\nhost = '127.0.0.1'\nport = {}\ntls = 'none'\nfrom = 'Yin <yin@example.org>'\n",
         address.port()
     );
-    (server, config)
+    Some((server, config))
 }
 
 async fn reset_password(node: &Node, code: &str, password: &str) {
@@ -97,7 +104,9 @@ async fn reset_password(node: &Node, code: &str, password: &str) {
 async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     let dir = tempfile::tempdir().expect("a directory");
     let maildir = dir.path().join("mail");
-    let (mail_server, config) = start_mail_server(&maildir).await;
+    let Some((mail_server, config)) = start_mail_server(&maildir).await else {
+        return;
+    };
     let cluster = Cluster::start_configured(3, &config).await;
     let [one, two, three] = [0, 1, 2].map(|n| &cluster.nodes[n]);
     wait::until("the feature email", PATIENCE, || async {

@@ -142,6 +142,9 @@ fn contains(folder: &Path, bytes: &[u8]) -> bool {
 
 #[tokio::test]
 async fn a_cluster_orders_one_certificate_and_explains_a_failure() {
+    if harness::tier::lacks(&["go"]) {
+        return;
+    }
     let pebble = Pebble::start(90 * 24 * 3_600).await;
     let redirect = free_address().expect("a port");
     pebble.backends.send_replace(vec![redirect]);
@@ -215,6 +218,9 @@ async fn a_cluster_orders_one_certificate_and_explains_a_failure() {
 #[ignore = "long: waits for a renewal"]
 async fn a_certificate_is_renewed_once_although_the_ordering_node_is_killed() {
     let lifetime = Duration::from_secs(160);
+    if harness::tier::lacks(&["go"]) {
+        return;
+    }
     let pebble = Pebble::start(lifetime.as_secs()).await;
     let mut cluster = Cluster::start(3).await;
     let all = Vec::from_iter(cluster.nodes.iter().map(|node| node.http));

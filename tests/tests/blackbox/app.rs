@@ -6,28 +6,46 @@ use std::time::Duration;
 use harness::process::{words, yin};
 use harness::tier;
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tokio::process::Command;
 
 use crate::accounts::start_mail_server;
-use crate::browser;
 
-/// Time limit for the whole story, also on an overloaded machine, and for the npm registry.
+/// Time limit for a story, also on an overloaded machine, and for the npm registry.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// The pictures in the README.
-const PICTURES: [&str; 2] = ["app-wide.jpg", "app-phone.jpg"];
+
+/// Defines a test for each story of `tests/app/story.mjs`, in both browsers.
+macro_rules! stories {
+    ($($name:ident),*) => {
+        $(#[tokio::test]
+        async fn $name() {
+            play("story.mjs", stringify!($name), "chromium").await;
+        })*
+
+        mod firefox {
+            $(#[tokio::test]
+            #[ignore = "long: needs Firefox"]
+            async fn $name() {
+                super::play("story.mjs", stringify!($name), "firefox").await;
+            })*
+        }
+    };
+}
+
+stories!(
+    accounts, community, discovery, inbox, live, meeting, processing, screens, upgrade
+);
 
 #[tokio::test]
-async fn people_meet_in_the_app_and_a_node_dies() {
-    let _exclusive = concurrency::exclusive().await;
-    if tier::skipped_by("YIN_WITHOUT_CHROMIUM") {
-        return;
-    }
-    let advice =
-        "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_CHROMIUM=1 skips this test";
-    let out = play("story.mjs", "chromium", advice).await;
-    if is_set("UPDATE_EXPECT") {
-        for picture in PICTURES {
+async fn uploads_survive_a_tunnel_and_a_dead_node() {
+    play("uploads.mjs", "uploads", "chromium").await;
+}
+
+#[tokio::test]
+#[ignore = "long: repeats three stories; with UPDATE_EXPECT=1, replaces the README's screenshots"]
+async fn readme_screenshots() {
+    let out = play("story.mjs", "readme", "chromium").await;
+    if let Some(out) = out.filter(|_| std::env::var_os("UPDATE_EXPECT").is_some()) {
+        for picture in ["app-wide.jpg", "app-phone.jpg"] {
             let kept = root().join("docs/images").join(picture);
             std::fs::copy(out.join(picture), kept).expect("copied");
         }
@@ -35,76 +53,57 @@ async fn people_meet_in_the_app_and_a_node_dies() {
 }
 
 #[tokio::test]
-async fn uploads_survive_a_tunnel_and_a_dead_node() {
-    let _exclusive = concurrency::exclusive().await;
-    if !tier::skipped_by("YIN_WITHOUT_CHROMIUM") && !tier::skipped_by("YIN_WITHOUT_FFMPEG") {
-        let advice = "`deploy/install-deps.sh --tests` installs it";
-        play("uploads.mjs", "chromium", advice).await;
-    }
-}
-
-#[tokio::test]
-#[ignore = "long: needs Firefox"]
-async fn people_meet_in_firefox_too() {
-    play_in_long_runs("story.mjs", "firefox").await;
-}
-
-#[tokio::test]
 #[ignore = "long: measures the time to the first frame"]
 async fn a_picture_moves_soon_on_a_slow_line() {
-    play_in_long_runs("first-picture.mjs", "chromium").await;
+    play("first-picture.mjs", "first-picture", "chromium").await;
 }
 
 #[tokio::test]
 #[ignore = "long: needs a browser and a cluster of its own"]
 async fn the_next_video_starts_without_a_round_trip() {
-    play_in_long_runs("next-video.mjs", "chromium").await;
+    play("next-video.mjs", "next-video", "chromium").await;
 }
 
-async fn play_in_long_runs(script: &str, program: &str) {
-    // Firefox plays videos with the libraries of ffmpeg, and `first-picture.mjs` makes some with ffmpeg.
-    if tier::skipped_by("YIN_WITHOUT_CHROMIUM") || tier::skipped_by("YIN_WITHOUT_FFMPEG") {
-        return;
-    }
-    let advice = "`deploy/install-deps.sh --long` installs it";
-    play(script, program, advice).await;
+/// Returns the path of a browser. Skips the test if that or another program of the scripts is missing.
+pub(crate) fn require_browser(program: &str) -> Option<PathBuf> {
+    tier::require(program).filter(|_| !tier::lacks(&["ffmpeg", "node", "npm"]))
 }
 
-/// Runs a script of `tests/app` with a browser and three nodes. Returns the folder with its files.
-async fn play(script: &str, program: &str, advice: &str) -> PathBuf {
-    let node = browser::installed("node", advice);
-    let browser = browser::installed(program, advice);
+/// Runs a script of `tests/app` with a browser and three new nodes. Returns the folder with its screenshots and
+/// traces, or `None` if the test is skipped.
+async fn play(script: &str, story: &str, program: &str) -> Option<PathBuf> {
+    let browser = require_browser(program)?;
     let out = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
-    let out = out.join("app").join(program);
+    let out = out.join("app").join(program).join(story);
     std::fs::create_dir_all(&out).expect("a folder");
 
     let mails = tempfile::tempdir().expect("a directory");
     let maildir = mails.path().join("mail");
-    let (_server, settings) = start_mail_server(&maildir).await;
+    let (_server, settings) = start_mail_server(&maildir).await?;
     let place = |dir: &Path, n| dir.join(format!("n{n}"));
     // Each node is its own public URL, so that the browser can fail over.
     let cluster = Cluster::start_as(3, &settings, place, |_, node| {
         node.extra = words(&["--public-url", &node.url()]);
     })
     .await;
-    // No two tests with a browser have a cluster at the same time, so only one fetches the tools.
     let tools = run(&mut Command::new(root().join("tests/scripts/app-tools.sh"))).await;
     let nodes = cluster.nodes.iter().map(|node| {
         let pid = node.process.as_ref().expect("it runs").pid();
         format!("{}={pid}", node.url())
     });
-    let mut playing = Command::new(node);
+    let mut playing = Command::new("node");
     playing
         .arg(root().join("tests/app").join(script))
         .arg(browser)
         .arg(&out)
         .args(nodes)
+        .env("YIN_APP_STORY", story)
         .env("YIN_APP_MAILDIR", &maildir)
         .env("YIN_APP_PROGRAM", yin())
         .env("YIN_APP_DATA", &cluster.nodes[0].data)
         .env("YIN_APP_TOOLS", tools.trim());
     println!("{}", run(&mut playing).await);
-    out
+    Some(out)
 }
 
 /// Runs a program to its end and returns its output.
@@ -116,10 +115,6 @@ pub(crate) async fn run(command: &mut Command) -> String {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{command:?}: {printed}{errors}");
     printed
-}
-
-fn is_set(variable: &str) -> bool {
-    std::env::var_os(variable).is_some()
 }
 
 /// The folder of this repository.

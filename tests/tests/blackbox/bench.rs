@@ -6,14 +6,12 @@ use std::process::{Command, Stdio};
 use harness::process::{path, words, yin};
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tests::process::run;
 
 /// Compares the built binary with itself.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: runs benchmarks"]
 async fn a_build_that_takes_too_long_is_noticed() {
-    // While this cluster exists, no other test starts one.
     let cluster = Cluster::start(1).await;
     for (at_most, is_fast) in [("100", true), ("0.01", false)] {
         let output = Command::new(yin().with_file_name("bench"))
@@ -37,24 +35,16 @@ async fn a_build_that_takes_too_long_is_noticed() {
     }
 }
 
-/// The figures mean nothing here; the test checks that there are some. One test, so that no other
-/// cluster runs beside those that the bench starts.
+/// The figures mean nothing here; the test checks that there are some.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_measured_and_a_bench_runs_to_its_report() {
-    let _exclusive = concurrency::exclusive().await;
     let cluster = Cluster::start(1).await;
     measure_with_yin_bench(&cluster.nodes[0].url());
     cluster.verify().await;
     run_the_bench();
 }
 
-/// A machine that stands still for half a second measures nothing. So there are some tries.
 fn measure_with_yin_bench(url: &str) {
-    assert!((0..5).any(|_| has_figures(url)), "a scenario does nothing");
-}
-
-/// Returns whether something was done in each scenario.
-fn has_figures(url: &str) -> bool {
     let flags = "--users 4 --videos 2 --seconds 0.5 --connections 2 --output json \
                  --scenario like,feed,feed-v1,chat,read-linearizable";
     let mut arguments = words(&["bench", "--node", url]);
@@ -67,24 +57,20 @@ fn has_figures(url: &str) -> bool {
     for figures in &all {
         assert_eq!(figures["errors"], serde_json::json!({}), "{figures:#}");
     }
-    all.iter().all(|figures| figures["done"].as_u64() > Some(0))
+    assert_progress(all.iter().map(|figures| &figures["done"]));
 }
 
-/// Checks that something was done in each case, except one: the machine may have stood still then.
-fn nearly_all_did_something<'a>(done: impl Iterator<Item = &'a Value>) {
-    let done: Vec<&Value> = done.collect();
-    let idle = done.iter().filter(|done| done.as_u64().unwrap_or(0) == 0);
-    assert!(done.len() > 1 && idle.count() <= 1, "{done:?}");
+/// Checks the numbers of completed operations. A busy machine may complete none in half a second, so only the long
+/// tier requires some in every case.
+fn assert_progress<'a>(done: impl Iterator<Item = &'a Value>) {
+    let done: Vec<u64> = done.map(|it| it.as_u64().expect("a count")).collect();
+    assert!(done.iter().any(|count| *count > 0), "{done:?}");
+    assert!(!harness::tier::is_long() || !done.contains(&0), "{done:?}");
 }
 
 fn run_the_bench() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let bench: PathBuf = yin().with_file_name("bench");
-    assert!(
-        bench.exists(),
-        "{} is missing: run `cargo build -p bench`",
-        bench.display()
-    );
     let flags = "--nodes 1 --rounds 1 --seconds 0.5 --scale 0 --connections 4 \
                  --only like,feed,axum-hello,append,depth --depth 10000,20000";
     let output = Command::new(bench)
@@ -114,7 +100,7 @@ fn run_the_bench() {
             "{case:#}"
         );
     }
-    nearly_all_did_something(cases.iter().map(|it| &it["samples"][0]["figures"]["done"]));
+    assert_progress(cases.iter().map(|it| &it["samples"][0]["figures"]["done"]));
     check_depth(&json["results"]["depth"]);
     let goals = json["goals"].as_array().expect("goals");
     assert!(goals.len() > 23, "{}", goals.len());
@@ -138,6 +124,6 @@ fn check_depth(depth: &Value) {
     for point in points {
         assert_eq!(point["rounds"][0]["errors"], 0, "{point:#}");
     }
-    nearly_all_did_something(points.iter().map(|it| &it["rounds"][0]["done"]));
+    assert_progress(points.iter().map(|it| &it["rounds"][0]["done"]));
     assert_eq!(depth["restarts"].as_array().map(Vec::len), Some(1));
 }

@@ -12,7 +12,6 @@ use harness::wait::{self, PATIENCE, PAUSE};
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tests::process::run;
 
 use crate::config::{config, has_risen, set_everywhere};
@@ -94,7 +93,6 @@ async fn replace_bucket(cluster: &mut Cluster, faults: &FaultInjector) -> Server
 // The bucket runs in this process, and must go on while the test waits for a command.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_bucket_is_left_alone_until_it_is_back() {
-    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
@@ -171,7 +169,6 @@ async fn at_once(client: &Client, request: impl Fn() -> RequestBuilder) -> Outco
 
 #[tokio::test]
 async fn without_a_leader_a_node_answers_at_once_what_it_can() {
-    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(2).await;
     has_risen(&cluster.nodes[0]).await;
     let leader = cluster.leader().await;

@@ -267,11 +267,11 @@ async fn an_outage_fails_requests_at_once(cluster: &mut Cluster, author: &Login,
         matches!(&published, Outcome::NotApplied(why) if why.contains("5005")),
         "{published:?}"
     );
-    assert!(began.elapsed() < Duration::from_secs(5));
+    harness::tier::assert_fast(began.elapsed(), Duration::from_secs(5));
 
     cluster.start_s3().await;
     // The breaker may stay open for 3 s.
-    wait::until("the video", Duration::from_secs(10), || async {
+    wait::until("the video", PATIENCE, || async {
         get().await.error_for_status().ok()?.bytes().await.ok()
     })
     .await;

@@ -9,7 +9,6 @@ use harness::process::{path, words};
 use harness::wait::{self, PATIENCE};
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tests::process::run;
 
 const HOUR_S: i64 = 3_600;
@@ -137,7 +136,6 @@ async fn writes_enter_at_a_node_whose_clock_is_wrong() {
 /// All nodes were off for a weekend, then for a month.
 #[tokio::test]
 async fn a_cluster_that_was_off_takes_writes_within_ten_seconds() {
-    let _exclusive = concurrency::exclusive().await;
     let (mut cluster, clocks) = with_clocks(3).await;
     let login = cluster.nodes[0].client().register("anna").await;
     let friend = cluster.nodes[0].client().register("ben").await;

@@ -8,7 +8,6 @@ use harness::wait::{self, PATIENCE};
 use model::level::LATEST;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -161,7 +160,6 @@ async fn words_are_filtered(cluster: &Cluster, star: &Login) {
 
 #[tokio::test]
 async fn a_setting_holds_on_all_nodes_and_after_an_absence() {
-    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(3).await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();

@@ -10,7 +10,6 @@ use harness::process::words;
 use harness::wait::PATIENCE;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use transport::identity::CertificateRequest;
@@ -64,7 +63,6 @@ pub(crate) fn allow_open_files() {
 /// The kernel drops a connection that finds the listener's queue full, and the client tries again after a second.
 #[tokio::test]
 async fn a_burst_of_connections_waits_for_a_node_that_stands_still() {
-    let _exclusive = concurrency::exclusive().await;
     allow_open_files();
     let mut cluster = Cluster::start(1).await;
     let address = cluster.nodes[0].http;
@@ -82,20 +80,13 @@ async fn a_burst_of_connections_waits_for_a_node_that_stands_still() {
 
 #[tokio::test]
 async fn ten_thousand_connections_of_one_client_shut_nobody_out() {
-    let _exclusive = concurrency::exclusive().await;
     allow_open_files();
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
-    // A machine that stands still makes any request slow, but not each time.
-    for number in 0..5 {
-        let alone = slowest(&node.client(), &format!("alone{number}")).await;
-        let (others, ready) = beside_a_crowd(node, &format!("other{number}")).await;
-        println!("alone {alone:?}, beside them {others:?}, ready in {ready:?}");
-        if others < 2 * alone + Duration::from_secs(1) && ready < Duration::from_secs(1) {
-            return;
-        }
-    }
-    panic!("others wait for the crowd");
+    let alone = slowest(&node.client(), "alone").await;
+    let (others, ready) = beside_a_crowd(node, "other").await;
+    harness::tier::assert_fast(others, 2 * alone + Duration::from_secs(1));
+    harness::tier::assert_fast(ready, Duration::from_secs(1));
 }
 
 /// Returns how long a user's slowest request and `/readyz` take while a client holds all connections.
@@ -133,7 +124,6 @@ fn request(secret: [u8; 32], number: u8) -> JoinRequest {
 
 #[tokio::test]
 async fn wrong_join_tokens_leave_nothing_in_the_log() {
-    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(1).await;
     let token: PlainJoinToken = cluster.token.parse().expect("a token");
     let addresses = [cluster.nodes[0].cluster.to_string()];

@@ -8,23 +8,23 @@ use harness::process::{path, words};
 use harness::tier;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tests::damage::flip_bit;
 
 use crate::flips::files;
 use crate::load::Load;
 
-/// Mounts need root. Without it the test fails, unless `YIN_WITHOUT_ROOT` is set.
-pub(crate) fn may_mount() -> bool {
-    if rustix::process::geteuid().is_root() {
-        return true;
+/// Waits until no other test uses mounts, and returns the lock. A new mount namespace copies all mounts, and would
+/// keep another test's disks mounted. Skips the test and returns `None` without the privilege to mount.
+pub(crate) fn lock_mounts() -> Option<std::fs::File> {
+    let lock = std::env::current_exe().and_then(std::fs::File::open);
+    let lock = lock.expect("the test binary is readable");
+    lock.lock().expect("the file can be locked");
+    let probe = Command::new("unshare").args(["--mount", "true"]).output();
+    if !probe.is_ok_and(|output| output.status.success()) {
+        tier::skip("needs root, to mount file systems");
+        return None;
     }
-    assert!(
-        std::env::var_os("YIN_WITHOUT_ROOT").is_some(),
-        "this test mounts file systems: run it as root, or set YIN_WITHOUT_ROOT=1 to skip it"
-    );
-    tier::skip("needs root");
-    false
+    Some(lock)
 }
 
 fn command(words: &[&str]) {
@@ -107,11 +107,7 @@ impl Drop for Mount {
 
 #[tokio::test]
 async fn power_cut_on_all_three_at_once() {
-    // A node of another test may get a copy of all mounts. That copy would keep these disks mounted.
-    let _exclusive = concurrency::exclusive().await;
-    if !may_mount() {
-        return;
-    }
+    let Some(_mounts) = lock_mounts() else { return };
     let disks = tempfile::tempdir().expect("a directory");
     let mounts: Vec<Mount> = (1..=3)
         .map(|n| Mount::ext4(&disks.path().join(format!("d{n}")), 700))
@@ -318,9 +314,7 @@ async fn a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
 /// The disk fills up while the node is down.
 #[tokio::test]
 async fn a_full_disk_at_the_start_is_waited_for() {
-    if !may_mount() {
-        return;
-    }
+    let Some(_mounts) = lock_mounts() else { return };
     let disks = tempfile::tempdir().expect("a directory");
     let mount = Mount::tmpfs(&disks.path().join("d1"), 512);
     let mut cluster = Cluster::start_in(1, |_, _| mount.at.join("yin")).await;
@@ -358,9 +352,7 @@ fn copy_dir(from: &Path, to: &Path) {
 
 #[tokio::test]
 async fn a_full_disk_refuses_writes_hands_over_and_recovers() {
-    if !may_mount() {
-        return;
-    }
+    let Some(_mounts) = lock_mounts() else { return };
     let disks = tempfile::tempdir().expect("a directory");
     let mounts: Vec<Mount> = (1..=3)
         .map(|n| Mount::tmpfs(&disks.path().join(format!("d{n}")), 512))

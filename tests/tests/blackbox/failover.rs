@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use harness::tier;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
-use tests::concurrency;
 
 use crate::load::Load;
 
@@ -19,7 +18,6 @@ fn rounds() -> usize {
 
 #[tokio::test]
 async fn kill_the_leader_then_each_in_turn_under_load() {
-    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(3).await;
     let mut gaps = [Vec::new(), Vec::new()];
     for round in 0..rounds() {

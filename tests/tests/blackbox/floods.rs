@@ -10,7 +10,6 @@ use harness::cluster::Node;
 use harness::wait::{self, PATIENCE};
 use parking_lot::Mutex;
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tests::processors::PinnedNode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
@@ -289,7 +288,6 @@ impl Stage {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flood_of_one_kind_leaves_the_others_answering() {
-    let _exclusive = concurrency::exclusive().await;
     let cluster = Cluster::start_configured(1, "[api]\nlists_max = 4\n").await;
     let node = &cluster.nodes[0];
     let stage = Stage::new(node, 300).await;

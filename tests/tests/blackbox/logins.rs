@@ -2,7 +2,6 @@
 use harness::client::{Client, Outcome, answered};
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tokio::task::JoinSet;
 
 const GUESSES: usize = 300;
@@ -33,7 +32,6 @@ async fn owner_gets_in(cluster: &Cluster) {
 
 #[tokio::test]
 async fn hundreds_of_guesses_at_all_nodes_are_some_ten_and_the_owner_gets_in() {
-    let _exclusive = concurrency::exclusive().await;
     let cluster = Cluster::start(3).await;
     cluster.nodes[0].client().register("anna").await;
     let strangers: Vec<Client> = (1..=6)

@@ -74,15 +74,14 @@ impl Scraper {
 /// Returns the directory with Prometheus, the `extra` programs, and in long runs VictoriaMetrics. The first call
 /// installs them. Returns `None` if the test is skipped.
 pub(crate) async fn tools(extra: &[&str]) -> Option<PathBuf> {
-    if tier::skipped_by("YIN_WITHOUT_PROMETHEUS") {
-        return None;
-    }
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/monitoring-tools.sh");
     let mut command = Command::new(script);
     command.args(extra);
     command.args(tier::is_long().then_some("victoria-metrics"));
     let fetched = harness::process::run_within(FETCH_WITHIN, command).await;
-    let tools = fetched.expect("`YIN_WITHOUT_PROMETHEUS=1` skips this test");
+    let tools = fetched
+        .inspect_err(|error| tier::skip(&format!("needs Prometheus: {error}")))
+        .ok()?;
     Some(PathBuf::from(tools.trim()))
 }
 

@@ -14,7 +14,6 @@ use harness::wait::{self, PATIENCE};
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tests::hostile::frames::{FRAMES, MESSAGES};
 use tests::hostile::record::Record;
 use tests::hostile::strangers::{INTRUSIONS, JOINS, PACKETS};
@@ -48,7 +47,6 @@ fn rounds() -> u64 {
 
 #[tokio::test]
 async fn mutated_input_harms_only_its_sender() {
-    let _exclusive = concurrency::exclusive().await;
     let (seed, rounds) = (tier::seed(), rounds());
     println!("YIN_SEED={seed} YIN_FUZZ_ROUNDS={rounds}");
     let cluster = Cluster::start_configured(3, CONFIG).await;

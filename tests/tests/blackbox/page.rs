@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use harness::cluster::{KEYS, Node};
 use harness::process::words;
-use harness::tier;
 use harness::wait::{self, PATIENCE};
 use reqwest::header::{ETAG, IF_NONE_MATCH};
 use reqwest::{Method, StatusCode};
@@ -14,7 +13,7 @@ use tests::cluster::Cluster;
 use tokio::process::Command;
 use tokio::time::interval;
 
-use crate::{app, browser};
+use crate::app;
 
 /// Names the folder for the pictures. Default: `tmp/page` in cargo's target directory.
 const PICTURES: &str = "YIN_PAGE_PICTURES";
@@ -62,15 +61,9 @@ async fn the_page_says_what_to_do_when_a_node_dies() {
     for secret in [token.as_str(), &cluster.token, KEYS[1].1] {
         assert!(!overview.contains(secret), "{overview}");
     }
-    if tier::skipped_by("YIN_WITHOUT_CHROMIUM") {
+    let Some(chromium) = app::require_browser("chromium") else {
         return;
-    }
-    let advice =
-        "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_CHROMIUM=1 skips this test";
-    let (node, chromium) = (
-        browser::installed("node", advice),
-        browser::installed("chromium", advice),
-    );
+    };
     let usual = || PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("page");
     let pictures = std::env::var_os(PICTURES).map_or_else(usual, PathBuf::from);
     std::fs::create_dir_all(&pictures).expect("a folder");
@@ -81,7 +74,7 @@ async fn the_page_says_what_to_do_when_a_node_dies() {
     let victim = &cluster.nodes[2];
     let number = victim.ask("status").expect("a status")["node"].to_string();
     let pid = victim.process.as_ref().expect("it runs").pid();
-    let mut looking = Command::new(node);
+    let mut looking = Command::new("node");
     looking
         .arg(app::root().join("tests/app/operators.mjs"))
         .arg(chromium)

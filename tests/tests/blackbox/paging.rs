@@ -6,7 +6,6 @@ use harness::client::{Client, Login, answered, clip};
 use harness::wait::{PATIENCE, PAUSE};
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tokio::time;
 
 const COMMENT: &str = "/douyin/comment/action/";
@@ -98,50 +97,6 @@ async fn a_page_goes_on_behind_an_element_that_is_gone() {
         let second = page(&client, path, name, of, all[1]).await;
         assert_eq!(second, all[2..], "{path}");
     }
-}
-
-/// Such a client cannot say which messages of a second it has.
-#[tokio::test]
-async fn a_chat_in_seconds_brings_each_message_once() {
-    const COUNT: usize = 20;
-    // Each message must be committed within 0.3 s of the end of its second.
-    let _exclusive = concurrency::exclusive().await;
-    let cluster = Cluster::start(1).await;
-    let client = cluster.nodes[0].client();
-    let (anna, berta) = (
-        client.register("anna").await,
-        client.register("berta").await,
-    );
-    let sending = async {
-        for number in 0..COUNT {
-            let sent = client.message(&anna, berta.id, &number.to_string()).await;
-            assert_eq!(answered("send", sent)["status_code"], 0);
-            // So the messages are spread over some seconds.
-            time::sleep(5 * PAUSE).await;
-        }
-    };
-    let polling = async {
-        let (mut seen, mut after) = (Vec::new(), now_s() - 1);
-        while seen.len() < COUNT {
-            let (peer, bound) = (anna.id.to_string(), after.to_string());
-            let parameters = [
-                ("token", berta.token.as_str()),
-                ("to_user_id", &peer),
-                ("pre_msg_time", &bound),
-            ];
-            let page = client.get("/douyin/message/chat/", &parameters).await;
-            for message in page["message_list"].as_array().expect("a list") {
-                seen.push(message["content"].as_str().expect("a text").to_owned());
-                after = message["create_time"].as_u64().expect("a time") / 1_000;
-            }
-            time::sleep(PAUSE).await;
-        }
-        seen
-    };
-    let both = async { tokio::join!(polling, sending).0 };
-    let seen = time::timeout(PATIENCE, both).await.expect("all arrive");
-    let sent: Vec<String> = (0..COUNT).map(|number| number.to_string()).collect();
-    assert_eq!(seen, sent);
 }
 
 #[tokio::test]

@@ -47,7 +47,9 @@ async fn what_is_stored_begins_with_its_index() {
 #[ignore = "long: compares timings"]
 async fn a_fragmented_clip_starts_as_soon_as_a_plain_one() {
     let Some(ffmpeg) = ffmpeg() else { return };
-    let mpv = browser::installed("mpv", "`deploy/install-deps.sh --long` installs it");
+    let Some(mpv) = tier::require("mpv") else {
+        return;
+    };
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     // Started first, because encoding would slow down another test's cluster.
@@ -116,11 +118,7 @@ async fn a_large_fragmented_upload_costs_little_more_than_a_plain_one() {
 
 /// The path of ffmpeg; `None` if the test is skipped.
 fn ffmpeg() -> Option<PathBuf> {
-    if tier::skipped_by("YIN_WITHOUT_FFMPEG") {
-        return None;
-    }
-    let advice = "`deploy/install-deps.sh --long` installs it";
-    Some(browser::installed("ffmpeg", advice))
+    tier::require("ffmpeg")
 }
 
 /// Runs a program to its end and returns its output.

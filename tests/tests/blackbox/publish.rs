@@ -8,13 +8,11 @@ use harness::client::{Client, answered, clip};
 use harness::tier;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
-use tests::concurrency;
 
 const UPLOADS: usize = 40;
 
 #[tokio::test]
 async fn forty_uploads_at_once_are_each_paged_exactly_once() {
-    let _exclusive = concurrency::exclusive().await;
     let cluster = Cluster::start(3).await;
     let clients = cluster.clients();
     let author = clients[0].register("busy").await;
@@ -104,7 +102,6 @@ pub(crate) fn resident_kib(pid: u32) -> u64 {
 
 #[tokio::test]
 async fn a_large_upload_needs_no_large_memory() {
-    let _exclusive = concurrency::exclusive().await;
     let bytes: u64 = if tier::is_long() { 2 << 30 } else { 300 << 20 };
     let cluster = Cluster::start_without_transcoding().await;
     let client = cluster.nodes[0].client();

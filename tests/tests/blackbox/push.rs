@@ -1,7 +1,9 @@
 //! Web Push on three nodes. `make clients` runs the same story, and also decrypts the messages.
 #[tokio::test]
 async fn what_stays_unread_is_pushed_by_the_next_leader() {
-    let _slot = tests::concurrency::cluster_slot().await;
+    if harness::tier::lacks(&["python3"]) {
+        return;
+    }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/push.py");
     let mut python = tokio::process::Command::new("python3");
     python.args(["-B", script, "--without-libraries", "--yin"]);

@@ -148,7 +148,7 @@ async fn kill_during_a_job(cluster: &mut Cluster, learner: usize, witness: usize
 
 #[tokio::test]
 async fn each_job_completes_once_although_its_learner_and_the_leader_are_killed() {
-    if tier::skipped_by("YIN_WITHOUT_FFMPEG") {
+    if tier::lacks(&["ffmpeg"]) {
         return;
     }
     let mut cluster =
@@ -214,7 +214,7 @@ async fn each_job_completes_once_although_its_learner_and_the_leader_are_killed(
 
 #[tokio::test]
 async fn a_replaced_cover_is_swept_after_the_last_backup_that_names_it() {
-    if tier::skipped_by("YIN_WITHOUT_FFMPEG") {
+    if tier::lacks(&["ffmpeg"]) {
         return;
     }
     let mut cluster = Cluster::start(1).await;

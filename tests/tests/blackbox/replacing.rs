@@ -10,9 +10,9 @@ use harness::tier;
 use harness::wait::{self, PATIENCE};
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tests::process::run;
 
+use crate::damage::lock_mounts;
 use crate::failover::{RESUME_MAX, acknowledged};
 use crate::load::Load;
 
@@ -35,7 +35,6 @@ pub(crate) async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) 
 /// waits only for `/readyz`.
 #[tokio::test]
 async fn three_machines_are_replaced_one_after_the_other() {
-    let _exclusive = concurrency::exclusive().await;
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "replace").await;
     let mut begun = Vec::new();
@@ -142,12 +141,8 @@ async fn nodes_that_got_the_addresses_of_each_other_find_each_other() {
     }
 }
 
-/// Starts three nodes. The third one has a name, which leads to the address in the file `hosts`. Returns `None`
-/// without root.
-async fn with_a_name(hosts: &Path) -> Option<Cluster> {
-    if tier::skipped_by("YIN_WITHOUT_ROOT") {
-        return None;
-    }
+/// Starts three nodes. The third one has a name, which leads to the address in the file `hosts`.
+async fn with_a_name(hosts: &Path) -> Cluster {
     std::fs::write(hosts, "127.0.0.1 third.test\n").expect("written");
     let cluster = Cluster::start_with(3, |_, node| {
         if node.data.ends_with("n3") {
@@ -158,7 +153,7 @@ async fn with_a_name(hosts: &Path) -> Option<Cluster> {
             node.name = Some("third.test".to_owned());
         }
     });
-    Some(cluster.await)
+    cluster.await
 }
 
 /// A pod of Kubernetes lost its disk. It comes back with an empty one and another address, but under its name.
@@ -166,9 +161,8 @@ async fn with_a_name(hosts: &Path) -> Option<Cluster> {
 async fn a_node_with_an_empty_disk_takes_the_vote_of_the_one_with_its_name() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let hosts = dir.path().join("hosts");
-    let Some(mut cluster) = with_a_name(&hosts).await else {
-        return;
-    };
+    let Some(_mounts) = lock_mounts() else { return };
+    let mut cluster = with_a_name(&hosts).await;
     let anna = cluster.nodes[0].client().register("anna").await;
     cluster.kill(2);
     std::fs::remove_dir_all(&cluster.nodes[2].data).expect("the disk is lost");
@@ -196,9 +190,8 @@ async fn a_node_with_an_empty_disk_takes_the_vote_of_the_one_with_its_name() {
 async fn a_node_follows_its_name_to_another_address() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let hosts = dir.path().join("hosts");
-    let Some(mut cluster) = with_a_name(&hosts).await else {
-        return;
-    };
+    let Some(_mounts) = lock_mounts() else { return };
+    let mut cluster = with_a_name(&hosts).await;
     let old = cluster.nodes[0].client().register("anna").await;
     std::fs::write(&hosts, "127.0.0.2 third.test\n").expect("written");
     let new = format!("127.0.0.2:{}", cluster.nodes[2].cluster.port());

@@ -13,7 +13,6 @@ use reqwest::multipart::{Form, Part};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -330,7 +329,6 @@ async fn forget_half_an_upload(cluster: &mut Cluster) {
 /// Some stores keep unfinished uploads in memory. The node has the bytes.
 #[tokio::test]
 async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
-    let _exclusive = concurrency::exclusive().await;
     let mut cluster =
         Cluster::start_configured(1, "media_cache_bytes = 0\n[media]\njobs_max = 0\n").await;
     cluster.kill(0);

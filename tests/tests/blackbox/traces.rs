@@ -16,7 +16,6 @@ use reqwest::Method;
 use reqwest::multipart::Part;
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::concurrency;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -216,7 +215,6 @@ async fn ask_until_traced(client: &Client, collector: &Collector, trace: u128) {
 
 #[tokio::test]
 async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request() {
-    let _exclusive = concurrency::exclusive().await;
     let collector = Collector::start().await;
     let lines = format!(
         "[trace]\nendpoint = \"{}\"\nsample_one_in = 1\n",

@@ -14,11 +14,10 @@ use reqwest::Method;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
-use tests::concurrency;
 
-use crate::damage::{Mount, may_mount};
+use crate::app;
+use crate::damage::{Mount, lock_mounts};
 use crate::load::Load;
-use crate::{app, browser};
 
 /// The files of the acknowledged uploads, by title.
 type Uploads = BTreeMap<String, Vec<u8>>;
@@ -218,10 +217,7 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
 #[tokio::test]
 #[ignore = "long: needs root, and restarts the node five times"]
 async fn a_power_cut_after_an_upload_loses_nothing() {
-    let _exclusive = concurrency::exclusive().await;
-    if !may_mount() {
-        return;
-    }
+    let Some(_mounts) = lock_mounts() else { return };
     let disks = tempfile::tempdir().unwrap();
     let at = disks.path().join("disk");
     let (disk, canary) = (Mount::ext4(&at, 700), at.join("canary"));
@@ -327,12 +323,9 @@ async fn a_site_moves_to_a_bucket_and_grows_to_three_nodes() {
 #[tokio::test]
 #[ignore = "long: needs Pebble and a browser"]
 async fn an_empty_directory_becomes_a_public_site_over_https() {
-    let _exclusive = concurrency::exclusive().await;
-    if tier::skipped_by("YIN_WITHOUT_CHROMIUM") || tier::skipped_by("YIN_WITHOUT_FFMPEG") {
+    if tier::lacks(&["chromium", "ffmpeg", "go", "node", "npm"]) {
         return;
     }
-    let advice = "`deploy/install-deps.sh --long` installs it";
-    browser::installed("chromium", advice);
     let mut story = tokio::process::Command::new(app::root().join("tests/scripts/first-site.sh"));
     println!("{}", app::run(story.arg(yin())).await);
 }

@@ -101,7 +101,7 @@ pub(crate) const ARROWS_OF_TESTS: [(&str, &[&str]); 8] = [
     ("api", &["harness", "transport"]),
     // Test tiers and skipped tests.
     ("media", &["harness"]),
-    ("index", &["harness"]),
+    ("load", &["harness"]),
     ("router", &["harness"]),
     // Random histories.
     ("checkers", &["harness"]),

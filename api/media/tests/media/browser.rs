@@ -19,24 +19,12 @@ use tokio::sync::mpsc;
 const PATIENCE: Duration = Duration::from_secs(120);
 const REQUEST_BYTES_MAX: usize = 8 << 20;
 
-/// Finds a program in `PATH`.
-///
-/// # Panics
-/// When the program is missing; the message contains `advice`.
-pub(crate) fn installed(program: &str, advice: &str) -> PathBuf {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut places = std::env::split_paths(&path).map(|folder| folder.join(program));
-    let place = places.find(|place| place.is_file());
-    place.unwrap_or_else(|| panic!("{program} is missing: {advice}"))
-}
-
 /// Opens a page in headless Chromium and waits until it has posted `count` answers to `/`. The page can
 /// also load the files of `folder`.
 ///
 /// # Panics
 /// When Chromium is not installed, or stops answering.
 pub(crate) async fn ask(page: String, folder: &Path, count: usize) -> Vec<String> {
-    let chromium = installed("chromium", "`deploy/install-deps.sh --long` installs it");
     let listener = TcpListener::bind("127.0.0.1:0").await;
     let listener = listener.expect("a free port");
     let address = listener.local_addr().expect("it is bound");
@@ -53,7 +41,7 @@ pub(crate) async fn ask(page: String, folder: &Path, count: usize) -> Vec<String
             tokio::spawn(async move { site.answer(stream).await.ok() });
         }
     });
-    let browser = Chromium::open(&chromium, &format!("http://{address}/"));
+    let browser = Chromium::open(&format!("http://{address}/"));
     let mut answers = Vec::new();
     while answers.len() < count {
         match tokio::time::timeout(PATIENCE, posted.recv()).await {
@@ -163,11 +151,11 @@ struct Chromium {
 }
 
 impl Chromium {
-    fn open(program: &Path, url: &str) -> Self {
+    fn open(url: &str) -> Self {
         let home = tempfile::tempdir().expect("a folder");
         let log = File::create(home.path().join("log")).expect("a log");
         let profile = home.path().join("profile");
-        let process = Command::new(program)
+        let process = Command::new("chromium")
             .args(["--headless=new", "--no-sandbox", "--disable-gpu"])
             .args(["--autoplay-policy=no-user-gesture-required", "--mute-audio"])
             .args(["--disable-dev-shm-usage", "--disable-extensions"])

@@ -29,11 +29,7 @@ fn refusal(bytes: &[u8]) -> InvalidVideo {
     let (_dir, path) = file_of(bytes);
     let start = Instant::now();
     let refusal = inspect(&path).unwrap_err();
-    assert!(
-        start.elapsed() < Duration::from_secs(10),
-        "{refusal} took {:?}",
-        start.elapsed()
-    );
+    harness::tier::assert_fast(start.elapsed(), Duration::from_secs(10));
     refusal
 }
 
@@ -246,6 +242,6 @@ proptest! {
         if let Ok(clip) = inspect(&path) {
             prop_assert!(clip.width > 0 && clip.height > 0);
         }
-        prop_assert!(start.elapsed() < Duration::from_secs(5));
+        harness::tier::assert_fast(start.elapsed(), Duration::from_secs(5));
     }
 }

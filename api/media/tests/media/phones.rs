@@ -7,7 +7,6 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::browser::installed;
 use crate::clean::cleaned;
 use crate::file_of;
 
@@ -20,7 +19,7 @@ const PROBED: &str = "stream=index,codec_type,codec_name,width,height,sample_asp
 
 #[test]
 fn cleaning_removes_private_metadata_and_changes_no_packet() {
-    if harness::tier::skipped_by("YIN_WITHOUT_FFMPEG") {
+    if harness::tier::lacks(&["ffmpeg", "exiftool", "python3"]) {
         return;
     }
     let generated = tempfile::tempdir().unwrap();
@@ -55,13 +54,6 @@ fn cleaning_removes_private_metadata_and_changes_no_packet() {
     }
 }
 
-fn tool(name: &str) -> Command {
-    Command::new(installed(
-        name,
-        "`deploy/install-deps.sh --tests` installs it",
-    ))
-}
-
 fn output(command: &mut Command) -> String {
     let output = command.output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -72,7 +64,7 @@ fn output(command: &mut Command) -> String {
 /// Returns the private tags that have a value. `-ee3` also searches the H.264 stream.
 fn private_tags(path: &Path) -> Vec<String> {
     let tags = output(
-        tool("exiftool")
+        Command::new("exiftool")
             .args(["-ee3", "-a", "-S", "--System:all"])
             .arg(path),
     );
@@ -87,7 +79,12 @@ fn private_tags(path: &Path) -> Vec<String> {
 /// Returns each stream's codec, colours, rotation and packets. The times and flags of packets reflect edit lists.
 fn streams(path: &Path, name: &str) -> Vec<Value> {
     let arguments = "-v error -of json -show_data_hash md5 -show_entries".split(' ');
-    let probed = output(tool("ffprobe").args(arguments).arg(PROBED).arg(path));
+    let probed = output(
+        Command::new("ffprobe")
+            .args(arguments)
+            .arg(PROBED)
+            .arg(path),
+    );
     let probed: Value = serde_json::from_str(&probed).unwrap();
     let mut streams = probed["streams"].as_array().unwrap().clone();
     for stream in &mut streams {

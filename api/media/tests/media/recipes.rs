@@ -75,14 +75,9 @@ fn every_cover_shows_what_chromium_shows() {
     );
 }
 
-/// Returns the path of ffmpeg; `None` if the environment says that it may be missing.
+/// Returns the path of ffmpeg, or skips the test.
 pub(crate) fn ffmpeg() -> Option<PathBuf> {
-    if harness::tier::skipped_by("YIN_WITHOUT_FFMPEG") {
-        return None;
-    }
-    let advice =
-        "`deploy/install-deps.sh --tests` installs it, or YIN_WITHOUT_FFMPEG=1 skips this test";
-    Some(browser::installed("ffmpeg", advice))
+    harness::tier::require("ffmpeg")
 }
 
 /// A file that was made, its cover, and what is wrong with it.

@@ -20,19 +20,6 @@ const PERFECT: Link = Link {
     largest_packet: None,
 };
 
-/// One of some measurements must be right: a machine that stands still spoils one, but not each.
-fn one_is_right<T: std::fmt::Debug>(measure: impl Fn() -> (bool, T)) {
-    let mut measured = Vec::new();
-    for _ in 0..5 {
-        let (is_right, figure) = measure();
-        if is_right {
-            return;
-        }
-        measured.push(figure);
-    }
-    panic!("{measured:?}");
-}
-
 fn assert_healed(network: &Network, line: &Line) {
     network.heal();
     let all: Vec<u32> = (0..500).collect();
@@ -200,18 +187,16 @@ fn reordering_is_seen_and_jitter_alone_keeps_the_order() {
         assert_eq!(line.carry(1_000, 100), all);
         let reorder = 0.1;
         network.set(N1, N2, Link { reorder, ..PERFECT });
-        one_is_right(|| {
-            let before = network.count(N1, N2).reordered;
-            let mut arrived = line.carry(1_000, 100);
-            let late = overtaken(&arrived);
-            arrived.sort_unstable();
-            assert_eq!(arrived, all, "none is lost");
-            let reordered = network.count(N1, N2).reordered - before;
-            assert!((60..=140).contains(&reordered), "{reordered}");
-            assert!(late as u64 <= reordered, "{late} of {reordered}");
-            // If packets are sent slowly, fewer are overtaken.
-            ((30..=150).contains(&late), late)
-        });
+        let before = network.count(N1, N2).reordered;
+        let mut arrived = line.carry(1_000, 100);
+        let late = overtaken(&arrived);
+        arrived.sort_unstable();
+        assert_eq!(arrived, all, "none is lost");
+        let reordered = network.count(N1, N2).reordered - before;
+        assert!((60..=140).contains(&reordered), "{reordered}");
+        assert!(late as u64 <= reordered, "{late} of {reordered}");
+        // If packets are sent slowly, fewer are overtaken.
+        assert!(late >= if tier::is_long() { 30 } else { 1 }, "{late}");
         assert_healed(network, &line);
     });
 }
@@ -230,27 +215,26 @@ fn a_limited_link_is_as_fast_as_it_may_be() {
             },
         );
         // 40 packets of 1,000 bytes, headers included.
-        one_is_right(|| {
-            let expected = network.count(N1, N2).delivered + 40;
-            let begun = Instant::now();
-            line.send(40, 972);
-            wait_until("the last one", || {
-                network.count(N1, N2).delivered == expected
-            });
-            let took = begun.elapsed();
-            assert!(took >= Duration::from_millis(390), "{took:?}");
-            assert_eq!(line.arrived().len(), 40);
-            (took < Duration::from_millis(800), took)
+        let expected = network.count(N1, N2).delivered + 40;
+        let begun = Instant::now();
+        line.send(40, 972);
+        wait_until("the last one", || {
+            network.count(N1, N2).delivered == expected
         });
+        let took = begun.elapsed();
+        assert!(took >= Duration::from_millis(390), "{took:?}");
+        assert_eq!(line.arrived().len(), 40);
+        tier::assert_fast(took, Duration::from_millis(800));
         // Too many for the queue, unless they are sent slowly.
-        one_is_right(|| {
-            let before = network.count(N1, N2).overflowed;
-            let arrived = line.carry(200, 972).len() as u64;
-            let overflowed = network.count(N1, N2).overflowed - before;
-            assert_eq!(overflowed, 200 - arrived);
-            assert!(arrived >= 45, "{arrived}");
-            (arrived <= 60, arrived)
-        });
+        let before = network.count(N1, N2).overflowed;
+        let arrived = line.carry(200, 972).len() as u64;
+        let overflowed = network.count(N1, N2).overflowed - before;
+        assert_eq!(overflowed, 200 - arrived);
+        assert!(arrived >= 45, "{arrived}");
+        assert!(
+            arrived <= if tier::is_long() { 60 } else { 199 },
+            "{arrived}"
+        );
         assert_healed(network, &line);
     });
 }

@@ -422,22 +422,6 @@ async fn an_upload_that_waits_holds_little_in_memory() {
     );
 }
 
-/// Fails three times. Returns how long a hundred further requests take, if none of them is sent.
-async fn fails_at_once(bucket: &S3Bucket) -> Option<Duration> {
-    for _ in 0..3 {
-        assert!(is_unavailable(&bucket.size("a").await));
-    }
-    let start = Instant::now();
-    for _ in 0..100 {
-        match bucket.size("a").await {
-            Err(Error::Unavailable { why }) if why.contains("next attempt in") => {}
-            Err(Error::Unavailable { .. }) => return None,
-            other => panic!("{other:?}"),
-        }
-    }
-    Some(start.elapsed())
-}
-
 #[tokio::test]
 async fn a_store_that_keeps_failing_is_not_asked_for_a_while() {
     let running = Running::start().await;
@@ -454,16 +438,15 @@ async fn a_store_that_keeps_failing_is_not_asked_for_a_while() {
         .await
         .unwrap_or_else(|error| panic!("{error}"));
     running.faults.always(InjectedFault::Hang);
-    // If this machine stands still, the rest may end meanwhile, but not each time.
-    let mut took = Vec::new();
-    loop {
-        let time = fails_at_once(&bucket).await;
-        if time.is_some_and(|time| time < Duration::from_secs(2)) {
-            break;
-        }
-        took.push(time);
-        assert!(took.len() < 5, "not at once: {took:?}");
+    for _ in 0..3 {
+        assert!(is_unavailable(&bucket.size("a").await));
     }
+    // The breaker is open, so a request fails without waiting for anything.
+    let rejected = futures_util::FutureExt::now_or_never(bucket.size("a"));
+    assert!(
+        matches!(&rejected, Some(Err(Error::Unavailable { why })) if why.contains("next attempt in")),
+        "{rejected:?}"
+    );
     running.faults.clear();
     let deadline = Instant::now() + Duration::from_secs(10);
     while bucket.size("a").await != Ok(1) {

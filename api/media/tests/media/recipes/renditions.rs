@@ -14,7 +14,7 @@ use crate::transcode::transcoder;
 /// Checks the recipes that imitate files of real phones, and a browser's recording.
 pub(crate) async fn check_phone_videos(transcoding: &Path) {
     let Some(ffmpeg) = ffmpeg() else { return };
-    if harness::tier::skipped_by("YIN_WITHOUT_CHROMIUM") {
+    if harness::tier::lacks(&["chromium"]) {
         return;
     }
     let mut recipes = recipes();

@@ -35,7 +35,7 @@ pub(crate) struct Flags {
     #[arg(long, default_value_t = 1)]
     count: u64,
     /// Number of concurrent processes.
-    #[arg(long, default_value_t = 2)]
+    #[arg(long, default_value_t = std::thread::available_parallelism().map_or(1, usize::from))]
     jobs: usize,
     /// Write a trace of all events to this file.
     #[arg(long)]
