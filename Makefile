@@ -31,6 +31,10 @@ CHAOS_SECONDS = $(if $(HOURS),$$(( $(HOURS) * 3600 )),$(if $(filter command line
 CHAOS_FLAGS = --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --clip $(CLIP) --out $(DATA)/jepsen \
 	$(if $(NODES),--nodes $(NODES)) $(if $(RATE),--rate $(RATE))
 
+# These run long enough to repay the optimisation of our own crates (Cargo.toml).
+sim model-runs explore mutants chaos chaos-profiles distance test-long $(if $(filter 1,$(ALL)),test): \
+	export CARGO_PROFILE_DEV_OPT_LEVEL := 1
+
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
 	@echo "Start with 'make demo': it installs missing packages, builds yin, and starts three nodes."

@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-long, mutants, explore MINUTES=120]
+        target: [test, test-long, mutants, explore MINUTES=120]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:

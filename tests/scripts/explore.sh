@@ -16,11 +16,11 @@ cd "$YIN_ROOT"
 tests=("${@:2}")
 # By default, the tests that use the seed.
 [ $# -gt 1 ] || tests=(new_seeds mutated:: cursors:: search:: sei:: clean:: hostile:: shapes:: words:: register:: keys::
-    laws:: marks:: overlay:: time:: breaker:: memtable:: _twin:: state_cache:: state_snapshot::)
+    laws:: marks:: overlay:: time:: breaker:: memtable:: _twin:: state_cache:: state_snapshot:: accidents::)
 while [ "$SECONDS" -lt $((60 * $1)) ]; do
     seed=$((RANDOM << 15 | RANDOM))
     if ! YIN_SEED=$seed tests/scripts/test.sh --tests -- "${tests[@]}"; then
-        awk '/^ +(FAIL|TIMEOUT|SIGABRT|SIGSEGV) \[/ { print $NF } /^test [^ ]+ \.\.\. FAILED/ { print $2 }' \
+        awk '/^ +(FAIL|FL|TIMEOUT|SIG|ABORT)[^[]* \[/ { print $NF } /^test [^ ]+ \.\.\. FAILED/ { print $2 }' \
             "$CARGO_TARGET_DIR/test-log.txt" | sort -u | while read -r name; do
             echo "$seed $name" >>tests/seeds.txt
             echo "explore: added to tests/seeds.txt; repeat it with: YIN_SEED=$seed tests/scripts/test.sh $name" >&2

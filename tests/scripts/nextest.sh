@@ -19,7 +19,7 @@ from_release() {
     mkdir -p "$tools/bin"
     curl --fail --silent --show-error --location --connect-timeout 5 --max-time 25 --output "$tools/archive" \
         "https://github.com/nextest-rs/nextest/releases/download/$name/$name-$(uname -m)-unknown-linux-gnu.tar.gz" &&
-        tar -xzf "$tools/archive" -C "$tools/bin"
+        tar -xzf "$tools/archive" -C "$tools/bin" && "$program" --version
 }
 
 if "$program" --version >/dev/null 2>&1 || { rm -rf "$tools" && from_conda_forge || from_release; } >&2; then
