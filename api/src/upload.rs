@@ -26,6 +26,23 @@ use crate::limits::queue::{QueueTimer, UPLOADS};
 use crate::options::{InvalidSetting, UploadOptions};
 use crate::seam::Random;
 
+/// The disk space that uploads may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UploadSpace {
+    /// Free bytes beyond the node's reserves. At 0, all uploads are rejected.
+    pub spare_bytes: u64,
+    /// Uploads will stop soon, or have stopped.
+    pub is_short: bool,
+}
+
+impl UploadSpace {
+    /// For a node without a real disk.
+    pub const UNLIMITED: Self = Self {
+        spare_bytes: u64::MAX,
+        is_short: false,
+    };
+}
+
 /// The parts of the node that uploads need.
 pub(crate) struct UploadParts {
     /// The cluster's id, with which its blob keys begin.
@@ -33,8 +50,7 @@ pub(crate) struct UploadParts {
     pub(crate) blobs: Arc<dyn Blobs>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Arc<dyn Random>,
-    /// Returns whether the spool's disk has enough free space.
-    pub(crate) room: Arc<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) space: Arc<dyn Fn() -> UploadSpace + Send + Sync>,
     pub(crate) pictures: Arc<Pictures>,
 }
 
@@ -68,6 +84,32 @@ impl Uploads {
         })
     }
 
+    /// Fails with [`Code::DiskLow`] unless `bytes` more fit on this node's disk.
+    pub(crate) fn check_space(&self, bytes: u64) -> Result<(), ApiError> {
+        let fits = (self.parts.space)().spare_bytes > bytes;
+        fits.then_some(()).ok_or_else(|| Code::DiskLow.into())
+    }
+
+    /// Checks that a video of `length` bytes can be published after `piece_bytes` more of resumable uploads are stored.
+    /// Publishing needs two copies at a time.
+    pub(crate) fn check_space_for_video(
+        &self,
+        length: u64,
+        piece_bytes: u64,
+    ) -> Result<(), ApiError> {
+        let pieces = self.parts.blobs.on_disk().map_or(0, |_| piece_bytes);
+        self.check_space(length.saturating_mul(2).saturating_add(pieces))
+    }
+
+    /// Records on a local disk that `blob` was published, so that no sweep deletes it even if the state loses that.
+    pub(crate) async fn confirm(&self, blob: &BlobRef) {
+        if let Some(disk) = self.parts.blobs.on_disk()
+            && let Err(error) = disk.confirm(&blob.key).await
+        {
+            tracing::warn!(%error, "a new file is left for the sweeper to confirm");
+        }
+    }
+
     /// Waits until this client may upload.
     pub(crate) async fn enter(&self, client: Option<IpAddr>) -> Result<Share<IpAddr>, ApiError> {
         let _waiting = QueueTimer::start(UPLOADS);
@@ -77,9 +119,7 @@ impl Uploads {
 
     /// Re-encodes an uploaded image as an avatar, and stores it in the bucket, next to the covers.
     pub(crate) async fn store_avatar(&self, image: &[u8]) -> Result<BlobRef, ApiError> {
-        if !(self.parts.room)() {
-            return Err(Code::DiskLow.into());
-        }
+        self.check_space(image.len() as u64)?;
         let (input, output) = (self.spool.scratch()?, self.spool.scratch()?);
         tokio::fs::write(&input, image).await?;
         let avatar = self.parts.pictures.make_avatar(&input, &output).await?;

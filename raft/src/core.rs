@@ -240,6 +240,17 @@ impl Core {
         self.is_disk_low.load(Ordering::Relaxed)
     }
 
+    /// Returns whether essential writes may use the disk reserve, because no other voter could take them.
+    pub(crate) fn may_use_reserve(&self) -> bool {
+        let is_sole_voter = self
+            .status
+            .borrow()
+            .voters
+            .iter()
+            .all(|voter| voter.0 == self.me());
+        is_sole_voter && self.applied.disk_space() != crate::options::DiskSpace::Exhausted
+    }
+
     /// Returns the error for "certainly nothing was done, a retry may succeed".
     pub(crate) fn unavailable(&self, why: impl Into<String>) -> Error {
         Error::Unavailable {

@@ -11,8 +11,18 @@ use transport::network::Network;
 
 use crate::time::clock::Clock;
 
-/// Returns true while the disk that holds the log and the state is low on space.
-pub type Room = Arc<dyn Fn() -> bool + Send + Sync>;
+/// Measures the disk that holds the log and the state.
+pub type Room = Arc<dyn Fn() -> DiskSpace + Send + Sync>;
+
+/// Which writes the free space allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskSpace {
+    Sufficient,
+    /// Only the reserve is left. A sole voter spends it on essential operations; other nodes reject all writes.
+    Low,
+    /// A write could fail, which would stop the node.
+    Exhausted,
+}
 
 /// The identity, timing and limits of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,6 +8,7 @@ use openraft::{Instant, RaftMetrics, ServerState};
 
 use crate::core::Core;
 use crate::interface::{Role, Status};
+use crate::options::DiskSpace;
 use crate::types::{Types, index_of};
 
 /// Returns the current status. While openraft does not run, its membership is the last known one.
@@ -49,12 +50,14 @@ pub(crate) fn publish(core: &Core) {
 
 /// Checks whether this node's disk has room, and reports a change.
 pub(crate) fn check_disk(core: &Core) {
-    let is_low = core.applied.room.as_ref().is_some_and(|is_low| is_low());
+    let is_low = core.applied.disk_space() != DiskSpace::Sufficient;
     if core.is_disk_low.swap(is_low, Ordering::Relaxed) == is_low {
         return;
     }
     if is_low {
-        tracing::error!("the disk is nearly full; this node rejects writes until space is freed");
+        tracing::error!(
+            "the disk is nearly full; this node rejects new content until space is freed"
+        );
     } else {
         tracing::info!("disk space is available again");
     }

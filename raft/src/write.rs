@@ -33,8 +33,12 @@ pub(crate) async fn write(
 ) -> Result<Written, Error> {
     let begun = Instant::now();
     let deadline = begun + within;
-    // This node too must log and apply the write before it can answer.
     if core.is_disk_low() {
+        // Space may have been freed since the last periodic check.
+        crate::status::check_disk(core);
+    }
+    // This node too must log and apply the write before it can answer.
+    if core.is_disk_low() && !(proposal.operation.is_essential() && core.may_use_reserve()) {
         metrics::counter!("yin_raft_writes_refused_total", "why" => "disk").increment(1);
         return Err(core.unavailable("the disk of this node is nearly full: free some space"));
     }

@@ -32,6 +32,22 @@ async fn a_leader_with_a_full_disk_hands_over() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_sole_voter_spends_its_disk_reserve_on_essential_writes() {
+    let cluster = Cluster::of(1).await;
+    let node = cluster.node(cluster.leader().await);
+    node.set_low(true);
+    until("low", &node.replica, |it| it.is_disk_low).await;
+    let within = Duration::from_secs(2);
+    let message = node
+        .replica
+        .write(words::proposal(words::say(cluster.bob, "no")), within)
+        .await;
+    assert!(matches!(message, Err(Error::Unavailable { .. })));
+    let sweep = model::sweep::Sweep { limit: 1 };
+    node.replica.propose(sweep.into(), within).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn with_full_disks_everywhere_writes_are_refused_until_there_is_room() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;

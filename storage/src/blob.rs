@@ -99,9 +99,9 @@ pub trait Blobs: Send + Sync + 'static {
     async fn delete(&self, key: &str) -> Result<(), Error>;
     /// Lists all keys with a prefix, with their age in seconds.
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>>;
-    /// Like `list`, for all blobs that no other cluster can use, whatever their keys. A bucket has none.
-    fn list_private(&self) -> BoxStream<'static, Result<(String, u64), Error>> {
-        Box::pin(futures_util::stream::empty())
+    /// Returns the directory that holds all blobs, if they are on this node's disk and are not moving to a bucket.
+    fn on_disk(&self) -> Option<&local::LocalBlobs> {
+        None
     }
 }
 

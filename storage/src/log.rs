@@ -11,6 +11,7 @@ mod lock;
 pub mod memory;
 mod read;
 mod recover;
+pub mod salvage;
 pub mod segment;
 mod segment_file;
 mod segment_pool;
@@ -39,9 +40,7 @@ pub struct LogStatus {
 #[derive(Debug, thiserror::Error)]
 pub enum LogOpenError {
     /// Synced bytes are missing or changed. The node must not vote with the rest.
-    #[error(
-        "the log is corrupt: {what}; this node must not vote, and must rejoin as a new learner"
-    )]
+    #[error("the log is corrupt: {what}")]
     Damaged { what: String },
     /// The directory belongs to another node.
     #[error(
@@ -53,10 +52,7 @@ pub enum LogOpenError {
         expected: String,
     },
     /// There should be a log, but there is none.
-    #[error(
-        "the log in {dir} is missing: the directory was wiped; remove its remaining files and \
-         join again as a new node"
-    )]
+    #[error("the log in {dir} is missing: the directory was wiped")]
     Missing { dir: String },
     #[error("the log cannot be read: {0}")]
     Io(#[from] io::Error),

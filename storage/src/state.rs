@@ -22,6 +22,7 @@ mod memtable;
 pub mod options;
 pub mod rocks;
 mod rocks_view;
+pub mod salvage;
 mod scrub;
 mod snapshot_build;
 mod snapshot_format;
@@ -37,17 +38,14 @@ mod versioned_map;
 #[derive(Debug, thiserror::Error)]
 pub enum StateOpenError {
     /// The state is older than what was durable. The log may no longer hold the missing entries.
-    #[error(
-        "the state in {dir} has lost durable commits (it is at commit {found} of {durable}); \
-         this node must rejoin as a new learner"
-    )]
+    #[error("the state in {dir} has lost durable commits (it is at commit {found} of {durable})")]
     Behind {
         dir: String,
         found: u64,
         durable: u64,
     },
     /// Files of the state are corrupt.
-    #[error("the state is corrupt: {what}; this node must rejoin as a new learner")]
+    #[error("the state is corrupt: {what}")]
     Damaged { what: String },
     /// The directory belongs to another node.
     #[error(
@@ -59,10 +57,7 @@ pub enum StateOpenError {
         expected: String,
     },
     /// There should be a state, but there is none.
-    #[error(
-        "the state in {dir} is missing: the directory was wiped; remove its remaining files and \
-         join again as a new node"
-    )]
+    #[error("the state in {dir} is missing: the directory was wiped")]
     Missing { dir: String },
     #[error(transparent)]
     Fault(#[from] Fault),

@@ -37,6 +37,27 @@ fn is_damaged(dir: &Path) -> bool {
 }
 
 #[test]
+fn salvage_corrects_a_flipped_bit_and_never_hides_a_lost_end() {
+    let dir = tempfile::tempdir().unwrap();
+    let last = log_of_everything(dir.path()).pop().unwrap();
+    let salvage = || storage::log::salvage::read(dir.path()).unwrap();
+    let (intact, whole) = (salvage(), fs::read(&last).unwrap());
+    assert!(intact.has_end && intact.corruption.is_none() && intact.entries.len() == 22);
+    for offset in (0..used(&whole)).step_by(13) {
+        let mut bytes = whole.clone();
+        bytes[offset] ^= 1 << (offset % 8);
+        fs::write(&last, &bytes).unwrap();
+        let log = salvage();
+        assert!(
+            log.entries == intact.entries && log.has_end && log.corruption.is_some(),
+            "{offset}"
+        );
+        fs::write(&last, &whole[..offset]).unwrap();
+        assert!(!salvage().has_end, "{offset}");
+    }
+}
+
+#[test]
 fn one_flipped_bit_in_what_was_synced_is_damage() {
     let dir = tempfile::tempdir().unwrap();
     for segment in log_of_everything(dir.path()) {

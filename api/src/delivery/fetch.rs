@@ -88,7 +88,15 @@ impl Fetcher {
 
     /// Returns the cache, if it may have this file.
     pub(super) fn cache(&self, file: &MediaFile) -> Option<&MediaCache> {
-        file.video.and(self.0.cache.as_ref())
+        file.video.and(self.active_cache())
+    }
+
+    /// Videos on this node's disk are not cached: that would only halve its capacity.
+    fn active_cache(&self) -> Option<&MediaCache> {
+        self.0
+            .cache
+            .as_ref()
+            .filter(|_| self.0.blobs.on_disk().is_none())
     }
 
     pub(super) fn is_cached(&self, file: &MediaFile, index: u64) -> bool {
@@ -170,7 +178,9 @@ impl Fetcher {
     }
 
     pub(super) fn warm_files<'a>(&self, files: impl Iterator<Item = (VideoId, &'a BlobRef)>) {
-        let Some(cache) = &self.0.cache else { return };
+        let Some(cache) = self.active_cache() else {
+            return;
+        };
         // Each fetch is charged a whole slice, which also limits the request rate.
         let rate = cache.options().warm_bytes_per_second;
         let cost = (SLICE_BYTES as u64 * 1_000_000).checked_div(rate);
@@ -196,7 +206,9 @@ impl Fetcher {
 
     /// Caches a video that this node has just stored in the bucket, and its cover.
     pub(crate) async fn keep_upload(&self, video: VideoId, stored: &StoredVideo) {
-        let Some(cache) = &self.0.cache else { return };
+        let Some(cache) = self.active_cache() else {
+            return;
+        };
         let [file, cover] = [&stored.video, &stored.cover].map(|blob| MediaFile {
             video: Some(video),
             blob: blob.clone(),

@@ -120,7 +120,7 @@ codes! {
     5003 Stopped               503 503 "this node has stopped after a failure: use another node";
     5004 Overloaded            503 503 "this node is overloaded: retry shortly";
     5005 BlobsUnavailable      503 503 "video storage is unavailable: retry later";
-    5006 DiskLow               503 503 "this node is low on disk space: use another node or retry later";
+    5006 DiskLow               503 503 "this node is low on disk space: retry later, or at another node if the site has several";
     5007 Internal              500 500 "internal server error: retry, and report it to the operator";
     5008 UpgradeInProgress     503 503 "this feature is unavailable until all nodes are upgraded: retry later";
     5009 MailFailed            503 503 "the mail could not be sent: check the address, or retry later";

@@ -218,7 +218,15 @@ async fn serve(
     let mut response = head(requested, &etag, &blob.content_type, blob.bytes, keep)?;
     let range = requested.range(blob.bytes);
     if !range.is_empty() && *method == Method::GET {
-        let bytes = blob.bytes;
+        let (key, bytes, on_bad_blob) =
+            (blob.key.clone(), blob.bytes, app.parts.on_bad_blob.clone());
+        let is_local = app.parts.blobs.on_disk().is_some();
+        let report = move |error: &blob::Error| {
+            log_if_missing(error, bytes);
+            if is_local || matches!(error, blob::Error::NotFound { .. }) {
+                on_bad_blob(&key);
+            }
+        };
         let player = Player::new(&app.fetcher, file, range, permit.viewer.clone());
         let stream = if player.is_cached() {
             player.play().await
@@ -229,8 +237,8 @@ async fn serve(
         if may_be_stale && matches!(stream, Err(blob::Error::NotFound { .. })) {
             return Ok(None);
         }
-        let stream = stream.inspect_err(|error| log_if_missing(error, bytes))?;
-        let stream = stream.inspect_err(move |error| log_if_missing(error, bytes));
+        let stream = stream.inspect_err(&report)?;
+        let stream = stream.inspect_err(report);
         *response.body_mut() = Body::from_stream(stream);
     }
     Ok(Some(response))

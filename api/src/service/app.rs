@@ -73,8 +73,10 @@ pub struct NodeParts {
     pub mailer: Option<Mailer>,
     /// A directory only for uploads in progress. Its contents are deleted at startup.
     pub spool: PathBuf,
-    /// Whether the spool's disk has enough free space for uploads.
-    pub room: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// Measures the disk of the spool, and of local videos.
+    pub space: Arc<dyn Fn() -> crate::upload::UploadSpace + Send + Sync>,
+    /// Called with the key of a blob that turned out to be missing, truncated or corrupt.
+    pub on_bad_blob: Arc<dyn Fn(&str) + Send + Sync>,
     /// False while the bucket is known to be unusable. [`Health`] reports this, but the node stays
     /// ready.
     pub is_bucket_usable: Arc<dyn Fn() -> bool + Send + Sync>,
@@ -201,7 +203,7 @@ impl App {
             blobs: Arc::clone(&parts.blobs),
             clock: Arc::clone(&parts.clock),
             random: Arc::clone(&parts.random),
-            room: Arc::clone(&parts.room),
+            space: Arc::clone(&parts.space),
             pictures: Arc::clone(&pictures),
         };
         let fetcher = Fetcher::new(Arc::clone(&parts.blobs), parts.cache.clone());

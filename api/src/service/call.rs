@@ -6,7 +6,7 @@ use http::request;
 use model::command::{Operation, Reply, RequestId};
 use model::error::Fault;
 use model::id::UserId;
-use model::idempotency::{IdempotencyKey, Idempotent};
+use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
 use model::level;
 use model::token::TokenHash;
 use raft::interface::Error as ReplicaError;
@@ -250,9 +250,19 @@ impl Call {
         actor: Option<TokenHash>,
         operation: Operation,
     ) -> Result<Written, ApiError> {
+        self.write_with(actor, None, operation).await
+    }
+
+    /// Like [`Call::write`]. `sent` is the fingerprint of the client's request, if that may differ from `operation`.
+    pub(super) async fn write_with(
+        &self,
+        actor: Option<TokenHash>,
+        sent: Option<u64>,
+        operation: Operation,
+    ) -> Result<Written, ApiError> {
         // An older leader could not even decode a newer command.
         self.require_level(operation.level()).await?;
-        let operation = self.with_key(actor, operation).await?;
+        let operation = self.with_key(actor, sent, operation).await?;
         let parts = &self.app.parts;
         let proposal = Proposal {
             request: RequestId(seam::id(&*parts.random)),
@@ -354,6 +364,7 @@ impl Call {
     async fn with_key(
         &self,
         actor: Option<TokenHash>,
+        sent: Option<u64>,
         operation: Operation,
     ) -> Result<Operation, ApiError> {
         let route = self.trace.steps().route;
@@ -364,10 +375,16 @@ impl Call {
         if !self.has_level(level::IDEMPOTENCY_KEYS).await? {
             return Ok(operation);
         }
-        Ok(Operation::Idempotent(Idempotent {
+        let write = Idempotent {
             key,
             operation: Box::new(operation),
-        }))
+        };
+        Ok(match sent {
+            Some(fingerprint) if self.has_level(level::FINGERPRINTS).await? => {
+                Fingerprinted { fingerprint, write }.into()
+            }
+            _ => write.into(),
+        })
     }
 
     async fn read_anonymously(&self) -> Result<Reader, ApiError> {

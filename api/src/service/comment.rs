@@ -1,7 +1,10 @@
 //! Comments on videos.
-use model::command::{Operation, Reply};
+use model::command::Reply;
 use model::comment::{AddComment, AddReply, CommentItem};
 use model::id::CommentId;
+use model::idempotency::fingerprint;
+use model::key::{CommentOn, Newest};
+use model::read::Read as _;
 use model::visibility::VideoRef;
 
 use crate::http::error::{ApiError, Code};
@@ -21,19 +24,21 @@ pub(crate) async fn add(
     text: Input<'_>,
 ) -> Result<CommentItem, ApiError> {
     let lines = text::lines(text.field, text.value.trim(), TEXT_CHARACTERS_MAX)?;
-    let text = call
-        .app
-        .filtered(text.field, lines, |words| words.comments)?;
-    let operation = match reply_to {
-        None => Operation::AddComment(AddComment { video, text }),
-        Some(reply_to) => Operation::AddReply(AddReply {
-            video,
-            reply_to,
-            text,
-        }),
+    let operation = |text| match reply_to {
+        None => with_link(link, AddComment { video, text }),
+        Some(reply_to) => with_link(
+            link,
+            AddReply {
+                video,
+                reply_to,
+                text,
+            },
+        ),
     };
+    let sent = fingerprint(&operation(lines.clone()));
+    let filtered = call.app.filtered(text.field, lines, |words| words.comments);
     let written = call
-        .write(Some(caller.token), with_link(link, operation))
+        .write_checked(caller, sent, filtered.map(operation))
         .await?;
     let (comment, reply_to) = match &written.reply {
         Reply::Commented { comment } => (comment, None),
@@ -43,10 +48,15 @@ pub(crate) async fn add(
     let reader = call.read_on(caller, &written).await?;
     let author = model::user::profile(&reader.view, Some(caller.user), comment.author)?
         .ok_or(Code::UserNotFound)?;
+    // A retry shows the text as the first request stored it.
+    let stored = reader.view.read(&CommentOn {
+        video,
+        comment: Newest(comment.id),
+    })?;
     Ok(CommentItem {
         id: comment.id,
         author,
-        text: comment.text.clone(),
+        text: stored.map_or_else(|| comment.text.clone(), |it| it.text),
         created: comment.created,
         reply_to,
         reply_count: 0,

@@ -1,11 +1,20 @@
 //! The `Idempotency-Key` header: a write that is retried with the same key takes effect once.
 //!
-//! Keys are stored in the replicated state, so the retry may go to any node.
+//! Keys are stored in the replicated state, so the retry may go to any node. A retry is recognised by what the
+//! client sent, so it gets the first reply even if a setting would now change or reject the request.
 use http::{HeaderMap, HeaderName};
-use model::idempotency::IdempotencyKey;
+use model::command::Operation;
+use model::error::Rejection;
+use model::idempotency::{IdempotencyKey, KeyedReply};
+use model::key;
+use model::read::Read as _;
+use raft::interface::Written;
 use sha2::{Digest, Sha256};
 
 use crate::http::error::{ApiError, Code};
+use crate::http::trace::WriteStatus;
+use crate::service::call::Call;
+use crate::service::session::Caller;
 
 const IDEMPOTENCY_HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 
@@ -26,6 +35,70 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyK
         .split_first_chunk()
         .expect("a hash is longer than a key");
     Ok(Some(IdempotencyKey(*key)))
+}
+
+/// Returns the fingerprint of a request that includes a file. Only the last part may vary in length.
+pub(super) fn fingerprint_of(parts: &[&[u8]]) -> u64 {
+    let hash = parts
+        .iter()
+        .fold(Sha256::new(), Sha256::chain_update)
+        .finalize();
+    bytes::Buf::get_u64(&mut &hash[..])
+}
+
+impl Call {
+    /// Writes an operation that settings may have changed or rejected. `sent` is the fingerprint of the request
+    /// before that.
+    pub(crate) async fn write_checked(
+        &self,
+        caller: Caller,
+        sent: u64,
+        checked: Result<Operation, ApiError>,
+    ) -> Result<Written, ApiError> {
+        let error = match checked {
+            Ok(operation) => match self
+                .write_with(Some(caller.token), Some(sent), operation)
+                .await
+            {
+                Err(error) if error.code == Code::DiskLow => error,
+                written => return written,
+            },
+            Err(error) => error,
+        };
+        match self.first_write(caller).await? {
+            Some((fingerprint, written)) if fingerprint == sent => {
+                self.trace.set_write(WriteStatus::Applied);
+                Ok(written)
+            }
+            Some(_) => Err(Rejection::KeyReused.into()),
+            None => Err(error),
+        }
+    }
+
+    /// Returns the fingerprint and the result of the write that has used this request's key, if any.
+    pub(crate) async fn first_write(
+        &self,
+        caller: Caller,
+    ) -> Result<Option<(u64, Written)>, ApiError> {
+        let Some(key) = self.idempotency_key else {
+            return Ok(None);
+        };
+        let reader = self.read_behind_barrier().await?;
+        let first = reader.view.read(&key::UsedKey {
+            user: caller.user,
+            key,
+        })?;
+        Ok(first.map(|KeyedReply { fingerprint, reply }| {
+            (
+                fingerprint,
+                Written {
+                    reply,
+                    position: reader.position,
+                    answered_after: std::time::Duration::ZERO,
+                },
+            )
+        }))
+    }
 }
 
 #[cfg(test)]

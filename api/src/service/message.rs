@@ -1,5 +1,6 @@
 //! Chat messages.
 use model::id::UserId;
+use model::idempotency::fingerprint;
 use model::message::{SendMessage, SendVideo};
 use model::visibility::VideoRef;
 use raft::interface::Written;
@@ -24,13 +25,15 @@ pub(crate) async fn send(
         Some(_) if text.value.trim().is_empty() => String::new(),
         _ => text::lines(text.field, text.value, TEXT_CHARACTERS_MAX)?,
     };
-    let text = call
-        .app
-        .filtered(text.field, lines, |words| words.messages)?;
-    let message = SendMessage { to, text };
-    let operation = match video {
-        Some(VideoRef { id: video, link }) => with_link(link, SendVideo { message, video }),
-        None => message.into(),
+    let operation = |text| {
+        let message = SendMessage { to, text };
+        match video {
+            Some(VideoRef { id: video, link }) => with_link(link, SendVideo { message, video }),
+            None => message.into(),
+        }
     };
-    call.write(Some(caller.token), operation).await
+    let sent = fingerprint(&operation(lines.clone()));
+    let filtered = call.app.filtered(text.field, lines, |words| words.messages);
+    call.write_checked(caller, sent, filtered.map(operation))
+        .await
 }

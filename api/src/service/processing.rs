@@ -93,7 +93,8 @@ impl MediaProcessor {
             .parts
             .blobs
             .read(&blob.key, ByteRange::Whole)
-            .await?
+            .await
+            .inspect_err(|_| (self.0.parts.on_bad_blob)(&blob.key))?
             .stream;
         while file.bytes() <= blob.bytes
             && let Some(chunk) = chunks.try_next().await?
@@ -102,6 +103,7 @@ impl MediaProcessor {
         }
         let file = file.finish().await?;
         if file.sha256 != blob.sha256 {
+            (self.0.parts.on_bad_blob)(&blob.key);
             return Err(ProcessError::Transient(format!(
                 "blob {} is corrupt: checksum mismatch",
                 blob.key
@@ -136,7 +138,9 @@ async fn inspect(path: &Path) -> Result<Clip, ProcessError> {
 impl Processor for MediaProcessor {
     fn is_ready(&self) -> bool {
         let parts = &self.0.parts;
-        self.0.health.has_settings() && (parts.is_bucket_usable)() && (parts.room)()
+        self.0.health.has_settings()
+            && (parts.is_bucket_usable)()
+            && (parts.space)().spare_bytes > 0
     }
 
     async fn clean(&self, video: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError> {

@@ -1,4 +1,5 @@
 //! Editing the caller's profile: display name, bio and avatar.
+use model::idempotency::fingerprint;
 use model::level;
 use model::profile::{EditProfile, SetAvatar};
 use raft::interface::Written;
@@ -21,18 +22,32 @@ pub(crate) async fn edit(
     display_name: Option<Input<'_>>,
     bio: Option<Input<'_>>,
 ) -> Result<Written, ApiError> {
+    let raw = |input: Option<Input<'_>>| input.map(|it| it.value.trim().to_owned());
+    let sent = fingerprint(
+        &EditProfile {
+            display_name: raw(display_name),
+            bio: raw(bio),
+        }
+        .into(),
+    );
     let display_name = unless_empty(display_name, |field, value| {
         text::check_line(field, value, DISPLAY_NAME_CHARACTERS_MAX)?;
         text::check_direction(field, value)?;
         call.app
             .filtered(field, value.to_owned(), |words| words.names)
-    })?;
+    });
     let bio = unless_empty(bio, |field, value| {
         let lines = text::lines(field, value, BIO_CHARACTERS_MAX)?;
         call.app.filtered(field, lines, |words| words.comments)
-    })?;
-    let edit = EditProfile { display_name, bio };
-    call.write(Some(caller.token), edit.into()).await
+    });
+    let edit = display_name.and_then(|display_name| {
+        Ok(EditProfile {
+            display_name,
+            bio: bio?,
+        }
+        .into())
+    });
+    call.write_checked(caller, sent, edit).await
 }
 
 /// Re-encodes `image`, stores it in the bucket, and makes it the caller's avatar. If the write fails, the
@@ -45,9 +60,14 @@ pub(crate) async fn set_avatar(
     call.require_level(level::ACCOUNTS).await?;
     let uploads = &call.app.uploads;
     let _slot = uploads.enter_as(caller.user).await?;
-    let image = Some(uploads.store_avatar(image).await?);
-    call.write(Some(caller.token), SetAvatar { image }.into())
-        .await
+    let stored = uploads.store_avatar(image).await;
+    let operation = stored.map(|blob| SetAvatar { image: Some(blob) }.into());
+    call.write_checked(
+        caller,
+        super::idempotency::fingerprint_of(&[image]),
+        operation,
+    )
+    .await
 }
 
 fn unless_empty(

@@ -63,6 +63,15 @@ impl<'a> Resumable<'a> {
             return Err(Code::UploadOffset.into());
         }
         self.check_size(length.or(self.state.length), size)?;
+        if self.call.app.parts.blobs.on_disk().is_some() {
+            let total = length
+                .or(self.state.length)
+                .unwrap_or(offset.saturating_add(size));
+            self.call
+                .app
+                .uploads
+                .check_space_for_video(total, total - offset)?;
+        }
         if length.is_some() && length != self.state.length {
             self.commit(length, None).await?;
         }
@@ -118,6 +127,8 @@ impl<'a> Resumable<'a> {
         // The upload's bytes are already counted.
         call.precheck_upload(caller, 0).await?;
         let Call { app, origin, .. } = call;
+        app.uploads
+            .check_space_for_video(upload.state.offset(), 0)?;
         let options = app.options().upload.clone();
         let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, true)?;
         for piece in &upload.state.pieces {

@@ -15,6 +15,7 @@ use model::upload::PublishUpload;
 use model::video::{self, Publish};
 use model::visibility::{Audience, Labels};
 use raft::interface::Written;
+use sha2::{Digest as _, Sha256};
 use tokio::time;
 
 use crate::delivery::outage::RESTART_MAX;
@@ -29,6 +30,7 @@ use crate::limits::rate_limit::LimitScope;
 use crate::seam;
 use crate::service::app::App;
 use crate::service::call::Call;
+use crate::service::idempotency::fingerprint_of;
 use crate::service::processing::properties;
 use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
@@ -98,21 +100,35 @@ pub(crate) async fn publish<F: UploadForm>(
 ) -> Result<(F, Caller, Written), ApiError> {
     let (head, body) = request.into_parts();
     let options = app.options().upload.clone();
-    let bytes_max = options.bytes_max.saturating_add(FORM_BYTES_MAX);
+    let length = declared(&head.headers).unwrap_or(0);
+    let mut bytes_max = options.bytes_max.saturating_add(FORM_BYTES_MAX);
+    let admitted = if length > bytes_max {
+        Err(too_large(options.bytes_max))
+    } else {
+        app.uploads.check_space_for_video(length, 0)
+    };
+    let form = begin(&head);
+    // A retry must get its first response. Whether this is one is known once the token has arrived.
+    let may_be_retry = form
+        .as_ref()
+        .is_ok_and(|it| it.call().idempotency_key.is_some());
+    if may_be_retry {
+        // The limit may have been lowered since the first request.
+        bytes_max = bytes_max.max(crate::options::UploadOptions::default().bytes_max);
+    }
     let body = UploadBody::of(&head.headers, body, bytes_max, &options, &app.drain);
     let mut upload = Upload {
-        form: begin(&head)?,
+        form: form?,
         caller: None,
-        bytes_min: declared(&head.headers).map_or(1, |it| it.saturating_sub(FORM_BYTES_MAX).max(1)),
+        bytes_min: length.saturating_sub(FORM_BYTES_MAX).max(1),
         user_slot: None,
+        rejection: admitted.err(),
         video: None,
+        sha256: None,
         resumable: None,
     };
-    if declared(&head.headers).is_some_and(|size| size > bytes_max) {
-        return Err(too_large(options.bytes_max));
-    }
-    if !(app.parts.room)() {
-        return Err(Code::DiskLow.into());
+    if let Some(error) = upload.rejection.take_if(|_| !may_be_retry) {
+        return Err(error);
     }
     let boundary = multipart::boundary(&head.headers)
         .map_err(|why| ApiError::new(Code::BodyMalformed, why))?
@@ -145,7 +161,9 @@ pub(crate) async fn publish_resumable<F: UploadForm>(
         caller: Some(caller),
         bytes_min: 0,
         user_slot,
+        rejection: None,
         video: None,
+        sha256: None,
         resumable: Some(id),
     };
     complete(&app, upload, slot, connection).await
@@ -207,7 +225,11 @@ struct Upload<F> {
     /// A lower bound of the video's size, from the request's `Content-Length`.
     bytes_min: u64,
     user_slot: Option<Share<UserId>>,
+    /// Why a new video would be rejected. The file is then only hashed, to compare it with the first request.
+    rejection: Option<ApiError>,
     video: Option<ReceivedVideo>,
+    /// Of the file in the form, once it has arrived.
+    sha256: Option<[u8; 32]>,
     /// The id of the resumable upload that has the video.
     resumable: Option<u64>,
 }
@@ -218,8 +240,8 @@ impl<F: UploadForm> Upload<F> {
         let failed = |error| body_error(error, bytes_max);
         while let Some(head) = multipart.next_field().await.map_err(failed)? {
             let name = head.name.as_str();
-            if name == F::FILE && self.video.is_none() {
-                self.video = Some(self.receive_video(&mut multipart).await?);
+            if name == F::FILE && self.sha256.is_none() {
+                self.sha256 = Some(self.receive_video(&mut multipart).await?);
             } else if F::TEXTS.contains(&name) || F::OPTIONAL.contains(&name) {
                 let mut value = BytesMut::new();
                 while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
@@ -236,19 +258,32 @@ impl<F: UploadForm> Upload<F> {
         Ok(())
     }
 
+    /// Returns the SHA-256 of the file.
     async fn receive_video(
         &mut self,
         multipart: &mut Multipart<UploadBody>,
-    ) -> Result<ReceivedVideo, ApiError> {
+    ) -> Result<[u8; 32], ApiError> {
         let Call { app, origin, .. } = self.form.call();
         let options = app.options().upload.clone();
         let is_proven = self.caller.is_some();
-        let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, is_proven)?;
         let failed = |error| body_error(error, options.bytes_max);
+        match &self.rejection {
+            // Only a known retry may exceed the size limit.
+            Some(error) if !is_proven && error.code != Code::DiskLow => return Err(error.clone()),
+            Some(_) => {
+                let mut hash = Sha256::new();
+                while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
+                    hash.update(chunk);
+                }
+                return Ok(hash.finalize().into());
+            }
+            None => {}
+        }
+        let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, is_proven)?;
         while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
             video.write(chunk).await?;
         }
-        video.end().await
+        Ok(self.video.insert(video.end().await?).sha256())
     }
 
     /// Verifies the token and the quotas as soon as the token has arrived, so that a rejection ends the upload early.
@@ -257,7 +292,22 @@ impl<F: UploadForm> Upload<F> {
         if self.caller.is_none() && !call.credential.is_missing() {
             let caller = call.authenticate().await?;
             call.limit_user(LimitScope::UploadPerUser, caller)?;
-            call.precheck_upload(caller, self.bytes_min).await?;
+            let first = call
+                .first_write(caller)
+                .await?
+                .map(|(_, written)| written.reply);
+            if first
+                .as_ref()
+                .is_some_and(|it| !matches!(it, Reply::Published { .. }))
+            {
+                return Err(Code::IdempotencyKeyReused.into());
+            } else if first.is_none() {
+                self.rejection.clone().map_or(Ok(()), Err)?;
+                call.precheck_upload(caller, self.bytes_min).await?;
+            } else if call.has_level(level::FINGERPRINTS).await? {
+                self.rejection
+                    .get_or_insert_with(|| Code::Unavailable.into());
+            }
             self.user_slot = Some(call.app.uploads.enter_as(caller.user).await?);
             self.caller = Some(caller);
         }
@@ -265,19 +315,49 @@ impl<F: UploadForm> Upload<F> {
     }
 
     async fn finish(&mut self) -> Result<(Caller, Written), ApiError> {
-        let (caller, title) = self.check()?;
+        let caller = self.caller.ok_or(Code::TokenMissing)?;
+        let (sharing, labels) = self.form.choices()?;
+        let choices = [
+            sharing.audience.map_or(0, |it| it as u8 + 1),
+            sharing.comments_off.map_or(2, u8::from),
+            labels.is_sensitive.into(),
+            labels.is_ai_generated.into(),
+        ];
+        let sent = fingerprint_of(&[
+            &self.sha256.unwrap_or_default(),
+            &choices,
+            self.form.title()?.trim().as_bytes(),
+        ]);
+        let stored = self.store(caller, sharing, labels).await;
         let call = self.form.call();
-        let (mut sharing, labels) = self.form.choices()?;
+        let written = match (stored, self.resumable) {
+            (Ok((operation, stored)), _) => write(call, caller, sent, operation, stored).await?,
+            // An earlier or a concurrent request may have published the video.
+            (Err(error), Some(id)) => earlier_reply(call, caller, id).await?.ok_or(error)?,
+            (Err(error), None) => call.write_checked(caller, sent, Err(error)).await?,
+        };
+        if let Some(id) = self.resumable {
+            Pieces::of(&call.app.uploads, caller.user, id)
+                .remove_all()
+                .await;
+        }
+        Ok((caller, written))
+    }
+
+    /// Validates and stores the video. Returns the command that publishes it.
+    async fn store(
+        &mut self,
+        caller: Caller,
+        mut sharing: Sharing,
+        labels: Labels,
+    ) -> Result<(Operation, StoredVideo), ApiError> {
+        self.rejection.take().map_or(Ok(()), Err)?;
+        let call = self.form.call();
+        let title = checked_title(&call.app, self.form.title()?)?;
         let video = match (self.video.take(), self.resumable) {
             (Some(video), _) => video,
             (None, None) => return Err(ApiError::missing(F::FILE)),
-            (None, Some(id)) => match Resumable::assemble(call, caller, id).await {
-                Ok(video) => video,
-                // An earlier or a concurrent request may have published the upload.
-                Err(error) => {
-                    return Ok((caller, earlier_reply(call, caller, id).await?.ok_or(error)?));
-                }
-            },
+            (None, Some(id)) => Resumable::assemble(call, caller, id).await?,
         };
         if sharing.audience.is_some_and(|it| it != Audience::Public)
             || sharing.comments_off == Some(true)
@@ -324,18 +404,7 @@ impl<F: UploadForm> Upload<F> {
             (_, level::RENDITIONS..) => video.video.into(),
             _ => video.video.publish.into(),
         };
-        let written = write(call, caller, operation, stored).await?;
-        if let Some(id) = self.resumable {
-            let pieces = Pieces::of(&call.app.uploads, caller.user, id);
-            pieces.remove_all().await;
-        }
-        Ok((caller, written))
-    }
-
-    fn check(&self) -> Result<(Caller, String), ApiError> {
-        let caller = self.caller.ok_or(Code::TokenMissing)?;
-        let title = checked_title(&self.form.call().app, self.form.title()?)?;
-        Ok((caller, title))
+        Ok((operation, stored))
     }
 }
 
@@ -343,12 +412,13 @@ impl<F: UploadForm> Upload<F> {
 async fn write(
     call: &Call,
     caller: Caller,
+    sent: u64,
     operation: Operation,
     stored: StoredVideo,
 ) -> Result<Written, ApiError> {
     let may_repeat =
         call.idempotency_key.is_some() || matches!(operation, Operation::PublishUpload(_));
-    let written = call.write(Some(caller.token), operation).await;
+    let written = call.write_checked(caller, sent, Ok(operation)).await;
     let is_unused = match &written {
         // If this check fails, the sweeper decides later.
         Ok(written) => may_repeat && is_repeat(call, written, &stored).await == Ok(true),
@@ -358,6 +428,8 @@ async fn write(
     if is_unused {
         stored.remove(&call.app.uploads).await;
     } else if let Ok(Reply::Published { video, .. }) = written.as_ref().map(|it| &it.reply) {
+        call.app.uploads.confirm(&stored.video).await;
+        call.app.uploads.confirm(&stored.cover).await;
         call.app.fetcher.keep_upload(*video, &stored).await;
     }
     written

@@ -65,6 +65,9 @@ impl<'a> Pieces<'a> {
 
     /// Stores a new piece. While the bucket is unavailable, retries for `bucket_wait`.
     pub(crate) async fn put(&self, bytes: Bytes, bucket_wait: Duration) -> Result<Piece, ApiError> {
+        if self.uploads.parts.blobs.on_disk().is_some() {
+            self.uploads.check_space(bytes.len() as u64)?;
+        }
         let piece = Piece {
             tag: u64::from_be_bytes(seam::random(&*self.uploads.parts.random)),
             bytes: bytes.len() as u64,

@@ -5,8 +5,9 @@
 //!
 //! Only blobs that certainly belong to this cluster are deleted: those under its id, provided that no other cluster
 //! with the same id has left a mark there ([`marks`]). Blobs without a cluster id are deleted only after an
-//! operator has claimed them.
+//! operator has claimed them. A local disk holds the only copy, so it has a stricter rule ([`local`]).
 mod audit;
+mod local;
 mod marks;
 
 use std::sync::Arc;
@@ -83,19 +84,18 @@ impl Sweeper {
         if level::of(&self.read(Consistency::Local).await?.view)? < level::BUCKET_MARKS {
             return Ok(swept);
         }
+        if let Some(disk) = self.blobs.on_disk() {
+            swept = self.sweep_disk(disk).await?;
+            self.report_erasure().await?;
+            return Ok(swept);
+        }
         self.mark().await?;
         let is_claimed = self.check_marks().await?;
-        for folder in self.folders(is_claimed).into_iter().map(Some).chain([None]) {
-            let mut keys = match &folder {
-                Some(folder) => self.blobs.list(folder),
-                // After a restore, the local disk has blobs under the id of the former cluster.
-                None => self.blobs.list_private(),
-            };
+        for folder in self.folders(is_claimed) {
+            let mut keys = self.blobs.list(&folder);
             while let Some(entry) = keys.next().await {
                 let (key, age_s) = entry?;
-                if folder.is_none() && key.starts_with(&self.cluster) {
-                    continue;
-                }
+
                 swept.seen += 1;
                 if self.retire(&key, Duration::from_secs(age_s)).await? {
                     self.blobs.delete(&key).await?;

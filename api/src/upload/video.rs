@@ -80,8 +80,9 @@ impl IncomingVideo {
             return Err(ApiError::from(Code::Overloaded).by(UPLOADS));
         }
         let before = self.file.bytes();
-        if before / ROOM_BYTES < (before + size) / ROOM_BYTES && !(self.uploads.parts.room)() {
-            return Err(Code::DiskLow.into());
+        if before / ROOM_BYTES < (before + size) / ROOM_BYTES {
+            // The cleaned copy will need as much again.
+            self.uploads.check_space(before + size)?;
         }
         self.file.write(&chunk).await?;
         if self.kind.is_none() {
@@ -126,6 +127,11 @@ pub(crate) struct StoredVideo {
 }
 
 impl ReceivedVideo {
+    /// Returns the SHA-256 of the file as the client sent it.
+    pub(crate) fn sha256(&self) -> [u8; 32] {
+        self.file.sha256
+    }
+
     /// Stores the cleaned video and its cover in the bucket, or leaves nothing there. A `duration_s_max` of 0 means
     /// no limit.
     pub(crate) async fn store(
@@ -134,9 +140,7 @@ impl ReceivedVideo {
         trace: &RequestTrace,
         duration_s_max: u64,
     ) -> Result<StoredVideo, ApiError> {
-        if !(uploads.parts.room)() {
-            return Err(Code::DiskLow.into());
-        }
+        uploads.check_space(tokio::fs::metadata(&self.file.path).await?.len())?;
         let pictures = &uploads.parts.pictures;
         let (cleaned, scratch) = (uploads.spool.scratch()?, uploads.spool.scratch()?);
         trace

@@ -99,6 +99,9 @@ struct Stats {
     open_appeals: u64,
     /// Whether the operator has set a location for backups.
     has_backups: bool,
+    /// The disk space of the node that responds. Known values: `ok`, `low` (uploads will stop soon), `full` (uploads are
+    /// rejected).
+    disk: &'static str,
 }
 
 impl Case {
@@ -195,6 +198,11 @@ pub(super) async fn get_standing(call: V1Call) -> HandlerResult {
 pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
     let view = call.read_as(Role::Moderator).await?.view;
     let latest = call.api.census.clone();
+    let disk = match (call.app.parts.space)() {
+        space if space.spare_bytes == 0 => "full",
+        space if space.is_short => "low",
+        _ => "ok",
+    };
     let count = move || -> Result<Stats, Fault> {
         let length = |queue: Queue| {
             let mut ids = queue.ids(&view, None).take(COUNTED_MAX);
@@ -209,6 +217,7 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
             held_videos: length(Queue::Review)?,
             open_appeals: length(Queue::Appeals)?,
             has_backups: model::setting::is_set(&view, "backup.to")?,
+            disk,
         })
     };
     Ok(ok(&seam::run(&call.app.parts.blocking, count).await??))

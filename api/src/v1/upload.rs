@@ -7,7 +7,9 @@ use axum::response::{AppendHeaders, IntoResponse, NoContent, Response};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, request};
 use model::command::Reply;
 use model::id::ID_MAX;
-use model::upload::{CreateUpload, Upload};
+use model::idempotency::fingerprint;
+use model::time::Timestamp;
+use model::upload::{CreateUpload, Upload, expected_bytes};
 use tokio::time;
 
 use crate::http::body::{content_type, declared, too_large};
@@ -29,6 +31,8 @@ const EXTENSIONS: &str = "creation,creation-defer-length,termination,expiration"
 const ONE: &str = "/v1/uploads/{id}";
 const HTTP_DATE: &str = "%a, %d %b %Y %H:%M:%S GMT";
 const HEADER_BYTES_MAX: usize = 2_048;
+/// For this long after its creation, an upload has priority for the disk space that it has announced.
+const SPACE_RESERVED_S: u64 = 3_600;
 
 pub(super) fn routes() -> [Row<V1>; 5] {
     let rows = [
@@ -68,7 +72,7 @@ async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
     );
     let call = V1Call::receive(&api, request, 0).await?;
     let caller = authenticate(&call, &headers, LimitScope::UploadPerUser).await?;
-    let length = length(&call, &headers)?;
+    let length = number(&headers, "Upload-Length")?;
     if text(&headers, "Upload-Defer-Length")? != length.is_none().then_some("1") {
         let message = "send either Upload-Length or `Upload-Defer-Length: 1`";
         return Err(ApiError::new(Code::ParameterMissing, message));
@@ -81,7 +85,11 @@ async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
         metadata: metadata.to_owned(),
         lifetime_ms: lifetime_s.saturating_mul(1_000),
     };
-    let written = call.write(Some(caller.token), create.into()).await?;
+    let create = create.into();
+    let (sent, admitted) = (fingerprint(&create), admit(&call, &headers).await);
+    let written = call
+        .write_checked(caller, sent, admitted.map(|()| create))
+        .await?;
     let Reply::Recorded { id } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };
@@ -90,6 +98,30 @@ async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
     // A relative URL, so that the client stays at the balancer or the path prefix that it came through.
     let folder = if has_slash { "" } else { "uploads/" };
     Ok(([("location", format!("{folder}{id}"))], response).into_response())
+}
+
+/// Checks a new upload against the size limit, and against the disk space that other uploads leave.
+async fn admit(call: &Call, headers: &HeaderMap) -> Result<(), ApiError> {
+    let length = length(call, headers)?.unwrap_or(0);
+    let mut piece_bytes = length;
+    if call.app.parts.blobs.on_disk().is_some() {
+        let view = call.read_locally().await?.view;
+        let rest_s = call
+            .app
+            .options()
+            .upload
+            .resumable_lifetime_s
+            .saturating_sub(SPACE_RESERVED_S);
+        let expires_min = Timestamp(
+            call.now(&view)?
+                .0
+                .saturating_add(rest_s.saturating_mul(1_000)),
+        );
+        // Announcing an upload costs nothing, so that must not take all space from other users.
+        let expected_max = (call.app.parts.space)().spare_bytes / 4 * 3;
+        piece_bytes = length.saturating_add(expected_bytes(&view, expires_min)?.min(expected_max));
+    }
+    call.app.uploads.check_space_for_video(length, piece_bytes)
 }
 
 /// `HEAD`, `PATCH` and `DELETE /v1/uploads/{id}`, or `POST` with one of these in `X-HTTP-Method-Override`.

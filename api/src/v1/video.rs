@@ -1,15 +1,19 @@
 //! Videos and likes.
 use axum::response::IntoResponse;
 use http::StatusCode;
-use model::deletion::DeleteVideo;
+use model::deletion::{DeleteVideo, ForceDelete};
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
+use model::idempotency::fingerprint;
 use model::job::{self, JobId, Task};
+use model::key::VideoById;
 use model::media::{ChooseCover, Status};
+use model::moderation::role;
 use model::page::Page;
 use model::privacy::{Sharing, UpdateVideo};
+use model::read::Read as _;
 use model::video::{self, EditVideo, VideoItem};
-use model::visibility::{self, Context, Labels, VideoRef, VideoState};
+use model::visibility::{self, Context, Labels, Role, VideoRef, VideoState};
 use raft::interface::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -279,12 +283,7 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let video = call.id("id", VideoId)?;
     let update: VideoUpdate = call.json()?;
-    let title = update.title.map(|title| checked_title(&call.app, &title));
-    let edit = EditVideo {
-        video,
-        title: title.transpose()?,
-    };
-    let mut sharing = Sharing {
+    let sharing = Sharing {
         audience: AUDIENCES.parse("audience", update.audience.as_deref())?,
         comments_off: update.comments_enabled.map(|is_on| !is_on),
         link: 0,
@@ -293,10 +292,15 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         is_sensitive: update.sensitive == Some(true),
         is_ai_generated: update.ai_generated == Some(true),
     };
-    let operation = if (sharing, labels) == Default::default() {
-        edit.into()
-    } else {
-        sharing.link = new_link(&call.app);
+    let operation = |title| {
+        let edit = EditVideo { video, title };
+        if (sharing, labels) == Default::default() {
+            return edit.into();
+        }
+        let sharing = Sharing {
+            link: new_link(&call.app),
+            ..sharing
+        };
         UpdateVideo {
             edit,
             sharing,
@@ -304,14 +308,21 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         }
         .into()
     };
-    let written = call.write(Some(caller.token), operation).await?;
+    let title = update.title.as_deref().map(str::trim);
+    let sent = fingerprint(&operation(title.map(str::to_owned)));
+    let title = title
+        .map(|title| checked_title(&call.app, title))
+        .transpose();
+    let written = call
+        .write_checked(caller, sent, title.map(operation))
+        .await?;
     Ok(ok(&Video::written(&call, caller, &written, video).await?))
 }
 
-/// Delete one of your videos
+/// Delete a video
 ///
 /// The video disappears immediately, with its likes and comments. This cannot be undone. Requires the feature
-/// `deletion`.
+/// `deletion`. An admin can also delete another user's video once it is taken down, to free its disk space.
 #[utoipa::path(
     delete, path = "/v1/videos/{id}", tag = "videos",
     responses((status = 204, description = "The video is deleted"))
@@ -319,7 +330,27 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
 pub(super) async fn delete_video(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let video = call.id("id", VideoId)?;
-    call.write_and_respond(caller, DeleteVideo { video }).await
+    let error = match call.write_and_respond(caller, DeleteVideo { video }).await {
+        Err(error)
+            if matches!(
+                error.code,
+                Code::NotTheAuthor | Code::VideoNotFound | Code::IdempotencyKeyReused
+            ) =>
+        {
+            error
+        }
+        response => return response,
+    };
+    // The takedown has recorded the reason, and informed the author.
+    let view = call.read_behind_barrier().await?.view;
+    let state = view.read(&VideoById { video })?.map(|it| it.access.state);
+    if !matches!(state, Some(VideoState::TakenDown | VideoState::Deleted))
+        || role::effective(&view, caller.user)? < Role::Admin
+    {
+        return Err(error);
+    }
+    call.write_and_respond(caller, ForceDelete::Video(video))
+        .await
 }
 
 /// Choose the cover of one of your videos

@@ -1,4 +1,5 @@
 //! A write with an `Idempotency-Key` is applied once, whichever node receives the retry.
+use api::WordAction;
 use model::cluster::Configure;
 use model::command::Operation;
 use model::level;
@@ -126,4 +127,70 @@ async fn a_key_belongs_to_one_request_that_was_done() {
     cluster.propose(friends_only("false")).await;
     message(&client, &anna, "b", berta.id, "hi").await.ok();
     assert_eq!(client.chat(&anna, berta.id, "").await.len(), 2);
+}
+
+#[tokio::test]
+async fn a_retry_is_recognised_whatever_the_settings_are_by_then() {
+    let cluster = cluster(1).await;
+    let client = cluster.client();
+    let (anna, berta) = (
+        client.register("anna").await,
+        client.register("berta").await,
+    );
+    let video = client.publish(&anna, "one").await;
+    let configure = |action, bytes_max| {
+        let mut options = options();
+        options.words = api::WordOptions {
+            list: Some("spam,scam".to_owned()),
+            titles: action,
+            comments: action,
+            messages: action,
+            ..options.words
+        };
+        options.upload.bytes_max = bytes_max;
+        cluster.first().tuner.set(options).unwrap();
+    };
+    let send_all = async |key: &str| {
+        message(&client, &anna, &format!("m{key}"), berta.id, "spam")
+            .await
+            .ok();
+        upload(&client, &anna, &format!("u{key}"), "spam", H264)
+            .await
+            .ok();
+        for (path, field) in [
+            ("/v1/me".to_owned(), "bio"),
+            (format!("/v1/videos/{video}"), "title"),
+        ] {
+            let edit = client
+                .request(Method::PATCH, &path)
+                .bearer_auth(&anna.token)
+                .json(&serde_json::json!({field: "spam"}));
+            assert_eq!(
+                keyed(&client, &format!("{field}{key}"), edit).await.status,
+                200
+            );
+        }
+        let posted = comment(&client, &anna, &format!("c{key}"), video, "spam")
+            .await
+            .ok();
+        ["id", "content"].map(|field| posted["comment"][field].clone())
+    };
+    for (key, at_first) in [("1", WordAction::Pass), ("2", WordAction::Mask)] {
+        configure(at_first, 1 << 30);
+        let first = send_all(key).await;
+        for later in [WordAction::Pass, WordAction::Refuse, WordAction::Mask] {
+            configure(later, 1_000);
+            assert_eq!(send_all(key).await, first);
+        }
+    }
+    cluster
+        .first()
+        .has_room
+        .store(false, std::sync::atomic::Ordering::Relaxed);
+    send_all("1").await;
+    // Both are masked alike, but they are different requests.
+    message(&client, &anna, "m2", berta.id, "scam")
+        .await
+        .failed(422, 1009);
+    assert_eq!(client.chat(&berta, anna.id, "0").await.len(), 2);
 }

@@ -408,7 +408,7 @@ const TEXTS = {
   error5001: ["The server can’t do this right now. Try again in a moment.", "服务暂时不可用，请稍后再试。"],
   error5004: ["Very busy right now. Try again in a moment.", "服务器繁忙，请稍后再试。"],
   error5005: ["Videos can’t be stored right now. Try again later.", "暂时无法存储视频，请稍后再试。"],
-  error5006: ["The server is out of space. Try again later.", "服务器空间不足，请稍后再试。"],
+  error5006: ["This site is out of storage space. Try again once its admin has freed some.", "本站存储空间不足，请在管理员清理空间后重试。"],
   error5007: ["Something went wrong on the server. Try again.", "服务器出错了，请重试。"],
   error5009: [
     "The email couldn’t be sent. Check the address, or try again later.",

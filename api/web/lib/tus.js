@@ -8,6 +8,7 @@ const CHUNK_BYTES = 8 << 20;
 /** When a proxy rejects a chunk as too large, its size is halved, down to this. */
 const CHUNK_BYTES_MIN = 1 << 18;
 const TOO_LARGE = 4003;
+const DISK_LOW = 5006;
 /** After this time without progress or a response, the connection counts as lost. */
 const STALL_MS = 15_000;
 /** The user is told earlier. */
@@ -69,6 +70,8 @@ export async function persistently(send, { signal, report }) {
       return await ask(send, signal);
     } catch (failure) {
       if (signal.aborted || failure.isRefusal || !(failure instanceof Failure)) throw failure;
+      // Every node was tried. Waiting would look like a lost connection.
+      if (failure.code === DISK_LOW) throw failure;
     }
     report({ isWaiting: true });
     await new Promise((resolve) => {
@@ -146,6 +149,7 @@ function succeeded(request) {
   if (status >= 200 && status < 300) return request;
   let problem = request.response;
   if (request.getResponseHeader("Tus-Resumable")) {
+    if (problem?.code === DISK_LOW) throw new Failure({ ...problem, status: 503 });
     // Both mean: get the offset again, and continue.
     if (status === 409 || status === 423) throw new Failure({ status: 503, detail: "interrupted" });
     // A response to HEAD has no body.

@@ -59,6 +59,11 @@ function Console({ page, user }) {
 function Tabs({ page }) {
   const { counts, failure } = useStore(stats);
   useEffect(loadStats, []);
+  // Deleted videos free their space a few seconds later.
+  useEffect(() => {
+    const timer = counts?.disk === "full" && setTimeout(loadStats, 3_000);
+    return () => clearTimeout(timer);
+  }, [counts]);
   const tab = (name, sign) => html`
     <a href="#/moderation/${name}" aria-current=${name === page ? "page" : undefined}>${sign} ${t(`tab.${name}`)}</a>
   `;
@@ -66,6 +71,9 @@ function Tabs({ page }) {
   return html`
     <div class="page console">
       <h1>${t("moderation")}</h1>
+      ${["low", "full"].includes(counts?.disk) && html`
+        <p class="note" role="status"><${Icon} name="info" /><span><b>${t(`disk.${counts.disk}`)}</b> ${t("disk.hint")}</span></p>
+      `}
       <div class="tabs">
         ${[...QUEUES].map(([name, field]) => tab(name, length(counts?.[field])))}
         ${tab("manage", html`<${Icon} name="settings" />`)}

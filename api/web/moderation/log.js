@@ -1,13 +1,22 @@
 // The audit log, and one user's part of it.
+import { useState } from "preact/hooks";
+
 import { ActionCard, UserLink } from "./action.js";
+import { call } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { useMe } from "../lib/me.js";
+import { knownVideo, useRecords } from "../lib/records.js";
 import { t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { askFirst } from "../ui/menu.js";
+import { say } from "../ui/notice.js";
 
 /** `user` limits it to the decisions about the user with this id. */
 export function Log({ user }) {
   const actions = usePages("moderation/actions", undefined, { user_id: user });
+  const isAdmin = useMe().me?.role === "admin";
   if (actions.isEmpty) return html`<${Empty} icon="list" title=${t("noDecisions")} />`;
   return html`
     <ul class="cards">
@@ -20,11 +29,29 @@ export function Log({ user }) {
               ? html`<${UserLink} id=${action.moderator_id} />`
               : html`<span>${t(action.automated ? "aService" : "theOperator")}</span>`}
           </p>
-        `} />
+        `}>
+          ${isAdmin && action.kind === "take_down" && action.target.kind === "video" && html`
+            <${DeleteVideo} id=${action.target.video_id} />
+          `}
+        <//>
       `)}
     </ul>
     <${ListEnd} ...${actions} />
   `;
+}
+
+/** A takedown keeps the files, in case of an appeal. */
+function DeleteVideo({ id }) {
+  const [isDeleted, setDeleted] = useState(false);
+  useRecords();
+  if (isDeleted || knownVideo(id)?.status !== "taken_down") return null;
+  const run = async () => {
+    await call("DELETE", `videos/${id}`, { key: newKey() });
+    setDeleted(true);
+    say(t("videoDeleted"));
+  };
+  const confirm = () => askFirst({ title: t("askDeleteVideo"), text: t("deleteTakenDownHint"), action: t("delete"), run });
+  return html`<div class="buttons"><button class="button small" onClick=${confirm}>${t("deleteVideo")}</button></div>`;
 }
 
 /** A short form of a user's log, to show within a case. */

@@ -9,6 +9,13 @@ addTexts({
     "This site has no backups. If its server is lost, so is everything on it. To start them, the operator runs:",
     "本站还没有备份。如果服务器损坏，所有数据都会丢失。请运维人员运行以下命令开启备份：",
   ],
+  "disk.low": ["Storage is running low.", "存储空间即将用完。"],
+  "disk.full": ["Storage is full, so uploads are paused.", "存储空间已满，上传已暂停。"],
+  "disk.hint": [
+    "Delete videos to free space. Admins can delete taken-down videos in the audit log.",
+    "删除视频即可释放空间。管理员可以在操作日志中删除已下架的视频。",
+  ],
+  deleteTakenDownHint: ["This frees its storage. It can’t be restored, even after an appeal.", "删除后将释放存储空间，即使申诉成功也无法恢复。"],
   "tab.reports": ["Reports", "举报"],
   "tab.review": ["Review", "待审"],
   "tab.appeals": ["Appeals", "申诉"],

@@ -19,7 +19,7 @@ use ring::hmac;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::host_port::HostPort;
+use crate::config::host_port::{HostPort, with_remedy};
 use crate::config::operators::CONNECTIONS_MAX;
 use crate::config::settings;
 use crate::random;
@@ -49,6 +49,7 @@ impl OperatorPort {
     ) -> Result<Self> {
         let listener = TcpListener::bind(listen.address)
             .await
+            .map_err(|error| with_remedy(&error, &format!("--{table}-listen")))
             .with_context(|| format!("listening on {listen} ({table}.listen)"))?;
         let address = listener
             .local_addr()

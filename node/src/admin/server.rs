@@ -36,9 +36,11 @@ use crate::admin::{
     settings, show, status, tokens, traces, traffic, transfer, users,
 };
 use crate::backup::job::Backups;
+use crate::backup::scrub::Scrub;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::cluster_settings::ClusterSettings;
 use crate::data::directory::DataDirectory;
+use crate::data::disk_space::UploadDisks;
 use crate::membership::observer::Observer;
 use crate::telemetry::traces::cluster::ClusterTraces;
 
@@ -59,6 +61,8 @@ pub(crate) struct AdminContext {
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) bucket: MonitoredBucket,
     pub(crate) sweeper: Sweeper,
+    pub(crate) scrub: Scrub,
+    pub(crate) disks: UploadDisks,
     /// `None` if it could not be opened.
     pub(crate) cache: Option<api::MediaCache>,
     pub(crate) reserve: Arc<Reserve>,

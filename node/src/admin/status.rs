@@ -12,6 +12,7 @@ use transport::network::PeerId;
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::server::{AdminContext, AdminState, ReadyNode};
 use crate::admin::{blobs, clocks, community, erasure, setting_warnings};
+use crate::data::directory::repair_advice;
 use crate::data::disk_space;
 use crate::membership::observer::role_name;
 
@@ -60,6 +61,7 @@ pub(crate) async fn show(
     let survey = admin.replica.survey();
     let options = admin.settings.used().backup.clone();
     let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
+    let ffmpeg = admin.cover_worker.ffmpeg.as_ref();
     let mut shape = StatusResponse {
         cluster_id: admin.cluster_id.clone(),
         node: admin.me.0,
@@ -88,11 +90,7 @@ pub(crate) async fn show(
             .breakers()
             .map(|it| (it.name().to_owned(), it.status().name().to_owned()))
             .collect(),
-        ffmpeg: admin
-            .cover_worker
-            .ffmpeg
-            .as_ref()
-            .map(|it| it.display().to_string()),
+        ffmpeg: ffmpeg.map(|it| it.display().to_string()),
         ffmpeg_problem: admin.cover_worker.ffmpeg_problem.clone(),
         stopped: status.stopped.clone(),
         warnings: Vec::new(),
@@ -112,6 +110,8 @@ pub(crate) async fn show(
     shape.warnings.extend(of_erasure);
     shape.warnings.extend(clocks::warnings(&survey));
     shape.warnings.extend(warnings_of_node(&admin));
+    let of_seal_key = if_readable(warning_of_seal_key(&admin)).await;
+    shape.warnings.extend(of_seal_key);
     let of_settings = if_readable(setting_warnings::warnings(&state, &admin)).await;
     shape.warnings.extend(of_settings);
     Json(shape)
@@ -185,11 +185,8 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
             it.name()
         )
     }));
-    if disk_space::check(&admin.reserve).is_low {
-        warnings.push(format!(
-            "this node is low on disk space and rejects writes: `du -h --max-depth=1 {data}` shows the usage"
-        ));
-    }
+    let is_low = disk_space::check(&admin.reserve).is_low;
+    warnings.extend(admin.disks.warning(is_low, admin.bucket.is_local()));
     if admin.cache.is_none() {
         warnings.push(format!(
             "the media cache could not be opened: run `rm -r {data}/cache` and restart this node"
@@ -207,6 +204,21 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     warnings
 }
 
+/// A single node has the only copy of this key.
+async fn warning_of_seal_key(admin: &AdminContext) -> anyhow::Result<Option<String>> {
+    if admin.replica.status().addresses.len() != 1 {
+        return Ok(None);
+    }
+    let view = admin.scrub.source.read_local().await?.view;
+    let (checked, advice) = (
+        admin.directory.check_seal_key(&view),
+        repair_advice(admin.directory.path()),
+    );
+    Ok(checked
+        .err()
+        .map(|error| format!("{error}: stop the node, and {advice}")))
+}
+
 /// Warns about corrupt data that was set aside. It uses disk space until an operator deletes it.
 fn warnings_of_corruption(admin: &AdminContext) -> Vec<String> {
     match admin.directory.kept_damage() {
@@ -214,7 +226,7 @@ fn warnings_of_corruption(admin: &AdminContext) -> Vec<String> {
             .iter()
             .map(|path| {
                 let path = path.display();
-                format!("corrupt data was kept for analysis: `rm -r {path}` frees its disk space")
+                format!("corrupt data was kept for analysis: once the site works, `rm -r {path}` frees its disk space")
             })
             .collect(),
         Err(error) => vec![format!("{error:#}")],

@@ -26,12 +26,12 @@ use crate::backup::source::BackupSource;
 use crate::backup::store::{self, BackupStore};
 use crate::backup::stored_file::{Checksum, FILES, FileStream, StoredFile};
 use crate::backup::throttle::Throttle;
-use crate::backup::{archive, journal, videos};
+use crate::backup::{archive, journal, video_archive, videos};
 use crate::config::backup_location::BackupLocation;
 use crate::random;
 
 /// Where the links are while a backup is made, below the data directory.
-const WORK: &str = "backup";
+const WORK: &str = "checkpoint.tmp";
 /// The number of blobs in one list of a backup: about 20 MB.
 const BLOBS_LISTED: usize = 100_000;
 
@@ -199,7 +199,8 @@ async fn announce(
     let id = u64::from_ne_bytes(random::bytes());
     let announced = async {
         source.report(vec![BackupEvent::Started { id }]).await?;
-        retention::hold_blobs(source, &order.to, &owned.catalog, true).await
+        let needs_originals = !order.with_blobs || source.blobs.on_disk().is_none();
+        retention::hold_blobs(source, &order.to, &owned.catalog, needs_originals).await
     };
     match announced.await {
         Err(error) if order.is_scheduled => return Err(error),
@@ -309,7 +310,9 @@ impl BackupWriter<'_> {
             self.warn("`yin status` does not show this backup", reported.err());
         }
         if let Some(retention) = order.retention {
+            let archive = source.video_archive.lock().await;
             let pruned = retention::prune(&owned, retention).await;
+            drop(archive);
             self.warn(retention::FAILED, pruned.err());
             let released = async {
                 let left = Catalog::load(store).await?;
@@ -390,7 +393,14 @@ impl BackupWriter<'_> {
         for blobs in blobs.chunks(BLOBS_LISTED) {
             let mut stored = Vec::new();
             for blob in blobs {
-                stored.extend(self.copy_blob(blob).await?);
+                let (copied, originals) = (self.copy_blob(blob).await?, &*self.source.blobs);
+                if copied.as_ref() != Some(blob)
+                    || (originals.on_disk().is_some()
+                        && !videos::is_intact(blob, originals, None).await?)
+                {
+                    self.source.integrity.suspect(&blob.path);
+                }
+                stored.extend(copied);
                 self.progress.send_modify(|it| it.done_bytes += blob.bytes);
             }
             let missing = (blobs.len() - stored.len()) as u64;
@@ -419,7 +429,16 @@ impl BackupWriter<'_> {
         for _ in 0..2 {
             // A blob never changes. To read all videos again for each backup would take hours.
             if self.known.contains(&file.sha256) {
-                return Ok(Some(file));
+                let is_corrupt = self
+                    .source
+                    .integrity
+                    .record
+                    .lock()
+                    .corrupt_copies
+                    .contains(&file.path);
+                let is_there = (!is_corrupt && self.store.check_size(&file).await.is_ok())
+                    || video_archive::copy(self.source, &self.store, &file, &self.throttle).await?;
+                return Ok(is_there.then_some(file));
             }
             let read = self.source.blobs.read(&file.path, ByteRange::Whole).await;
             let chunks = match read {
@@ -459,7 +478,7 @@ pub(crate) fn list(root: &Path, directory: &Path) -> Result<Vec<(String, u64)>> 
             let below = path.strip_prefix(root)?.to_str();
             let below = below.context("the state contains a file with an invalid name")?;
             files.push((below.to_owned(), metadata.len()));
-        } else {
+        } else if !path.ends_with("lost+found") {
             files.extend(list(root, &path)?);
         }
     }

@@ -54,7 +54,9 @@ pub(crate) async fn run(
         }
     }
 
+    let archive = source.video_archive.lock().await;
     retention::prune(&owned, Retention::Without(expired)).await?;
+    drop(archive);
     let left = Catalog::load(store).await?;
     retention::hold_blobs(source, location, &left, false).await?;
     if let Some(name) = left.begun.first() {

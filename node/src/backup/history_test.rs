@@ -464,6 +464,8 @@ async fn start(data: &Path, clock: Arc<ShiftedClock>) -> BackupSource {
         directory,
         replica,
         blobs: Arc::new(MemoryBlobs::new(0)),
+        integrity: Arc::default(),
+        video_archive: Arc::default(),
         access: BackupAccess::default(),
     };
     let has_quorum = || async { source.read().await.ok()?.1.then_some(()) };

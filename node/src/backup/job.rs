@@ -2,6 +2,7 @@
 //!
 //! One node, the *archiver*, archives the log every `backup.log_every_s` and makes a backup whenever one is due:
 //! by the schedule, on a new timeline, or because the archived log has a gap. If it dies, another takes over.
+mod archiver;
 mod deadline;
 
 use std::sync::Arc;
@@ -10,7 +11,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use gossip::members::MemberList;
 use model::backup::{self, BackupEvent, BackupTask};
-use model::id::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use raft::interface::Consistency;
 use raft::replica::Replica;
@@ -18,13 +18,13 @@ use storage::state::SharedView;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
-use transport::network::PeerId;
 
 use crate::backup::create::{self, BackupOrder, BackupProgress};
 use crate::backup::health::BackupHealth;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupAccess;
 use crate::backup::tasks::{self, Depth, Survey};
+use crate::backup::video_archive::VideoArchive;
 use crate::backup::{drill, retention};
 use crate::config::backup_location::BackupLocation;
 use crate::config::backups::BackupOptions;
@@ -43,17 +43,17 @@ const BACKLOG_MAX: u64 = 5_000;
 /// How often, and for how long, a round of archiving reads the contents of the location.
 const READ_EVERY: Duration = Duration::from_secs(3_600);
 const READ_WITHIN: Duration = Duration::from_secs(30);
-/// After its start, a node takes members that gossip has not reported yet to be alive for this long.
-const GOSSIP_WITHIN: Duration = Duration::from_secs(10);
 /// How long a stopping node tries to archive the rest of the log, and to record that.
 const FINAL_ARCHIVE_WITHIN: Duration = Duration::from_secs(15);
 const FINAL_REPORT_WITHIN: Duration = Duration::from_secs(1);
+const FINAL_MIB_PER_S: u64 = 10_000;
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 
 /// The backups of this node. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Backups {
     pub(crate) access: BackupAccess,
+    pub(crate) video_archive: Arc<tokio::sync::Mutex<VideoArchive>>,
     shared: Arc<SharedBackups>,
 }
 
@@ -83,44 +83,6 @@ pub(crate) struct BackupJob {
 impl BackupJob {
     fn options(&self) -> BackupOptions {
         self.settings.used().backup.clone()
-    }
-
-    /// Returns `backup.to`, if this node is the archiver.
-    async fn duty(&self, options: &BackupOptions) -> Option<BackupLocation> {
-        let location = options.location().ok()??;
-        // A node that cannot read its state leaves the work to others.
-        let previous = backup::status(&local_view(&self.source.replica).await.ok()?)
-            .ok()?
-            .restorable;
-        let archiver = self.archiver(options, previous.map(|point| point.node));
-        (archiver == Some(self.source.me)).then_some(location)
-    }
-
-    /// Returns the first living node of: `backup.node`, the previous archiver if it votes, the voters that do
-    /// not lead, and the leader. A directory may exist on one node only, so the choice should seldom change.
-    fn archiver(&self, options: &BackupOptions, previous: Option<NodeId>) -> Option<NodeId> {
-        let (status, members) = (self.source.replica.status(), self.members.borrow());
-        let is_alive = |node: &NodeId| match members.get(&PeerId(node.0)) {
-            _ if *node == self.source.me => true,
-            Some(member) if member.is_alive => true,
-            _ => self.started.elapsed() < GOSSIP_WITHIN,
-        };
-        let named = options
-            .node
-            .map(NodeId)
-            .filter(|node| status.addresses.contains_key(node));
-        let previous = previous.filter(|node| status.voters.contains(node));
-        let followers = status
-            .voters
-            .iter()
-            .copied()
-            .filter(|node| status.leader.is_some_and(|it| it != *node));
-        named
-            .into_iter()
-            .chain(previous)
-            .chain(followers)
-            .chain(status.leader)
-            .find(is_alive)
     }
 }
 
@@ -233,6 +195,11 @@ impl Backups {
                 return Ok(());
             };
             let _round = self.shared.archiving.lock().await;
+            // No client is left whom the copies could slow down.
+            let options = BackupOptions {
+                mib_per_s: FINAL_MIB_PER_S,
+                ..options.clone()
+            };
             let survey = tasks::archive_rest(source, &location, &options).await?;
             if let Some(survey) = survey.filter(|_| is_archiver) {
                 // The next archiver reports it if this node cannot.
@@ -245,7 +212,8 @@ impl Backups {
             anyhow::Ok(())
         };
         let archived = timeout(FINAL_ARCHIVE_WITHIN, archiving).await;
-        let archived = archived.context("the backup location does not respond");
+        let archived = archived
+            .context("the backup location does not respond, or is too slow for the new videos");
         let failure = archived.flatten().err().map(|error| format!("{error:#}"));
         match &failure {
             Some(error) if is_archiver => {
@@ -402,7 +370,8 @@ impl Backups {
             let backlog = survey
                 .as_ref()
                 .map_or(0, |it| applied.saturating_sub(it.applied));
-            let is_in_order = survey.is_some_and(|it| it.defect.is_none());
+            let is_in_order = survey.is_some_and(|it| it.defect.is_none())
+                && job.source.integrity.record.lock().corrupt_copies.is_empty();
             let every_s = options
                 .log_every_s
                 .min(if is_in_order { u64::MAX } else { RETRY_S });

@@ -7,7 +7,8 @@
 //!   a node, and `health` reports the results.
 //! - Erasure: `expiry` deletes backups for the deadline, and `journal` stores the deletions that a restore repeats.
 //! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
-//!   combines the two. `drill` is a test restore.
+//!   combines the two. `drill` is a test restore. `repair` rebuilds a single node in place.
+//! - Videos: `video_archive` copies new ones between backups, and `scrub` checks both copies.
 pub(crate) mod archive;
 pub(crate) mod catalog;
 pub(crate) mod create;
@@ -25,11 +26,14 @@ pub(crate) mod new_cluster;
 pub(crate) mod ownership;
 pub(crate) mod peer;
 pub(crate) mod plan;
+pub(crate) mod repair;
 pub(crate) mod restore;
 pub(crate) mod retention;
+pub(crate) mod scrub;
 pub(crate) mod source;
 pub(crate) mod store;
 mod stored_file;
 mod tasks;
 mod throttle;
+pub(crate) mod video_archive;
 pub(crate) mod videos;

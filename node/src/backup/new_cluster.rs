@@ -59,6 +59,16 @@ const NO_DATA: [&str; 8] = [
 /// A data directory that had no data when this command began.
 pub(crate) struct NewDirectory(pub(crate) DataDirectory);
 
+/// How the new node relates to the cluster whose state it has. Its keys and its node id are always new.
+#[derive(Clone, Copy)]
+pub(super) enum Succession {
+    NewCluster,
+    /// It keeps the cluster id, and so the backups and blobs. `is_complete`: no write was lost.
+    SameCluster {
+        is_complete: bool,
+    },
+}
+
 /// The entries after those in the copied state.
 pub(crate) enum LaterEntries {
     /// A verified chain of segments.
@@ -69,9 +79,9 @@ pub(crate) enum LaterEntries {
 
 /// The copied state with the later entries that were asked for. It still belongs to the old cluster.
 pub(crate) struct Replayed {
-    state: Arc<dyn StateStore>,
+    pub(super) state: Arc<dyn StateStore>,
     /// The node that was copied.
-    owner: DirectoryOwner,
+    pub(super) owner: DirectoryOwner,
     /// The last entry that was applied.
     pub(crate) moment: Moment,
     pub(crate) left_out: Option<LeftOut>,
@@ -207,17 +217,46 @@ impl NewDirectory {
         zone: &str,
         latest_number: u32,
     ) -> Result<Restored> {
+        self.found_as(replayed, zone, latest_number, Succession::NewCluster)
+            .await
+    }
+
+    /// Like [`NewDirectory::found`], also for a cluster that keeps its id.
+    pub(super) async fn found_as(
+        &self,
+        replayed: Replayed,
+        zone: &str,
+        latest_number: u32,
+        succession: Succession,
+    ) -> Result<Restored> {
         let directory = &self.0;
         let view = replayed.view()?;
-        let new = NewIdentity::make(&view, zone)?;
+        let (cluster_id, cause) = match succession {
+            Succession::NewCluster => (init::new_cluster_id(), Cause::Restore),
+            Succession::SameCluster { .. } => (
+                cluster::identity(&view)?
+                    .context("the state contains no cluster")?
+                    .cluster_id,
+                Cause::Recover,
+            ),
+        };
+        let new = NewIdentity::make(&view, cluster_id, zone)?;
         let latest_number = latest_number.max(timeline::current(&view)?.id.number);
         let timeline = StartTimeline {
             id: ownership::timeline_after(latest_number),
-            cause: Cause::Restore,
+            cause,
             shared_index: replayed.moment.index,
-            supersedes: (0, u64::MAX),
+            supersedes: (
+                if cause == Cause::Restore {
+                    0
+                } else {
+                    latest_number
+                },
+                u64::MAX,
+            ),
         };
-        let changes = refounding::refound(&view, &new.cluster, new.info, timeline)?;
+        let is_continued = matches!(succession, Succession::SameCluster { is_complete: true });
+        let changes = refounding::refound(&view, &new.cluster, new.info, timeline, is_continued)?;
         drop(view);
         let Replayed {
             state,
@@ -256,7 +295,7 @@ impl NewDirectory {
     }
 }
 
-fn state_options() -> storage::state::options::Options {
+pub(super) fn state_options() -> storage::state::options::Options {
     storage::state::options::Options {
         open_files_max: OPEN_FILES,
         ..Default::default()
@@ -272,10 +311,10 @@ struct NewIdentity {
 }
 
 impl NewIdentity {
-    fn make(view: &SharedView, zone: &str) -> Result<Self> {
+    fn make(view: &SharedView, cluster_id: String, zone: &str) -> Result<Self> {
         let old = cluster::identity(view)?.context("the restored state contains no cluster")?;
         let node = refounding::founder(view)?;
-        let cluster_id = init::new_cluster_id();
+
         let authority = Authority::generate(&cluster_id).context("generating the cluster's CA")?;
         let seal = SealKey::generate();
         let request = CertificateRequest::generate().context("generating the node's key")?;

@@ -252,7 +252,8 @@ impl fmt::Display for NotOwner {
                 f,
                 "another cluster with the same id owns the location ({evidence}), so this one writes nothing \
                  there. If this cluster is a copy, give it its own backup.to. If it is the original, stop the \
-                 copy and run `yin backup claim`"
+                 copy and run `yin backup claim`. If older data was put back, stop it and run `yin repair` (a single \
+                 node) or `yin restore`"
             ),
             Self::Behind => {
                 f.write_str("the location has later data than this node, and there is no quorum")

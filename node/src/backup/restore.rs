@@ -94,15 +94,6 @@ pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restore
         RestoreSource::Backups(location) => from_backup(data, location, order).await?,
         RestoreSource::Node(node) => from_node(data, node, order).await?,
     };
-    if let RestoreSource::Node(node) = &order.from
-        && is_there(&node.join(local::FILE))?
-    {
-        restored.warnings.push(format!(
-            "the videos were not copied: before the start, copy videos.json and, if it exists, the directory \
-             `videos` from {}. It holds their only copy",
-            node.display()
-        ));
-    }
     let count = restored.report.difference_count;
     if count > 0 {
         restored.warnings.push(format!(
@@ -199,7 +190,7 @@ fn repeat(replayed: &Replayed, later: &[JournalEntry], order: &RestoreOrder) -> 
 }
 
 /// Copies a file of the state, and checks what was written.
-async fn copy(
+pub(super) async fn copy(
     store: &BackupStore,
     file: &StoredFile,
     state: &Path,
@@ -323,7 +314,8 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     let stores = match log_and_state::open(&config, files, &source, &mut identity)? {
         OpenResult::Ready(stores) => stores,
         OpenResult::Damaged(what) => {
-            bail!("the data in {shown} is corrupt ({what}): use another node's, or a backup")
+            let advice = identity.corruption_advice(node, "use another node's, or a backup");
+            bail!("the data in {shown} is corrupt ({what}): {advice}")
         }
     };
     let extent = quorum_recovery::extent(&*stores.log, &*stores.state)?;
@@ -348,7 +340,11 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     stores.close().await;
     fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;
 
-    let mut warnings = Vec::from_iter(look_for_videos(&replayed, order, false).await?);
+    let mut warnings = Vec::from_iter(match order.videos {
+        Videos::Copy => copy_local_videos(node, &directory.0, &replayed, order).await?,
+        _ if is_there(&node.join(local::FILE))? => None,
+        _ => look_for_videos(&replayed, order, false).await?,
+    });
     if matches!(target, ReplayTarget::Time(time) if replayed.left_out.is_none() && time.0 > replayed.moment.written_ms)
     {
         warnings.push(format!(
@@ -361,6 +357,46 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
         warnings,
         ..restored
     })
+}
+
+/// Copies all local videos of the stopped `node`, and their `videos.json`. Returns a warning if some are missing.
+async fn copy_local_videos(
+    node: &Path,
+    directory: &DataDirectory,
+    replayed: &Replayed,
+    order: &RestoreOrder,
+) -> Result<Option<String>> {
+    let (from, to) = (
+        node.join(local::DIRECTORY),
+        directory.path().join(local::DIRECTORY),
+    );
+    (order.tell)("copying the videos …");
+    local::create_directory(directory)?;
+    let files = if is_there(&from)? {
+        create::list(&from, &from)?
+    } else {
+        Vec::new()
+    };
+    disk_space::check_room(
+        &to,
+        files.iter().map(|(_, bytes)| bytes).sum(),
+        order.spare_bytes,
+    )?;
+    for (name, _) in files.iter().filter(|(name, _)| !name.starts_with('.')) {
+        let chunks = store::read_file(&from.join(name))
+            .await?
+            .with_context(|| format!("{name} is gone"))?;
+        store::write_file(&to.join(name), chunks).await?;
+    }
+    directory.write(local::FILE, &fs::read(node.join(local::FILE))?)?;
+    let missing = videos::count_missing(directory, &replayed.view()?)?;
+    Ok((missing > 0).then(|| {
+        format!(
+            "{missing} videos and covers are missing or truncated in {}. The node restores them \
+             from its backup, if it has one; `yin verify --blobs` lists the rest",
+            from.display()
+        )
+    }))
 }
 
 /// Keeps a node from running in the data directory `node`, without writing there.

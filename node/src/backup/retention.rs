@@ -12,12 +12,12 @@ use model::timeline::TimelineId;
 use raft::interface::Consistency;
 
 use crate::backup::catalog::{BACKUPS, BEGUN, BackupName, Catalog};
-use crate::backup::journal;
 use crate::backup::manifest::BackupManifest;
 use crate::backup::ownership::OwnedLocation;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupStore;
 use crate::backup::stored_file::FILES;
+use crate::backup::{journal, video_archive};
 use crate::config::backup_location::BackupLocation;
 
 const READ_WITHIN: Duration = Duration::from_secs(10);
@@ -67,7 +67,10 @@ pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result
         }
     }
     journal::prune(store, start).await?;
-    let mut needed = BTreeSet::new();
+    // Before the lists of videos are read, because a list is written before its files.
+    let mut present = store.folder(FILES).names().await?;
+    present.retain(|name| name.len() == 64 && name.bytes().all(|digit| digit.is_ascii_hexdigit()));
+    let mut needed = BTreeSet::from_iter(video_archive::prune(store, start).await?);
     for name in kept {
         let files = BackupManifest::read(store, name)
             .await?
@@ -78,7 +81,7 @@ pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result
     if is_idle(store, kept).await? {
         store.folder(FILES).delete_unfinished().await?;
     }
-    for name in store.folder(FILES).names().await?.difference(&needed) {
+    for name in present.difference(&needed) {
         if !is_idle(store, kept).await? {
             break;
         }
@@ -88,7 +91,7 @@ pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result
 }
 
 /// Keeps the blobs in the bucket that the backups in `location` may reference: see [`model::replaced`]. With
-/// `is_starting`, this includes a backup that is about to begin.
+/// `is_starting`, this includes a backup that is about to begin and needs them.
 ///
 /// # Errors
 /// When there is no quorum.
@@ -103,15 +106,37 @@ pub(crate) async fn hold_blobs(
         .read(Consistency::Local, READ_WITHIN)
         .await?
         .view;
-    let names = catalog.backups.iter().chain(&catalog.begun);
-    let times = names.map(|name| Timestamp(name.written_s * 1_000));
+    // A local disk is too small to keep files of which the backups have their own copies.
+    let is_local = source.blobs.on_disk().is_some();
+    let names = if is_local {
+        let store = source.access.open(location)?.folder(&source.cluster_id);
+        source
+            .video_archive
+            .lock()
+            .await
+            .without_videos(&store, &catalog.backups)
+            .await
+    } else {
+        catalog.backups.iter().chain(&catalog.begun).collect()
+    };
+    let times = names
+        .into_iter()
+        .map(|name| Timestamp(name.written_s * 1_000));
     let now = Timestamp(time::last_stamp(&view)?.0 / 1_000 * 1_000);
     let oldest = times.chain(is_starting.then_some(now)).min();
     // Another node may have other backups under the same path.
     let node = matches!(location, BackupLocation::Directory(_)).then_some(source.me);
     let location = location.to_string();
-    let held = replaced::holds(&view)?.0.remove(&(location.clone(), node));
-    if level::of(&view)? < level::RENDITIONS || oldest.is_none() || oldest == held {
+    let holds = replaced::holds(&view)?.0;
+    let is_change = match oldest {
+        Some(oldest) => holds.get(&(location.clone(), node)) != Some(&oldest),
+        None => {
+            is_local
+                && !catalog.backups.is_empty()
+                && holds.keys().any(|(held, _)| *held == location)
+        }
+    };
+    if level::of(&view)? < level::RENDITIONS || !is_change {
         return Ok(());
     }
     drop(view);

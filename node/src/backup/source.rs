@@ -14,6 +14,8 @@ use storage::free_space::Reserve;
 use storage::log::LogStore as _;
 
 use crate::backup::store::{BackupAccess, BackupStore};
+use crate::backup::video_archive::VideoArchive;
+use crate::data::bucket::integrity::Integrity;
 use crate::data::directory::DataDirectory;
 use crate::data::disk_space;
 use crate::data::log_and_state::LogAndState;
@@ -35,6 +37,9 @@ pub(crate) struct BackupSource {
     /// What must stay free on the disk with the node's data.
     pub(crate) reserve: Arc<Reserve>,
     pub(crate) access: BackupAccess,
+    pub(crate) integrity: Arc<Integrity>,
+    /// Locked while videos are archived, and while unused files are deleted from a location.
+    pub(crate) video_archive: Arc<tokio::sync::Mutex<VideoArchive>>,
 }
 
 impl BackupSource {

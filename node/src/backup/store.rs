@@ -272,12 +272,23 @@ impl BackupStore {
     /// When it is missing or too short, or the disk or the bucket fails.
     pub(crate) async fn check_size(&self, file: &StoredFile) -> Result<()> {
         let name = file.name();
-        let bytes = match &self.backend {
-            Backend::Directory(path) => fs::metadata(path.join(&name)).await?.len(),
-            Backend::Bucket { blobs, folder } => blobs.size(&join(folder, &name)).await?,
-        };
-        ensure!(bytes >= file.bytes, "{name} is truncated");
+        let bytes = self.size(&name).await?;
+        // age adds a header of more than 100 bytes, and 16 bytes to each chunk of 64 KiB.
+        let is_whole =
+            bytes == file.bytes || bytes > file.bytes + 100 + 16 * file.bytes.div_ceil(1 << 16);
+        ensure!(is_whole, "{name} is truncated");
         Ok(())
+    }
+
+    /// Returns the stored size of a file in bytes.
+    ///
+    /// # Errors
+    /// When it is missing, or the disk or the bucket fails.
+    pub(crate) async fn size(&self, name: &str) -> Result<u64> {
+        Ok(match &self.backend {
+            Backend::Directory(path) => fs::metadata(path.join(name)).await?.len(),
+            Backend::Bucket { blobs, folder } => blobs.size(&join(folder, name)).await?,
+        })
     }
 
     /// Writes a file, completely or not at all. The caller must read it back.
@@ -419,6 +430,7 @@ pub(crate) async fn write_file(
     let name = name.to_string_lossy();
     let new = directory.join(format!("{name}.{number:016x}{UNFINISHED}"));
     let mut file = File::create(&new).await.with_context(what)?;
+    let _partial = PartialFile(&new);
     let mut unsynced = 0;
     while let Some(chunk) = chunks.try_next().await? {
         file.write_all(&chunk).await.with_context(what)?;
@@ -436,6 +448,19 @@ pub(crate) async fn write_file(
         directory.sync_all().await.with_context(what)?;
     }
     Ok(())
+}
+
+/// Removes the file unless it was renamed, so that repeated failures do not fill the disk.
+struct PartialFile<'a>(&'a Path);
+
+impl Drop for PartialFile<'_> {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_file(self.0)
+            && error.kind() != ErrorKind::NotFound
+        {
+            tracing::warn!(%error, "could not delete an incomplete file");
+        }
+    }
 }
 
 fn join(folder: &str, name: &str) -> String {

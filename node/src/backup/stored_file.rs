@@ -40,6 +40,26 @@ impl StoredFile {
         format!("{FILES}/{}", self.sha256)
     }
 
+    /// Passes `chunks` on, and ends with an error if they are not this file. A writer then discards them.
+    pub(crate) fn verified(&self, chunks: FileStream) -> FileStream {
+        let start = (chunks, Checksum::default(), self.clone());
+        Box::pin(futures_util::stream::try_unfold(
+            start,
+            |(mut chunks, mut sum, file)| async move {
+                let Some(chunk) = chunks.try_next().await? else {
+                    anyhow::ensure!(
+                        sum.finish(&file.path) == file,
+                        "{} is corrupt: checksum mismatch",
+                        file.path
+                    );
+                    return Ok(None);
+                };
+                sum.update(&chunk);
+                Ok(Some((chunk, (chunks, sum, file))))
+            },
+        ))
+    }
+
     /// Reads all of `chunks`, and returns their size and checksum.
     ///
     /// # Errors

@@ -44,6 +44,8 @@ pub(crate) struct Survey {
     pub(crate) restorable: Option<Moment>,
     /// Why only a new backup makes the latest writes restorable.
     pub(crate) defect: Option<String>,
+    /// Why new videos are not in the location.
+    video_failure: Option<String>,
     /// Whether the latest backup belongs to this timeline, and has the videos if they are wanted.
     is_current: bool,
     /// The latest backup that counts toward `backup.keep`, or else the latest of any kind.
@@ -66,13 +68,8 @@ pub(crate) async fn archive_log(
 ) -> Result<Survey> {
     let mut owned = ownership::acquire(source, location).await?;
     let applied = owned.applied;
-    archive::extend(
-        source,
-        &mut owned,
-        applied,
-        &Throttle::new(options.mib_per_s),
-    )
-    .await?;
+    let throttle = Throttle::new(options.mib_per_s);
+    archive::extend(source, &mut owned, applied, &throttle).await?;
     journal::extend(source, &owned, false)
         .await
         .context("writing the journal of deletions")?;
@@ -83,6 +80,7 @@ pub(crate) async fn archive_log(
         applied,
         restorable: None,
         defect: None,
+        video_failure: None,
         is_current: false,
         scheduled: backups
             .iter()
@@ -114,6 +112,10 @@ pub(crate) async fn archive_log(
             });
             survey.is_current = newest.timeline == owned.timeline.id
                 && (manifest.blob_lists.is_some() || !options.with_blobs);
+            if options.with_blobs && manifest.blob_lists.is_some() {
+                let copied = archive_videos(source, &owned, (newest, &manifest), depth, &throttle);
+                survey.video_failure = copied.await.err().map(|error| format!("{error:#}"));
+            }
             if reach.index < applied && source.entry(reach.index)?.is_none() {
                 survey.defect = Some(format!(
                     "this node's log no longer has entry {}",
@@ -124,6 +126,25 @@ pub(crate) async fn archive_log(
         Err(error) => survey.defect = Some(format!("the latest backup is unusable: {error:#}")),
     }
     Ok(survey)
+}
+
+/// Copies the videos that are newer than the latest backup.
+async fn archive_videos(
+    source: &BackupSource,
+    owned: &OwnedLocation,
+    (name, manifest): (&BackupName, &BackupManifest),
+    depth: Depth,
+    throttle: &Throttle,
+) -> Result<()> {
+    let mut archive = source.video_archive.lock().await;
+    let is_checking = matches!(depth, Depth::Contents(_));
+    let copied = async {
+        archive
+            .rebase(&owned.store, name, manifest, is_checking)
+            .await?;
+        archive.extend(source, owned, throttle).await
+    };
+    copied.await.context("new videos are not in the backup")
 }
 
 fn incident(owned: &OwnedLocation) -> Option<&'static str> {
@@ -189,9 +210,15 @@ pub(crate) async fn report_archiving(
     result: &Result<Survey>,
 ) -> Result<()> {
     let failure = match result {
-        Ok(survey) => survey.defect.as_ref().map(|why| {
-            format!("the latest writes cannot be restored until a new backup is complete: {why}")
-        }),
+        Ok(survey) => survey
+            .defect
+            .as_ref()
+            .map(|why| {
+                format!(
+                    "the latest writes cannot be restored until a new backup is complete: {why}"
+                )
+            })
+            .or(survey.video_failure.clone()),
         Err(error) => Some(archiving_failure(error)),
     };
     let mut events = vec![outcome(source, location, BackupTask::Archive, failure)];
@@ -268,6 +295,10 @@ pub(crate) async fn archive_rest(
             defect: Some(defect),
             ..
         }) => Err(anyhow::anyhow!(defect)).context("a new backup is needed"),
+        Ok(Survey {
+            video_failure: Some(failure),
+            ..
+        }) => bail!(failure),
         result => result.map(Some),
     }
 }

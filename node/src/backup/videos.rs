@@ -9,9 +9,10 @@ use storage::blob::{self, Blobs};
 use storage::state::SharedView;
 
 use crate::backup::store::BackupStore;
-use crate::backup::stored_file::StoredFile;
+use crate::backup::stored_file::{FileStream, StoredFile};
 use crate::backup::throttle::Throttle;
-use crate::data::bucket::local::content_type;
+use crate::data::bucket::local::{self, VideoPlace, content_type};
+use crate::data::directory::DataDirectory;
 
 /// The number of blobs per read from the state.
 const BLOBS_AT_ONCE: usize = 1_000;
@@ -34,6 +35,24 @@ pub(crate) fn named_by(view: &SharedView) -> Result<Vec<StoredFile>> {
             files.push(StoredFile::of_blob(&bucket::blob(view, &key, owner)?));
         }
     }
+}
+
+/// Returns how many files of a state are missing or truncated in the data directory; 0 if they belong in a bucket.
+pub(crate) fn count_missing(directory: &DataDirectory, view: &SharedView) -> Result<usize> {
+    if !VideoPlace::is_local(directory) {
+        return Ok(0);
+    }
+    let videos = directory.path().join(local::DIRECTORY);
+    let is_whole = |file: &StoredFile| {
+        videos
+            .join(&file.path)
+            .metadata()
+            .is_ok_and(|it| it.len() == file.bytes)
+    };
+    Ok(named_by(view)?
+        .iter()
+        .filter(|file| !is_whole(file))
+        .count())
 }
 
 /// Looks for the oldest and the newest videos of a state in the bucket. Returns how many files it looked for,
@@ -73,7 +92,10 @@ pub(crate) async fn restore(
     let listed: BTreeMap<_, _> = listed.iter().map(|file| (&file.path, file)).collect();
     let mut missing = Vec::new();
     for file in named {
-        let file = listed.get(&file.path).copied().unwrap_or(file);
+        let file = match listed.get(&file.path) {
+            Some(&other) if other != file && store.check_size(file).await.is_err() => other,
+            _ => file,
+        };
         if size(bucket, &file.path).await? == Some(file.bytes) {
             continue;
         }
@@ -93,8 +115,51 @@ async fn size(bucket: &dyn Blobs, key: &str) -> Result<Option<u64>> {
     }
 }
 
-async fn copy(file: &StoredFile, store: &BackupStore, bucket: &dyn Blobs) -> Result<()> {
-    let mut chunks = store.read(&file.name()).await?;
+/// Returns whether the bucket has the blob `file` with its size and, with a `throttle`, its checksum.
+///
+/// # Errors
+/// When the bucket does not respond. A local file that cannot be read counts as corrupt.
+pub(crate) async fn is_intact(
+    file: &StoredFile,
+    bucket: &dyn Blobs,
+    throttle: Option<&Throttle>,
+) -> Result<bool> {
+    let checked = async {
+        let has_size = size(bucket, &file.path).await? == Some(file.bytes);
+        let Some(throttle) = throttle.filter(|_| has_size) else {
+            return Ok(has_size);
+        };
+        anyhow::Ok(
+            StoredFile::measure(&file.path, read(file, bucket).await?, throttle).await? == *file,
+        )
+    };
+    match checked.await {
+        Err(error) if bucket.on_disk().is_some() => {
+            tracing::warn!(
+                key = file.path,
+                error = format!("{error:#}"),
+                "a video's file cannot be read"
+            );
+            Ok(false)
+        }
+        checked => checked,
+    }
+}
+
+pub(crate) async fn read(file: &StoredFile, bucket: &dyn Blobs) -> Result<FileStream> {
+    let download = bucket.read(&file.path, blob::ByteRange::Whole).await?;
+    Ok(Box::pin(download.stream.err_into()))
+}
+
+/// Returns the blob `key` as the state describes it; `None` if nothing references it.
+pub(crate) fn named(view: &SharedView, key: &str) -> Result<Option<StoredFile>> {
+    let blob = bucket::owner(view, key)?.map(|owner| bucket::blob(view, key, owner));
+    Ok(blob.transpose()?.as_ref().map(StoredFile::of_blob))
+}
+
+/// Copies `file` from the backup to the bucket. A corrupt copy replaces nothing.
+pub(crate) async fn copy(file: &StoredFile, store: &BackupStore, bucket: &dyn Blobs) -> Result<()> {
+    let mut chunks = file.verified(store.read(&file.name()).await?);
     let mut writer = bucket.create(&file.path, content_type(&file.path)).await?;
     while let Some(chunk) = chunks.try_next().await? {
         writer.write(chunk).await?;

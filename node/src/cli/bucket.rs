@@ -5,10 +5,12 @@ use anyhow::{Context as _, Result, bail};
 use clap::Subcommand;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 
+use crate::admin::blobs::BlobsResponse;
 use crate::cli::backup::BucketArgs;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output;
-use crate::data::bucket::local::{Destination, MoveProgress};
+use crate::data::bucket::local::{self, Destination, MoveProgress};
+use crate::data::directory::is_there;
 
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
@@ -56,6 +58,18 @@ pub(crate) async fn run(command: BucketCommand) -> Result<()> {
 async fn move_videos(admin: &AdminArgs, to: &BucketArgs) -> Result<()> {
     let s3 = to.read()?.s3;
     let to = s3.is_named().then(|| Destination::of(&s3)).transpose()?;
+    let progress: Option<MoveProgress> = client::get(&admin.data, "/bucket/move").await?;
+    if to.is_some() && progress.is_none() && is_there(&admin.data.join(local::FILE))? {
+        // Only local files are repaired from the backup.
+        eprintln!("checking the videos before they move …");
+        let checked: BlobsResponse =
+            client::recount(&admin.data, "/verify/blobs?hashes=true").await?;
+        if checked.missing_count > 0 {
+            eprintln!(
+                "warning: some files are missing or corrupt: `yin verify --blobs` lists them"
+            );
+        }
+    }
     client::post::<()>(&admin.data, "/bucket/move", &to).await?;
     eprintln!("new uploads now go to the bucket. The move continues if you interrupt this command");
     let style = "{bar:30} {bytes} of {total_bytes}, {bytes_per_sec}, {eta} left";

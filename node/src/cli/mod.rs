@@ -22,6 +22,7 @@ mod output;
 mod recover;
 #[cfg(test)]
 mod reference;
+mod repair;
 mod restore;
 mod retire;
 mod revoke;
@@ -116,6 +117,9 @@ pub(crate) enum CliCommand {
     Backup(backup::BackupArgs),
     /// Creates a new cluster from a backup, or from the data directory of a stopped node.
     Restore(Box<restore::RestoreArgs>),
+    /// Rebuilds a stopped single node with corrupt data from its intact state, log, snapshot or backup. Shows the plan
+    /// and any loss first, and deletes nothing. Exits with 3 if the plan was not carried out.
+    Repair(repair::RepairArgs),
     /// Recovers from the permanent loss of a quorum by making one stopped node the only voter.
     Recover(recover::RecoverArgs),
     /// Shows the members' clock offsets, and whether cluster time is in sync with their clocks.
@@ -182,6 +186,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Revoke(flags) => return revoke::run(&flags).await.map(Next::Exit),
         CliCommand::Backup(flags) => backup::run(&flags).await?,
         CliCommand::Restore(flags) => return restore::run(&flags).await.map(Next::Exit),
+        CliCommand::Repair(flags) => return repair::run(flags).await.map(Next::Exit),
         CliCommand::Recover(flags) => recover::run(flags).await?,
         CliCommand::Clock(flags) => clock::run(&flags).await?,
         CliCommand::Limits(flags) => limits::run(&flags).await?,

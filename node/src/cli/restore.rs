@@ -19,6 +19,7 @@ use crate::cli::backup::AccessArgs;
 use crate::cli::{client, output};
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
+use crate::data::bucket::local;
 use crate::data::directory::is_there;
 
 #[derive(Debug, Args)]
@@ -122,13 +123,15 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
         (None, None) => flags.latest.then_some(ReplayTarget::End),
     };
     let mut cluster = flags.cluster.clone();
+    let mut has_local_videos = false;
     let from = match &flags.from {
         Some(from) if is_there(&Path::new(from).join("identity.json"))? => {
+            has_local_videos = is_there(&Path::new(from).join(local::FILE))?;
             ensure!(
                 cluster.is_none()
                     && flags.timeline.is_none()
                     && flags.backup.is_none()
-                    && !flags.with_blobs,
+                    && (has_local_videos || !flags.with_blobs),
                 "{from} is the data directory of a node, not a backup location: omit --cluster, --timeline, \
                      --backup and --with-blobs"
             );
@@ -145,7 +148,7 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
     let is_rehearsal = flags.dry_run || flags.drill;
     let videos = if flags.drill || (flags.dry_run && flags.with_blobs) {
         Videos::Verify
-    } else if flags.with_blobs {
+    } else if flags.with_blobs || (has_local_videos && !is_rehearsal) {
         Videos::Copy
     } else if flags.access.names_video_bucket() {
         Videos::Sample

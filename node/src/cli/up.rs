@@ -1,7 +1,7 @@
 //! `yin up`: runs a site on one machine, from an empty directory.
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 
 use crate::config::flags::ServeArgs;
@@ -14,6 +14,11 @@ pub(crate) struct UpArgs {
     /// which accepts the CA's terms of service. Without it, the site is served as plain HTTP on loopback.
     #[arg(long, env = "YIN_DOMAIN")]
     domain: Option<String>,
+    /// Serves plain HTTP to a reverse proxy, which provides HTTPS for --domain, and trusts the client addresses that it
+    /// forwards. The value is the proxy's address or network; without one, the proxy runs on this machine.
+    #[arg(long, env = "YIN_BEHIND_PROXY", value_name = "NETWORK")]
+    #[arg(value_delimiter = ',', num_args = 0..=1, default_missing_value = "127.0.0.1,::1")]
+    behind_proxy: Vec<String>,
     #[command(flatten)]
     serve: ServeArgs,
 }
@@ -22,12 +27,38 @@ pub(crate) struct UpArgs {
 ///
 /// # Errors
 /// When a setting is invalid, or the directory cannot be used.
-pub(crate) fn prepare(UpArgs { domain, mut serve }: UpArgs) -> Result<Config> {
-    if let Some(domain) = domain {
-        serve_domain(domain, &mut serve)?;
+pub(crate) fn prepare(
+    UpArgs {
+        domain,
+        behind_proxy,
+        mut serve,
+    }: UpArgs,
+) -> Result<Config> {
+    ensure!(
+        domain.as_ref().is_none_or(|it| !it.contains('/')),
+        "--domain takes a name such as videos.example.org, not a URL"
+    );
+    match domain {
+        Some(domain) if behind_proxy.is_empty() => serve_domain(domain, &mut serve)?,
+        Some(domain) => {
+            serve.public_url.get_or_insert(https_url(&domain));
+        }
+        None => {}
     }
     let mut config = Config::load(&serve)?;
     config.is_up = true;
+    let is_remote = !behind_proxy.is_empty()
+        && !behind_proxy
+            .iter()
+            .any(|it| it.starts_with("127.") || it.starts_with("::1"));
+    config.api.trusted_proxies.extend(behind_proxy);
+    config
+        .check()
+        .context("--behind-proxy takes an IP address, a network such as 10.0.0.0/8, or no value")?;
+    ensure!(
+        !is_remote || !config.http.listen.address.ip().is_loopback(),
+        "that proxy cannot reach the loopback address: add --http-listen, for example 0.0.0.0:8080"
+    );
     site::initialise(&config)?;
     Ok(config)
 }
@@ -52,10 +83,7 @@ fn serve_domain(domain: String, flags: &mut ServeArgs) -> Result<()> {
         flags.redirect_listen.get_or_insert_with(|| on_port(80));
     }
     if file.api.public_url.is_none() {
-        let url = match domain.parse::<Ipv6Addr>() {
-            Ok(address) => format!("https://[{address}]{port}"),
-            Err(_) => format!("https://{domain}{port}"),
-        };
+        let url = https_url(&domain) + &port;
         flags.public_url.get_or_insert(url);
     }
     if flags.https_certificate_file.is_some() || file.https.certificate_file.is_some() {
@@ -68,4 +96,11 @@ fn serve_domain(domain: String, flags: &mut ServeArgs) -> Result<()> {
         flags.acme_domain.insert(0, domain);
     }
     Ok(())
+}
+
+fn https_url(domain: &str) -> String {
+    match domain.parse::<Ipv6Addr>() {
+        Ok(address) => format!("https://[{address}]"),
+        Err(_) => format!("https://{domain}"),
+    }
 }

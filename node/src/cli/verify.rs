@@ -13,16 +13,26 @@ use crate::cli::output::{self, table};
 pub(crate) struct VerifyArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
-    /// Checks instead that every video and cover is in the bucket, and counts orphaned blobs.
+    /// Checks instead that every video and cover is present, and counts orphaned blobs. Local files are also checked by
+    /// size, and repaired from the backup.
     #[arg(long)]
     pub(crate) blobs: bool,
+    /// With --blobs: reads every file and its copy in the backup, and compares their checksums.
+    #[arg(long, requires = "blobs")]
+    pub(crate) hashes: bool,
 }
 
 /// Exits with 1 if a counter is wrong or a blob is missing.
 pub(crate) async fn run(flags: &VerifyArgs) -> Result<ExitCode> {
     let faults = if flags.blobs {
-        let report: BlobsResponse = client::recount(&flags.admin.data, "/verify/blobs").await?;
-        output::print(&flags.admin, &report, blobs)?;
+        let report: BlobsResponse = client::recount(
+            &flags.admin.data,
+            &format!("/verify/blobs?hashes={}", flags.hashes),
+        )
+        .await?;
+        output::print(&flags.admin, &report, |it| {
+            blobs(it) + &repairs(it) + &unknown_files(it)
+        })?;
         report.missing_count
     } else {
         let report: VerifyResponse = client::recount(&flags.admin.data, "/verify").await?;
@@ -71,7 +81,7 @@ fn blobs(blobs: &BlobsResponse) -> String {
         );
     }
     let mut text = format!(
-        "{} of {} videos and covers are missing (the first {} are shown); {orphaned}",
+        "{} of {} videos and covers are missing or corrupt (the first {} are shown); {orphaned}",
         blobs.missing_count,
         blobs.named,
         blobs.missing.len()
@@ -84,4 +94,25 @@ fn blobs(blobs: &BlobsResponse) -> String {
         text.push_str(&format!("\n  {owner}: {}", missing.key));
     }
     text
+}
+
+fn repairs(report: &BlobsResponse) -> String {
+    match (report.repaired, report.corrupt_copies) {
+        (0, 0) => String::new(),
+        (files, copies) => format!(
+            "\nfiles restored from the backup: {files}; missing or corrupt copies there, which will be replaced: {copies}"
+        ),
+    }
+}
+
+fn unknown_files(BlobsResponse { unknown, .. }: &BlobsResponse) -> String {
+    if unknown.count == 0 {
+        return String::new();
+    }
+    format!(
+        "\n{} files in the directory `videos` belong to no video, and are kept (the first {} are shown)\n  {}",
+        unknown.count,
+        unknown.keys.len(),
+        unknown.keys.join("\n  ")
+    )
 }

@@ -7,12 +7,14 @@ use serde::{Deserialize, Serialize};
 
 const SCHEME: &str = "s3://";
 /// The folders of a data directory whose contents a node deletes or moves.
-pub(crate) const CLEARED: [&str; 9] = [
+pub(crate) const CLEARED: [&str; 11] = [
     "backup",
     "cache",
+    "checkpoint.tmp",
     "drill",
     "log",
     "logs",
+    "repair.tmp",
     "restore-test",
     "spool",
     "state",

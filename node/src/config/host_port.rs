@@ -69,6 +69,25 @@ impl fmt::Display for HostPort {
     }
 }
 
+/// Adds the remedy to an error from opening a listening socket. `flag` chooses its address.
+pub(crate) fn with_remedy(error: &std::io::Error, flag: &str) -> anyhow::Error {
+    use std::io::ErrorKind;
+    let is_web = matches!(flag, "--http-listen" | "--redirect-listen");
+    let remedy = match error.kind() {
+        ErrorKind::PermissionDenied => {
+            "Ports below 1024 need a capability: run `sudo setcap cap_net_bind_service=+ep \
+             $(command -v yin)`, or set AmbientCapabilities=CAP_NET_BIND_SERVICE in the systemd unit, or"
+        }
+        ErrorKind::AddrInUse if is_web => {
+            "`sudo ss -ltnp` shows which program has the port. If it is a web server, keep \
+             it and use `yin up --behind-proxy`. Otherwise stop it, or"
+        }
+        ErrorKind::AddrInUse => "`sudo ss -ltunp` shows which program has the port: stop it, or",
+        _ => "`ip address` lists this machine's addresses:",
+    };
+    anyhow::anyhow!("{error}. {remedy} choose another address with {flag}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::HostPort;

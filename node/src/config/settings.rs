@@ -374,7 +374,7 @@ impl Config {
         }
     }
 
-    fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         if self.data.as_os_str().is_empty() {
             bail!("no data directory: specify --data DIR, or `data = \"…\"` in the configuration");
         }

@@ -5,6 +5,7 @@
 //! except media works without a bucket; the problem is logged, and shown in `yin status` until it is fixed.
 //! A temporary outage never prevents a start.
 mod advice;
+pub(crate) mod integrity;
 mod keys;
 pub(crate) mod local;
 
@@ -29,9 +30,11 @@ use storage::blob::unusable::UnusableBucket;
 use storage::breaker::CircuitBreaker;
 use tokio::sync::watch;
 
+use self::integrity::Integrity;
 use self::local::{Destination, LocalVideos, VideoPlace};
 use crate::config::settings::{S3Config, SavedKeys};
 use crate::data::directory::DataDirectory;
+use crate::data::disk_space::UploadDisks;
 use crate::random;
 
 /// Shortest time between a successful check and the next one.
@@ -55,6 +58,7 @@ pub(crate) struct MonitoredBucket {
     pub(crate) bucket: BucketSlot,
     /// `None` unless the site began with its videos on this node's disk.
     pub(crate) local: Option<Arc<LocalVideos>>,
+    pub(crate) integrity: Arc<Integrity>,
     status: Arc<watch::Sender<BucketStatus>>,
     /// Whether the last sweep found another cluster's mark.
     is_shared: Arc<AtomicBool>,
@@ -66,6 +70,7 @@ impl MonitoredBucket {
             blobs,
             bucket: Arc::new(bucket.map(OnceLock::from).unwrap_or_default()),
             local: None,
+            integrity: Arc::default(),
             status: Arc::new(watch::Sender::new(is)),
             is_shared: Arc::default(),
         }
@@ -129,7 +134,7 @@ impl MonitoredBucket {
         let blobs: Arc<dyn Blobs> = match (&local.blobs, &bucket) {
             (Some(blobs), _) => blobs.clone(),
             (None, Some(bucket)) => Arc::new(bucket.clone()),
-            (None, None) => bail!("{} names no bucket: it was changed by hand", local::FILE),
+            (None, None) => bail!("{} names no bucket: restore that file", local::FILE),
         };
         let mut status = BucketStatus::Usable;
         if let Some(bucket) = &bucket {
@@ -229,6 +234,25 @@ impl MonitoredBucket {
             is_shared: self.is_shared.clone(),
             is_complete: false,
         })
+    }
+
+    /// Returns the job that frees the space of local videos; `None` if they are in a bucket.
+    pub(crate) fn reclaim_job(&self, sweeper: Sweeper, disks: UploadDisks) -> Option<Box<dyn Job>> {
+        self.blobs.on_disk()?;
+        Some(
+            Spec::every_node("reclaim-space")
+                .every(Duration::from_secs(2))
+                .run(move || {
+                    let (sweeper, disks) = (sweeper.clone(), disks.clone());
+                    async move {
+                        disks.maintain_ballast()?;
+                        if let Some(disk) = sweeper.blobs.on_disk() {
+                            sweeper.reclaim(disk, disks.space().is_short).await?;
+                        }
+                        Ok(())
+                    }
+                }),
+        )
     }
 
     /// Returns the job that checks the bucket; `None` if the settings are invalid.

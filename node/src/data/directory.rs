@@ -2,6 +2,9 @@
 //!
 //! A directory belongs to one (cluster, node, incarnation), recorded in `identity.json`. The log and the
 //! state record it too, so a mixed-up or wiped directory is detected before it is used.
+mod corruption;
+mod replacement;
+
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -15,16 +18,16 @@ use model::error::Fault;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use storage::directory_owner::DirectoryOwner;
 use storage::metadata::MetadataStore;
 use transport::identity::{NodeIdentity, SealKey};
 use transport::network::PeerId;
 
+pub(crate) use self::corruption::{REJOIN, repair_advice};
 use crate::config::backup_location::CLEARED;
 use crate::data::permissions;
 
-/// Prefix of directories with damaged data. A number follows.
-const DAMAGED: &str = "damaged-";
 /// The file with the starts of this node and the last known starts of others.
 const STARTS: &str = "starts.json";
 /// The file that says why the rest of the log was not archived at the last stop.
@@ -150,11 +153,17 @@ pub(crate) struct PendingRenewal {
     pub(crate) csr: Base64,
 }
 
+fn checksum(fields: &Map<String, Value>) -> String {
+    let sorted: std::collections::BTreeMap<_, _> = fields.iter().collect();
+    let text = serde_json::to_vec(&sorted).expect("JSON values can be encoded");
+    BASE64.encode(ring::digest::digest(&ring::digest::SHA256, &text))
+}
+
 /// Returns exactly `N` bytes.
 pub(crate) fn array<const N: usize>(bytes: &Base64) -> Result<[u8; N]> {
     let length = bytes.0.len();
     bytes.0.as_slice().try_into().with_context(|| {
-        format!("expected {N} bytes, found {length}: the file was changed by hand")
+        format!("expected {N} bytes, found {length}: the file is corrupt. On a single node, run `yin repair`")
     })
 }
 
@@ -201,11 +210,15 @@ impl DataDirectory {
                 path.display()
             );
         }
-        Ok(Self {
+        let directory = Self {
             path: path.to_owned(),
             changing: Mutex::default(),
             lock,
-        })
+        };
+        directory
+            .finish_replacement()
+            .context("completing an interrupted repair")?;
+        Ok(directory)
     }
 
     /// Checks that a new node would not delete somebody's files, such as those in `~/videos`.
@@ -219,7 +232,8 @@ impl DataDirectory {
             let mut entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
             if entries.any(|it| it.file_name() != "lost+found") {
                 bail!(
-                    "{} is not empty, and a node would delete the files in it: choose an empty data directory",
+                    "{} is not empty, and a node needs it for its own files: choose an empty data directory. If this is \
+                     what remains of a site, keep it, and run `yin repair --from BACKUP`",
                     folder.display()
                 );
             }
@@ -244,12 +258,22 @@ impl DataDirectory {
     /// # Errors
     /// When there is data without an identity, or the identity cannot be read.
     pub(crate) fn identity(&self) -> Result<Option<StoredIdentity>> {
-        let identity = self.load("identity.json")?;
+        let mut identity = None;
+        if let Some(mut fields) = self.load::<Map<String, Value>>("identity.json")? {
+            // Version 0.9.0 wrote no checksum.
+            let is_intact = fields
+                .remove("checksum")
+                .is_none_or(|stored| stored == checksum(&fields));
+            let parsed = serde_json::from_value(fields.into())
+                .ok()
+                .filter(|_| is_intact);
+            identity = Some(parsed.with_context(|| self.corrupt_file("identity.json"))?);
+        }
         if identity.is_none() && (is_there(&self.log())? || is_there(&self.state())?) {
             bail!(
-                "{} holds data but no identity.json, so its owner is unknown. Restore the file, or empty \
-                 the directory and join as a new node",
-                self.path.display()
+                "{} holds data but no identity.json, so its owner is unknown. Restore the file, or {}",
+                self.path.display(),
+                self.general_advice()
             );
         }
         Ok(identity)
@@ -260,6 +284,7 @@ impl DataDirectory {
         if identity.level > 0 && identity.is_established {
             shown["is_established"] = TOO_NEW.into();
         }
+        shown["checksum"] = shown.as_object().map(checksum).into();
         self.save("identity.json", &shown)
     }
 
@@ -368,65 +393,16 @@ impl DataDirectory {
         }
     }
 
-    /// Moves log, state and identity to `damaged-N`, so that they can be examined later.
-    ///
-    /// # Errors
-    /// When the directory cannot be written.
-    pub(crate) fn set_aside(&self) -> Result<PathBuf> {
-        let mut number = 1;
-        let aside = loop {
-            let aside = self.path.join(format!("{DAMAGED}{number}"));
-            if !is_there(&aside)? {
-                break aside;
-            }
-            number += 1;
-        };
-        std::fs::create_dir(&aside).context("creating a directory for the corrupt data")?;
-        let names = [
-            "log",
-            "state",
-            "identity.json",
-            "renewing.json",
-            "seal.json",
-            STARTS,
-        ];
-        for name in names {
-            let from = self.path.join(name);
-            if is_there(&from)? {
-                std::fs::rename(&from, aside.join(name))
-                    .with_context(|| format!("moving {name} aside"))?;
-            }
-        }
-        self.sync()?;
-        Ok(aside)
-    }
-
-    /// Returns the directories that [`DataDirectory::set_aside`] made and no operator removed.
-    ///
-    /// # Errors
-    /// When the directory cannot be read.
-    pub(crate) fn kept_damage(&self) -> Result<Vec<PathBuf>> {
-        let entries = std::fs::read_dir(&self.path).context("reading the data directory")?;
-        let paths: std::io::Result<Vec<PathBuf>> = entries
-            .map(|entry| entry.map(|entry| entry.path()))
-            .collect();
-        let is_kept = |path: &PathBuf| {
-            let name = path.file_name().and_then(|name| name.to_str());
-            name.is_some_and(|name| name.starts_with(DAMAGED))
-        };
-        Ok(paths?.into_iter().filter(is_kept).collect())
-    }
-
     pub(super) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
         let path = self.path.join(name);
-        let text = match std::fs::read_to_string(&path) {
+        let text = match std::fs::read(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error).with_context(|| format!("reading {}", path.display())),
         };
-        serde_json::from_str(&text)
+        serde_json::from_slice(&text)
             .map(Some)
-            .with_context(|| format!("parsing {}", path.display()))
+            .with_context(|| self.corrupt_file(name))
     }
 
     pub(super) fn save<T: Serialize>(&self, name: &str, value: &T) -> Result<()> {

@@ -1,10 +1,23 @@
 //! Free space on this node's disk.
+use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use api::UploadSpace;
+use raft::options::DiskSpace;
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
 use storage::free_space::{self, FreeSpace, Reserve};
+
+use crate::config::settings::StorageConfig;
+use crate::data::bucket::local;
+
+/// With less free space, even essential writes are rejected, so that the log can always begin a segment.
+const ESSENTIAL_BYTES_MIN: u64 = 4 << 20;
+const BALLAST: &str = "reserved-space";
+const BALLAST_BYTES: u64 = 32 << 20;
 
 /// Checks the disk. A disk that does not answer counts as full, because writing to it would stop
 /// the node.
@@ -21,7 +34,103 @@ pub(crate) fn check(reserve: &Reserve) -> FreeSpace {
 /// Returns the check that the replica calls.
 pub(crate) fn low_space_check(reserve: &Arc<Reserve>) -> raft::options::Room {
     let reserve = reserve.clone();
-    Arc::new(move || check(&reserve).is_low)
+    Arc::new(move || match check(&reserve) {
+        space if !space.is_low => DiskSpace::Sufficient,
+        space if space.free_bytes >= ESSENTIAL_BYTES_MIN => DiskSpace::Low,
+        _ => DiskSpace::Exhausted,
+    })
+}
+
+/// The disks that uploads use: that of the data directory, and that of local videos, which may be another.
+#[derive(Clone)]
+pub(crate) struct UploadDisks {
+    data: PathBuf,
+    reserve_bytes: u64,
+}
+
+impl UploadDisks {
+    pub(crate) fn new(data: &Path, storage: &StorageConfig) -> Self {
+        Self {
+            data: data.to_owned(),
+            reserve_bytes: storage.spool_reserve_bytes.max(storage.disk_reserve_bytes),
+        }
+    }
+
+    /// Space is short below twice the reserve.
+    pub(crate) fn space(&self) -> UploadSpace {
+        let spare_bytes = self.fullest().0.saturating_sub(self.reserve_bytes);
+        UploadSpace {
+            spare_bytes,
+            is_short: spare_bytes <= self.reserve_bytes,
+        }
+    }
+
+    /// Returns the warning for `yin status`, if space is short. `is_low`: the node rejects other writes too.
+    pub(crate) fn warning(&self, is_low: bool, has_local_videos: bool) -> Option<String> {
+        let ((free_bytes, path), space) = (self.fullest(), self.space());
+        let effect = match space.spare_bytes {
+            _ if is_low => "rejects writes that add content".to_owned(),
+            0 => "rejects uploads".to_owned(),
+            _ if space.is_short => {
+                format!("will reject uploads at {} MiB", self.reserve_bytes >> 20)
+            }
+            _ => return None,
+        };
+        let remedy = if has_local_videos {
+            "Delete videos in the app or with `yin video delete`, enlarge the disk, or run `yin bucket move`"
+        } else {
+            "Enlarge the disk"
+        };
+        Some(format!(
+            "this node is low on disk space ({} MiB free) and {effect}. {remedy}. `du -h --max-depth=1 {}` shows the \
+             usage; storage.spool_reserve_bytes and storage.disk_reserve_bytes set the limits",
+            free_bytes >> 20,
+            path.display()
+        ))
+    }
+
+    /// Keeps a file whose deletion lets the node continue after another program has filled the disk. A node with a
+    /// bucket has its media cache for that.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub(crate) fn maintain_ballast(&self) -> Result<()> {
+        let (path, free_bytes) = (self.data.join(BALLAST), free_space::free_bytes(&self.data)?);
+        if free_bytes < 2 * ESSENTIAL_BYTES_MIN {
+            release_ballast(&self.data);
+        } else if free_bytes > 3 * BALLAST_BYTES && !path.try_exists()? {
+            match fallocate(
+                File::create(&path)?,
+                FallocateFlags::empty(),
+                0,
+                BALLAST_BYTES,
+            ) {
+                // Such a file system cannot reserve space.
+                Ok(()) | Err(Errno::OPNOTSUPP) => {}
+                Err(error) => return Err(error).context("reserving disk space"),
+            }
+        }
+        Ok(())
+    }
+
+    fn fullest(&self) -> (u64, PathBuf) {
+        let paths = [
+            self.data.clone(),
+            existing(&self.data.join(local::DIRECTORY)).to_owned(),
+        ];
+        let [data, videos] = paths.map(|path| (check(&Reserve::new(&path, 0)).free_bytes, path));
+        data.min(videos)
+    }
+}
+
+/// Deletes the ballast in the data directory. Returns whether there was one.
+pub(crate) fn release_ballast(data: &Path) -> bool {
+    let removed = std::fs::remove_file(data.join(BALLAST));
+    match &removed {
+        Ok(()) => tracing::warn!("the disk is full, so the node has released its last reserve"),
+        Err(error) => tracing::debug!(%error, "no ballast was released"),
+    }
+    removed.is_ok()
 }
 
 /// Checks that the disk of `path` has room for `bytes` more, and that `spare_bytes` stay free then.

@@ -12,7 +12,9 @@ use transport::network::{Network as _, PeerId};
 use transport::token::PlainJoinToken;
 
 use crate::config::settings::Config;
-use crate::data::directory::{Base64, DataDirectory, PendingJoin, StoredIdentity, array};
+use crate::data::directory::{
+    Base64, DataDirectory, PendingJoin, StoredIdentity, array, repair_advice,
+};
 use crate::membership::admission::{ADMIT, AdmissionRequest, ReplaceRequest};
 use crate::random;
 use crate::telemetry::logs::line;
@@ -85,18 +87,16 @@ pub(crate) async fn replace(
     old: &StoredIdentity,
     why: &str,
 ) -> Result<StoredIdentity> {
+    if old.other_nodes().is_empty() {
+        bail!(
+            "this node's data is corrupt ({why}): {}",
+            repair_advice(directory.path())
+        );
+    }
     tracing::error!(
         why,
         "this node's data is corrupt: it stops voting, and rejoins as a new learner"
     );
-    if old.other_nodes().is_empty() {
-        bail!(
-            "this node's data is corrupt ({why}), and it knows no other node to replicate from: restore a copy of \
-             {}. To continue with the data that is still readable, delete {}, if it exists",
-            directory.path().display(),
-            directory.state().join("damaged").display()
-        );
-    }
     let pending = begin(directory)?;
     let endpoint = Endpoint::bind(Options {
         listen: config.cluster.listen.address,
@@ -194,8 +194,9 @@ async fn request_admission(
         Ok(granted) => granted,
         Err(_) => bail!(
             "no voter readmitted this node with corrupt data within {} s ({last}): start the other nodes, then \
-             restart this one. Its data is unchanged. If the others have permanently lost their quorum, delete \
-             {}, if it exists, to continue with this node's data",
+             restart this one. Its data is unchanged. If the others have no quorum without it, run `yin \
+             recover` on an intact one, or `yin restore`. As a last resort, delete {}, if it exists, to continue with \
+             this node's data",
             PATIENCE.as_secs(),
             directory.state().join("damaged").display()
         ),

@@ -14,7 +14,7 @@ use model::cluster::RetireNode;
 use model::command::{Operation, RequestId};
 use model::id::NodeId;
 use model::timeline::{self, Cause, StartTimeline};
-use model::{backup, level, setting};
+use model::{backup, level};
 use raft::quorum_recovery::{self, LogExtent, Members, QuorumRecovery};
 use raft::refounding::ReplayTarget;
 use raft::replica::Replica;
@@ -118,7 +118,8 @@ fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogA
     match log_and_state::open(&config, OpenFiles::claim(0), &directory, &mut identity)? {
         OpenResult::Ready(stores) => Ok((directory, identity, stores)),
         OpenResult::Damaged(what) => {
-            bail!("the data in {shown} is corrupt ({what}): choose another node")
+            let advice = identity.corruption_advice(&options.data, "choose another node");
+            bail!("the data in {shown} is corrupt ({what}): {advice}")
         }
     }
 }
@@ -247,16 +248,7 @@ impl Survivor<'_> {
     /// Returns `--from`, or `backup.to`, or the location of the latest backup.
     fn location(&self) -> Result<Option<BackupLocation>> {
         let view = self.state.read()?.view;
-        let configured = setting::stored(&view)?
-            .remove("backup.to")
-            .map(|it| it.value);
-        let latest = backup::status(&view)?.latest.map(|it| it.location);
-        let location = self
-            .options
-            .from
-            .clone()
-            .or(configured.filter(|it| !it.is_empty()))
-            .or(latest);
+        let location = self.options.from.clone().or(backup::location(&view)?);
         location
             .as_deref()
             .map(BackupLocation::from_argument)

@@ -26,6 +26,7 @@ use transport::network::{Handler, HandlerFuture, PeerId, Service, TrafficClass};
 use self::client::Ca;
 use self::order::OrderCertificate;
 use self::secrets::{Request, Secrets};
+use crate::config::host_port::with_remedy;
 use crate::config::operators;
 use crate::config::settings::Config;
 use crate::data::directory::DataDirectory;
@@ -97,7 +98,9 @@ pub(crate) async fn serve_redirects(
     let Some((listen, https)) = config.https.redirect_listen.as_ref().zip(https) else {
         return Ok(());
     };
-    let listener = TcpListener::bind(listen.address).await;
+    let listener = TcpListener::bind(listen.address)
+        .await
+        .map_err(|error| with_remedy(&error, "--redirect-listen"));
     let listener =
         listener.with_context(|| format!("listening on {listen} (https.redirect_listen)"))?;
     let port = config.http.listen.address.port();

@@ -19,12 +19,11 @@ use model::id::NodeId;
 use model::traffic::hour_of;
 use raft::clock::Clock;
 use raft::replica::Replica;
-use storage::free_space::Reserve;
 use tokio::sync::watch;
 
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
-use crate::data::disk_space;
+use crate::data::disk_space::UploadDisks;
 use crate::membership::observer;
 use crate::serve::logins::ClusterLogins;
 use crate::telemetry::traffic::cities::CityData;
@@ -89,10 +88,8 @@ impl Job for UpdateReadiness {
 /// When a setting is invalid.
 pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
     let load = Load::default();
-    let spool_reserve = Arc::new(Reserve::new(
-        &parts.data,
-        parts.config.storage.spool_reserve_bytes,
-    ));
+    let disks = UploadDisks::new(&parts.data, &parts.config.storage);
+    let integrity = parts.bucket.integrity.clone();
     let options = parts.config.api.clone();
     let cities = CityData::find(parts.config.admin.city_data.as_deref());
     let feeds = Arc::new(FeedCounter::new(cities, hour_of(parts.clock.now())));
@@ -113,7 +110,8 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         cover_worker: parts.cover_worker,
         mailer: parts.config.mailer()?,
         spool: parts.data.join("spool"),
-        room: Arc::new(move || !disk_space::check(&spool_reserve).is_low),
+        space: Arc::new(move || disks.space()),
+        on_bad_blob: Arc::new(move |key| integrity.suspect(key)),
         is_bucket_usable: Arc::new(move || parts.bucket.problem().is_none()),
         edge: parts.edge,
         on_feed: Arc::new(move |client| counter.count(client)),

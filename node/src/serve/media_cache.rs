@@ -16,7 +16,7 @@ const DIRECTORY: &str = "cache";
 pub(crate) fn delete(data: &Path) -> bool {
     match std::fs::remove_dir_all(data.join(DIRECTORY)) {
         Ok(()) => {
-            tracing::warn!("the disk is full, so the media cache was deleted");
+            tracing::info!("deleted the media cache to free its disk space");
             true
         }
         Err(error) => {

@@ -29,6 +29,7 @@ use crate::admin::{checkup, drain};
 use crate::backup::job::Backups;
 use crate::backup::peer;
 use crate::backup::store::BackupAccess;
+use crate::config::host_port::with_remedy;
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::directory::{DataDirectory, StoredIdentity};
@@ -79,6 +80,7 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     // Take the ports before founding or joining a cluster.
     let listener = TcpListener::bind(config.http.listen.address)
         .await
+        .map_err(|error| with_remedy(&error, "--http-listen"))
         .with_context(|| format!("listening for clients on {}", config.http.listen))?;
     let startup = Startup::begin(listener, &config.api, files.connections, https.clone())?;
     let bounds = api::Bounds::new(&config.api, files.connections, DRAIN_MAX)?;
@@ -121,7 +123,7 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
         Err(error) if own_stores.damage().is_some() => {
             tracing::error!(
                 error = format!("{error:#}"),
-                "local data is corrupt; restarting to rejoin as a learner"
+                "local data is corrupt; restarting to rejoin as a learner, if the cluster has other nodes"
             );
             Ok(ExitReason::Damaged)
         }

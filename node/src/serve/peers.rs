@@ -13,6 +13,7 @@ use storage::state::StateStore as _;
 use transport::endpoint::{BindError, Endpoint, Options as EndpointOptions};
 use transport::network::Network;
 
+use crate::config::host_port::with_remedy;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::log_and_state::LogAndState;
@@ -43,6 +44,10 @@ pub(crate) async fn open_endpoint(
                 tokio::time::sleep(PORT_PAUSE).await;
             }
             bound => {
+                let bound = bound.map_err(|error| match error {
+                    BindError::Socket { source, .. } => with_remedy(&source, "--cluster-listen"),
+                    other => other.into(),
+                });
                 return bound.with_context(|| {
                     format!("opening the cluster endpoint on {}", config.cluster.listen)
                 });

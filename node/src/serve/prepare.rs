@@ -3,13 +3,16 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use model::error::Fault;
+use storage::log::{LogOpenError, salvage};
+use storage::state::StateOpenError;
 
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
-use crate::data::directory::{DataDirectory, StoredIdentity};
+use crate::data::directory::{DataDirectory, REJOIN, StoredIdentity};
 use crate::data::log_and_state::{self, LogAndState, OpenResult};
 use crate::data::open_files::OpenFiles;
 use crate::membership::join;
+use crate::serve::media_cache;
 use crate::serve::startup::Startup;
 use crate::telemetry;
 use crate::telemetry::logs::disk::DiskOptions;
@@ -49,6 +52,15 @@ pub(crate) async fn node(
             (bucket, identity)
         }
     };
+    // An identity.json from before the first start must not discard the log.
+    if !identity.is_established && !salvage::read(&directory.log())?.entries.is_empty() {
+        identity = directory.change_identity(|it| it.is_established = true)?;
+    }
+    bucket.integrity.load(directory);
+    if bucket.is_local() {
+        // Version 0.9.0 cached local videos too.
+        media_cache::delete(directory.path());
+    }
     // Before anything opens the data.
     model::level::check(identity.level).map_err(|Fault(why)| anyhow::anyhow!(why))?;
     loop {
@@ -56,12 +68,33 @@ pub(crate) async fn node(
         startup.wait_for_clock(&identity).await?;
         startup.report("opening its log and state");
         let open = || log_and_state::open(config, files, directory, &mut identity);
-        match startup.when_disk_has_space(directory.path(), open).await? {
-            OpenResult::Ready(stores) => return Ok((bucket, identity, stores)),
+        let opened = startup.when_disk_has_space(directory.path(), open).await;
+        let advice = identity.corruption_advice(directory.path(), REJOIN);
+        match opened.map_err(|error| with_advice(error, &advice))? {
+            OpenResult::Ready(stores) => {
+                let checked = raft::refounding::check_metadata(&**directory);
+                checked.map_err(|Fault(reason)| {
+                    anyhow::anyhow!("{reason}. If starts.json is readable, {advice}")
+                })?;
+                return Ok((bucket, identity, stores));
+            }
             OpenResult::Damaged(what) => {
                 startup.report("its data is corrupt: rejoining as a new learner");
                 identity = join::replace(config, directory, &identity, &what).await?;
             }
         }
+    }
+}
+
+/// Adds `advice` to an error that may mean a loss of data.
+fn with_advice(error: anyhow::Error, advice: &str) -> anyhow::Error {
+    match (error.downcast_ref(), error.downcast_ref()) {
+        (Some(LogOpenError::Missing { .. }), _) | (_, Some(StateOpenError::Missing { .. })) => {
+            anyhow::anyhow!("{error}. Mount or restore it, or {advice}")
+        }
+        (Some(_), _) | (_, Some(_)) => {
+            anyhow::anyhow!("{error}. If that cannot be fixed, {advice}")
+        }
+        (None, None) => error,
     }
 }

@@ -17,7 +17,7 @@ use ring::hmac;
 use crate::config::cluster_settings::PUBLIC_PRESET;
 use crate::config::settings::Config;
 use crate::data::bucket::local::{self, VideoPlace};
-use crate::data::directory::{DataDirectory, is_there};
+use crate::data::directory::{DataDirectory, is_there, repair_advice};
 use crate::membership::init;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -47,7 +47,7 @@ pub(crate) fn initialise(config: &Config) -> Result<()> {
         None => {
             ensure!(
                 directory.pending_join()?.is_none() && !is_there(&config.data.join("restoring"))?,
-                "{shown} holds an interrupted join or restore: repeat that command, or empty the directory"
+                "{shown} holds an interrupted join or restore: repeat that command, or choose another directory"
             );
             drop(directory);
             // Nobody learns the join token.
@@ -62,6 +62,11 @@ pub(crate) fn initialise(config: &Config) -> Result<()> {
     if config.s3.is_named() || VideoPlace::read(&directory)?.is_some() {
         return Ok(());
     }
+    ensure!(
+        !is_established || !VideoPlace::is_local(&directory),
+        "{shown} has videos, but no videos.json: {}",
+        repair_advice(&config.data)
+    );
     ensure!(
         !is_established,
         "{shown} has no videos of its own: name its bucket with --s3-endpoint and --s3-bucket. If it was restored \

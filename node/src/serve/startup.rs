@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::data::directory::StoredIdentity;
+use crate::data::disk_space;
 use crate::serve::media_cache;
 use crate::serve::signals::notify;
 
@@ -92,7 +93,8 @@ impl Startup {
         }
     }
 
-    /// Runs `work` as soon as the disk of `data` has enough free space. Deletes the media cache if it has not.
+    /// Runs `work` as soon as the disk of `data` has enough free space. Deletes the media cache and the ballast if
+    /// it has not.
     ///
     /// # Errors
     /// The errors of `work`, except that of a full disk.
@@ -116,7 +118,7 @@ impl Startup {
         };
         self.wait_while(|| {
             let obstacle = attempt()?;
-            if media_cache::delete(data) {
+            if media_cache::delete(data) | disk_space::release_ballast(data) {
                 attempt()
             } else {
                 Some(obstacle)

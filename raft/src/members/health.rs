@@ -130,7 +130,7 @@ fn is_quorum_low(voters: usize, low: usize) -> bool {
 fn unfit(core: &Core, members: &Members, survey: &Survey) -> Option<(&'static str, BTreeSet<u64>)> {
     let why = if !members.voters.contains(&core.me()) {
         "it is no longer a voter"
-    } else if core.is_disk_low() {
+    } else if core.is_disk_low() && members.voters.len() > 1 {
         "its disk is nearly full"
     } else {
         return None;

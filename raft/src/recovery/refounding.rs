@@ -132,6 +132,30 @@ pub fn last_index(marker: &[u8]) -> Result<u64, Fault> {
     Ok(codec::marker_index(marker)?)
 }
 
+/// Checks that a replica could start with this metadata.
+///
+/// # Errors
+/// When it cannot be read or decoded.
+pub fn check_metadata(metadata: &dyn storage::metadata::MetadataStore) -> Result<(), Fault> {
+    if let Some(saved) = metadata.load()? {
+        let _: super::stale_copy::StartRecords =
+            codec::decode("the record of node starts", &saved)?;
+    }
+    Ok(())
+}
+
+/// Returns the number of voters and learners in a state with this marker.
+///
+/// # Errors
+/// When the marker cannot be decoded.
+pub fn member_count(marker: &[u8]) -> Result<usize, Fault> {
+    Ok(codec::decode_marker(marker)?
+        .last_membership
+        .membership()
+        .nodes()
+        .count())
+}
+
 /// Returns the latest stamp of the commands in an encoded entry; `None` if it has no command.
 ///
 /// # Errors

@@ -47,7 +47,7 @@ const OTHERS_MAX: usize = 256;
 
 /// Kept on disk beside log and state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct StartRecords {
+pub(super) struct StartRecords {
     /// How often this node was started.
     number: u64,
     /// The names of the latest starts, the newest last.

@@ -20,6 +20,7 @@ use storage::state::StateStore;
 use tokio::sync::broadcast;
 
 use crate::codec;
+use crate::options::DiskSpace;
 use crate::options::Room;
 use crate::read::progress::Progress;
 use crate::recovery::shutdown::ShutdownGuard;
@@ -47,6 +48,14 @@ pub(crate) struct AppliedState {
     /// Bytes of all commands that this node has applied since it started.
     pub(crate) applied_bytes: AtomicU64,
     pub(crate) times: Arc<EntryTimes>,
+}
+
+impl AppliedState {
+    pub(crate) fn disk_space(&self) -> DiskSpace {
+        self.room
+            .as_ref()
+            .map_or(DiskSpace::Sufficient, |measure| measure())
+    }
 }
 
 pub(crate) struct StateMachine {
@@ -149,7 +158,7 @@ impl RaftStateMachine<Types> for StateMachine {
 
     /// Defers a snapshot while the disk is nearly full, because it would use up the rest.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        let is_low = self.applied.room.as_ref().is_some_and(|is_low| is_low());
+        let is_low = self.applied.disk_space() != DiskSpace::Sufficient;
         if is_low && !force {
             tracing::warn!("snapshot deferred: the disk is nearly full");
             return None;

@@ -105,7 +105,7 @@ async fn wait_for_each(
 }
 
 fn enqueue(core: &Core, write: Write) -> ControlFlow<WriteOutcome, OutcomeReceiver> {
-    check(core)?;
+    check(core, write.operation.is_essential())?;
     check_level(core, write.operation.level())?;
     let (queued, receiver) = queued_write(write);
     match core.proposals.try_send(queued) {
@@ -142,16 +142,22 @@ async fn wait_for_outcome(
     }
 }
 
-/// Is there a reason not to propose anything?
-fn check(core: &Core) -> ControlFlow<WriteOutcome> {
+/// Rejects a write if this node does not lead, or disk space is lacking.
+fn check(core: &Core, is_essential: bool) -> ControlFlow<WriteOutcome> {
     let leader = core.leader().leader;
     if leader != Some(core.me()) {
         return ControlFlow::Break(WriteOutcome::NotLeader { leader });
     }
+    let is_quorum_low = core.is_quorum_low.load(Ordering::Relaxed);
+    // A sole voter's own, more recent measurement overrides that of the quorum.
+    let is_allowed = is_essential || !core.is_disk_low();
+    if (core.is_disk_low() || is_quorum_low) && is_allowed && core.may_use_reserve() {
+        return ControlFlow::Continue(());
+    }
     if core.is_disk_low() {
         return ControlFlow::Break(core.refused("the disk is nearly full on the leader"));
     }
-    if core.is_quorum_low.load(Ordering::Relaxed) {
+    if is_quorum_low {
         let why = "the disk is nearly full on a majority of the voters";
         return ControlFlow::Break(core.refused(why));
     }
@@ -224,7 +230,7 @@ pub(crate) async fn command(
     stamp: Timestamp,
     issued: Timestamp,
 ) -> WriteOutcome {
-    if let ControlFlow::Break(no) = check(core) {
+    if let ControlFlow::Break(no) = check(core, operation.is_essential()) {
         return no;
     }
     let Ok(raft) = core.raft() else {
@@ -391,7 +397,8 @@ impl NextEntry {
             Err(_) => return self.answer_all(&WriteOutcome::NotLeader { leader: None }),
         };
         status::check_disk(core);
-        if let ControlFlow::Break(no) = check(core) {
+        // Each write was checked when it was queued, and some may be essential.
+        if let ControlFlow::Break(no) = check(core, true) {
             return self.answer_all(&no);
         }
         let begun = Instant::now();

@@ -267,7 +267,13 @@ async fn start(hub: &Hub, options: Options, log: MemoryLog, place: Place) -> Nod
     let builds = Arc::<Builds>::default();
     let room: Room = {
         let is_low = Arc::clone(&is_low);
-        Arc::new(move || is_low.load(Ordering::Relaxed))
+        Arc::new(move || {
+            if is_low.load(Ordering::Relaxed) {
+                crate::options::DiskSpace::Low
+            } else {
+                crate::options::DiskSpace::Sufficient
+            }
+        })
     };
     let parts = Parts {
         network: Arc::clone(&network) as Arc<dyn Network>,

@@ -114,6 +114,19 @@ pub fn status(view: &impl View) -> Result<BackupStatus, Fault> {
     Ok(view.read(&key::Backups {})?.unwrap_or_default())
 }
 
+/// Returns the setting `backup.to`, or else the location of the latest backup.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read.
+pub fn location(view: &impl View) -> Result<Option<String>, Fault> {
+    let configured = crate::setting::stored(view)?
+        .remove("backup.to")
+        .map(|it| it.value);
+    Ok(configured
+        .filter(|it| !it.is_empty())
+        .or(status(view)?.latest.map(|it| it.location)))
+}
+
 /// Returns whether the backup with this id was started in the history of `view`.
 ///
 /// # Errors

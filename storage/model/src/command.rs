@@ -187,6 +187,48 @@ commands! {
 
     // Automatic HTTPS.
     acme::UpdateAcme since ACME,
+
+    idempotency::Fingerprinted since FINGERPRINTS,
+}
+
+impl Operation {
+    /// Returns the operation that this one wraps, if any.
+    pub(crate) fn inner(&self) -> Option<&Self> {
+        match self {
+            Self::Idempotent(it) => Some(&it.operation),
+            Self::Fingerprinted(it) => Some(&it.write.operation),
+            Self::WithLink(it) => Some(&it.operation),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the operation may use a single node's disk reserve: it frees space, or keeps the site safe
+    /// and reachable. This does not affect how it is applied.
+    #[must_use]
+    #[rustfmt::skip]
+    pub fn is_essential(&self) -> bool {
+        use Operation as O;
+        match self {
+            // Freeing space.
+            O::DeleteVideo(_) | O::DeleteAccount(_) | O::DeleteComment(_) | O::ForceDelete(_) | O::EndUpload(_)
+            | O::Purge(_) | O::Sweep(_) | O::RetireBlob(_) | O::HoldBlobs(_) | O::MarkBucket(_) | O::ClaimBucket(_)
+            // Access to accounts.
+            | O::Login(_) | O::SignIn(_) | O::Logout(_) | O::EndSession(_) | O::ChangePassword(_)
+            | O::IssueResetCode(_) | O::ResetPassword(_) | O::SetRecoveryCodes(_) | O::IssueServiceToken(_)
+            // Privacy and moderation.
+            | O::UpdateVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
+            | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
+            // Without these, webhooks and push messages would be sent again and again.
+            | O::AckEvents(_) | O::SettlePushes(_)
+            // Settings, certificates, clocks, membership and backups.
+            | O::Configure(_) | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_)
+            | O::RaiseLevel(_) | O::Found(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)
+            | O::ReportBackup(_) | O::ReportErasure(_) | O::StartTimeline(_) => true,
+            O::CreateInvitation(it) => it.is_operator,
+            O::SetAvatar(it) => it.image.is_none(),
+            other => other.inner().is_some_and(Self::is_essential),
+        }
+    }
 }
 
 /// What the state machine replies. The order of variants is a stored format: append only.

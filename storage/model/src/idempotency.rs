@@ -35,6 +35,14 @@ pub struct Idempotent {
     pub operation: Box<Operation>,
 }
 
+/// Like [`Idempotent`], for an operation that differs from the client's request, for example by a masked word.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fingerprinted {
+    /// Identifies what the client sent, whatever the settings.
+    pub fingerprint: u64,
+    pub write: Idempotent,
+}
+
 /// The reply to the first write with a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyedReply {
@@ -45,10 +53,19 @@ pub struct KeyedReply {
 
 impl Idempotent {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Self { key, operation } = self;
+        Fingerprinted {
+            fingerprint: fingerprint(&self.operation),
+            write: self,
+        }
+        .apply(at)
+    }
+}
+
+impl Fingerprinted {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (Idempotent { key, operation }, fingerprint) = (self.write, self.fingerprint);
         let user = at.actor()?;
         let used = key::UsedKey { user, key };
-        let fingerprint = fingerprint(&operation);
         // Repeats are rare, so the engine need not cache this read.
         if let Some(first) = at.db.read_once(&used)? {
             if first.fingerprint != fingerprint {
@@ -97,6 +114,7 @@ impl Reply {
     pub(crate) fn with_text_of(mut self, operation: Operation) -> Self {
         match operation {
             Operation::Idempotent(it) => return self.with_text_of(*it.operation),
+            Operation::Fingerprinted(it) => return self.with_text_of(*it.write.operation),
             Operation::WithLink(it) => return self.with_text_of(*it.operation),
             Operation::AddComment(it) => self.put_text(Some(it.text)),
             Operation::AddReply(it) => self.put_text(Some(it.text)),
@@ -123,7 +141,8 @@ impl Reply {
 }
 
 /// Returns a hash of what the client sent. Never change it: replicas compare it with stored ones.
-fn fingerprint(operation: &Operation) -> u64 {
+#[must_use]
+pub fn fingerprint(operation: &Operation) -> u64 {
     let sent = match operation {
         // The entry node makes up the names of the files, and the cover.
         Operation::Publish(it)

@@ -14,9 +14,7 @@ use crate::command::{Operation, Reply};
 use crate::erasure::ErasureProgress;
 use crate::error::Fault;
 use crate::event::Event;
-use crate::idempotency::Idempotent;
 use crate::key;
-use crate::privacy::WithLink;
 use crate::purge::{self, PurgeId};
 use crate::read::Read;
 use crate::record::SettingChange;
@@ -27,7 +25,7 @@ use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
 /// The highest level that this build knows.
-pub const LATEST: u32 = VIEWS;
+pub const LATEST: u32 = FINGERPRINTS;
 
 /// The level of a new cluster, and of the commands that every build knows.
 pub const INITIAL: u32 = 0;
@@ -101,6 +99,9 @@ pub const FIRST_ADMIN: u32 = 10;
 /// From this level on, the cluster can order its HTTPS certificate by ACME.
 pub const ACME: u32 = 10;
 
+/// From this level on, a write with an idempotency key can carry the fingerprint of the client's request.
+pub const FINGERPRINTS: u32 = 11;
+
 /// The cluster setting that limits the duration of uploads from [`RENDITIONS`] on.
 const DURATION_LIMIT: &str = "api.upload.duration_s_max";
 
@@ -147,13 +148,7 @@ impl Operation {
         // A loop, and no recursion with `max`: rustc 1.95 compiles that wrongly for releases
         // (findings/rustc-recursive-max.sh).
         let (mut level, mut operation) = (self.own_level(), self);
-        while let Self::Idempotent(Idempotent {
-            operation: inner, ..
-        })
-        | Self::WithLink(WithLink {
-            operation: inner, ..
-        }) = operation
-        {
+        while let Some(inner) = operation.inner() {
             operation = inner;
             level = level.max(operation.own_level());
         }

@@ -27,7 +27,7 @@ pub fn founder(view: &impl View) -> Result<NodeId, Fault> {
 /// Users, their tokens and all that they wrote stay.
 ///
 /// `identity` is the one of the new cluster; its epoch must be higher than the old one. `info` describes
-/// the [`founder`].
+/// the [`founder`]. `is_continued`: the cluster keeps its id, and has lost no write.
 ///
 /// # Errors
 /// [`Fault`] when the state cannot be read.
@@ -36,6 +36,7 @@ pub fn refound(
     identity: &Identity,
     info: NodeInfo,
     timeline: StartTimeline,
+    is_continued: bool,
 ) -> Result<Changes, Fault> {
     let mut db = Overlay::new(view);
     let mut totals = view.read(&key::Watermarks {})?.unwrap_or_default();
@@ -47,8 +48,11 @@ pub fn refound(
         db.put(&key::Erasure {}, &progress);
     }
     db.put(&key::Founded {}, identity);
-    // Marks and claims refer to the old cluster's blobs.
-    db.put(&key::BucketKnown {}, &Bucket::default());
+    // Marks and claims stay valid only in the same cluster. If a part of its history was lost, its own marks must look
+    // foreign, so that the videos from that part are not swept.
+    if !is_continued {
+        db.put(&key::BucketKnown {}, &Bucket::default());
+    }
     for (node, mut old) in cluster::nodes(view)? {
         old.is_retired = true;
         db.put(&key::Member { node }, &old);

@@ -155,6 +155,22 @@ pub fn reserved_bytes(view: &impl View, user: UserId, now: Timestamp) -> Result<
     Ok(sizes.fold(0, u64::saturating_add))
 }
 
+/// Returns the bytes that unfinished uploads have announced but not sent, of those that expire after `expires_min`.
+/// Reads at most 1,000 uploads.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read.
+pub fn expected_bytes(view: &impl View, expires_min: Timestamp) -> Result<u64, Fault> {
+    let first = <key::UploadExpiry as key::Key>::prefix(expires_min);
+    view.list_from::<key::UploadExpiry>((), first)
+        .take(1_000)
+        .try_fold(0_u64, |sum, entry| {
+            let (key, ()) = entry?;
+            let upload = get(view, key.user, key.upload, expires_min)?;
+            Ok(sum.saturating_add(upload.map_or(0, |it| it.reserved() - it.offset())))
+        })
+}
+
 /// Removes the uploads whose keys begin with `parts`: those of a deleted user, or all.
 pub(crate) fn forget(
     db: &mut Overlay<'_, impl View>,

@@ -19,6 +19,8 @@ use super::{ByteRange, Download, Error, Writer, bucket};
 
 /// The directory of the files that are being written.
 const UNFINISHED: &str = ".unfinished";
+/// Begins the name of an empty file there, which marks a blob as unconfirmed. The key follows, with `+` for `/`.
+const UNCONFIRMED: &str = "unconfirmed+";
 const READ_BYTES: usize = 256 << 10;
 /// Files are synced in such steps, so that syncs of the log on the same disk wait less.
 const SYNC_BYTES: usize = 8 << 20;
@@ -53,9 +55,62 @@ impl Disk {
         File::open(root.join(".."))?.sync_all()
     }
 
-    /// Removes the unfinished files of an earlier run. Fails if their directory is missing, as on an unmounted disk.
+    /// Removes the unfinished files of an earlier run. Fails if the directory was not prepared, as on an unmounted disk.
     pub(super) fn clean(&self) -> io::Result<()> {
-        fs::read_dir(self.root.join(UNFINISHED))?.try_for_each(|it| fs::remove_file(it?.path()))
+        // `cp videos/*` omits hidden directories. A cluster's folder shows that this is the right place.
+        if fs::read_dir(&self.root)?
+            .flatten()
+            .any(|it| it.file_name().len() == 32 && it.path().join("v").metadata().is_ok())
+        {
+            fs::create_dir_all(self.root.join(UNFINISHED))?;
+        }
+        for entry in fs::read_dir(self.root.join(UNFINISHED))? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().parse::<u64>().is_ok() {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn probe(&self) -> io::Result<()> {
+        let number = self.written.fetch_add(1, Ordering::Relaxed);
+        let path = self.root.join(UNFINISHED).join(number.to_string());
+        File::create(&path).and_then(|_| fs::remove_file(path))
+    }
+
+    pub(super) async fn unconfirmed(&self) -> Result<Vec<(String, u64)>, Error> {
+        let directory = self.root.join(UNFINISHED);
+        blocking(move || {
+            let mut found = Vec::new();
+            for entry in if_found(fs::read_dir(directory))?.into_iter().flatten() {
+                let entry = entry?;
+                if let Some(key) = entry
+                    .file_name()
+                    .to_string_lossy()
+                    .strip_prefix(UNCONFIRMED)
+                    && let Some(metadata) = if_found(entry.metadata())?
+                {
+                    found.push((
+                        key.replace('+', "/"),
+                        metadata.modified()?.elapsed().unwrap_or_default().as_secs(),
+                    ));
+                }
+            }
+            Ok(found)
+        })
+        .await
+    }
+
+    pub(super) async fn confirm(&self, key: &str) -> Result<(), Error> {
+        let marker = self.marker(key);
+        blocking(move || if_found(fs::remove_file(marker)).map(drop)).await
+    }
+
+    fn marker(&self, key: &str) -> PathBuf {
+        self.root
+            .join(UNFINISHED)
+            .join(UNCONFIRMED.to_owned() + &key.replace('/', "+"))
     }
 
     /// `guard` is held until the file has its name or is removed.
@@ -64,7 +119,7 @@ impl Disk {
         key: &str,
         guard: Option<OwnedRwLockReadGuard<()>>,
     ) -> Result<Box<dyn Writer>, Error> {
-        let target = self.path(key)?;
+        let (target, marker) = (self.path(key)?, self.marker(key));
         let number = self.written.fetch_add(1, Ordering::Relaxed);
         let path = self.root.join(UNFINISHED).join(number.to_string());
         let disk = self.clone();
@@ -74,6 +129,7 @@ impl Disk {
                 disk,
                 path,
                 target,
+                marker,
                 _guard: guard,
             })
         };
@@ -113,9 +169,10 @@ impl Disk {
 
     /// Returns whether the blob existed. Not synced: a blob that a power cut brings back is an orphan.
     pub(super) async fn delete(self: &Arc<Self>, key: &str) -> Result<bool, Error> {
-        let (disk, path) = (self.clone(), self.path(key)?);
+        let (disk, path, marker) = (self.clone(), self.path(key)?, self.marker(key));
         blocking(move || {
             let existed = if_found(fs::remove_file(&path))?.is_some();
+            if_found(fs::remove_file(marker))?;
             let _locked = disk.directories.lock();
             for directory in path.ancestors().skip(1).take_while(|it| *it != disk.root) {
                 match if_found(fs::remove_dir(directory)) {
@@ -175,12 +232,15 @@ struct NewFile {
     file: File,
     path: PathBuf,
     target: PathBuf,
+    marker: PathBuf,
     _guard: Option<OwnedRwLockReadGuard<()>>,
 }
 
 impl NewFile {
     fn commit(&self) -> io::Result<()> {
         self.file.sync_all()?;
+        // Not synced: without its marker, an unused blob is only kept.
+        File::create(&self.marker)?;
         let root: &Path = &self.disk.root;
         let parent = self.target.parent().unwrap_or(root);
         let locked = self.disk.directories.lock();

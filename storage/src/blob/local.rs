@@ -78,6 +78,31 @@ impl LocalBlobs {
         self.disk.clone().list(String::new()).await
     }
 
+    /// Checks that a file can be created. Blocks.
+    ///
+    /// # Errors
+    /// When the disk is not mounted, is read-only, or has no free inode.
+    pub fn probe(&self) -> io::Result<()> {
+        self.disk.probe()
+    }
+
+    /// Returns the keys of the blobs that were written here and not confirmed since, with their age in seconds. Only
+    /// such a blob is known to be left over from an interrupted upload if nothing references it.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn unconfirmed(&self) -> Result<Vec<(String, u64)>, Error> {
+        self.disk.unconfirmed().await
+    }
+
+    /// Records that the state has referenced the blob `key`.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn confirm(&self, key: &str) -> Result<(), Error> {
+        self.disk.confirm(key).await
+    }
+
     /// Copies a blob to the bucket, and deletes it from the disk. Only one caller may move a given blob.
     ///
     /// # Errors
@@ -164,13 +189,8 @@ impl Blobs for LocalBlobs {
         stream::once(both).try_flatten().boxed()
     }
 
-    fn list_private(&self) -> BoxStream<'static, Result<(String, u64), Error>> {
-        if self.is_moving() {
-            return stream::empty().boxed();
-        }
-        let listed = stream::once(self.disk.clone().list(String::new()));
-        let keys = listed.map_ok(|all| stream::iter(all).map(|it| Ok((it.key, it.age_s))));
-        keys.try_flatten().boxed()
+    fn on_disk(&self) -> Option<&Self> {
+        Some(self).filter(|_| !self.is_moving())
     }
 }
 

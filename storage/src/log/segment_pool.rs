@@ -235,7 +235,13 @@ impl SegmentPool {
     }
 
     fn bytes_after(&self, capacity: u64) -> u64 {
-        capacity.saturating_mul(GROWTH_MAX).min(self.bytes_max)
+        // On a nearly full disk, the log continues in small files. If the space is unknown, the write reports the error.
+        let free = crate::free_space::free_bytes(&self.dir).unwrap_or(u64::MAX);
+        let affordable = (free / 8 / PORTION_BYTES).max(1) * PORTION_BYTES;
+        capacity
+            .saturating_mul(GROWTH_MAX)
+            .min(self.bytes_max)
+            .min(affordable)
     }
 
     fn lock(&self) -> MutexGuard<'_, PoolState> {

@@ -112,6 +112,16 @@ impl Database {
         owner: &DirectoryOwner,
         options: &Options,
     ) -> Result<Arc<Self>, StateOpenError> {
+        let db = Self::open_unchecked(dir, options)?;
+        db.undamaged(db.check_owner(dir, owner))?;
+        Ok(db)
+    }
+
+    /// Opens the database, whoever owns it.
+    pub(super) fn open_unchecked(
+        dir: &Path,
+        options: &Options,
+    ) -> Result<Arc<Self>, StateOpenError> {
         let db = match open(&dir.join(DATABASE), options, false)? {
             Ok(db) => Self::new(db, dir),
             Err(error) if is_damage(&error) => {
@@ -121,7 +131,6 @@ impl Database {
             }
             Err(error) => return Err(fault("the state cannot be opened", &error).into()),
         };
-        db.undamaged(db.check_owner(dir, owner))?;
         Ok(Arc::new(db))
     }
 

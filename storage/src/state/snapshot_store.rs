@@ -201,7 +201,9 @@ fn read_dir(dir: &Path) -> io::Result<SnapshotIndex> {
         let number = name.and_then(|name| name.split_once('-')?.0.parse().ok());
         let snapshot = match number {
             Some(_) => read_snapshot(&path)?,
-            None => None,
+            None if name.is_some_and(|name| name.starts_with(TEMPORARY)) => None,
+            // Not written by this program.
+            None => continue,
         };
         let Some((number, snapshot)) = number.zip(snapshot) else {
             tracing::info!(path = %path.display(), "removing an incomplete snapshot");

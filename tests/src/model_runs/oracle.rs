@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::command::{Command, Operation, Reply, RequestId};
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
-use model::idempotency::{IdempotencyKey, Idempotent};
+use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
 use model::media::PublishVideo;
 use model::privacy::{ShareVideo, Sharing};
 use model::slot;
@@ -150,9 +150,11 @@ impl Oracle {
     pub(super) fn remembers_key(&self, command: &Command) -> bool {
         let session = command.actor.and_then(|token| self.sessions.get(&token));
         match (&command.operation, session) {
-            (Operation::Idempotent(it), Some((user, _))) => {
-                self.keyed.contains_key(&(*user, it.key))
-            }
+            (
+                Operation::Idempotent(it)
+                | Operation::Fingerprinted(Fingerprinted { write: it, .. }),
+                Some((user, _)),
+            ) => self.keyed.contains_key(&(*user, it.key)),
             _ => false,
         }
     }
@@ -249,7 +251,10 @@ impl Oracle {
             }
             Operation::RetireBlob(it) => Ok(self.retire(&it.key)),
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
-            Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
+            Operation::Idempotent(it)
+            | Operation::Fingerprinted(Fingerprinted { write: it, .. }) => {
+                self.act_once(command, it, actor?, now, request_time)
+            }
             other => self
                 .act_on_media(other, &actor, (stamp, now, request_time))
                 .or_else(|| push::act(other, &actor))

@@ -22,7 +22,7 @@ use model::comment::{AddComment, AddReply, DeleteComment};
 use model::conversation::MarkRead;
 use model::favorite::{Like, Unlike};
 use model::id::{CommentId, NodeId, UserId, VideoId};
-use model::idempotency::{IdempotencyKey, Idempotent};
+use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent, fingerprint};
 use model::level;
 use model::message::SendMessage;
 use model::profile::{EditProfile, SetAvatar};
@@ -122,10 +122,19 @@ impl Steps {
             let me = actor.and_then(|token| oracle.user_of(token));
             operation = deletion::operation(rng, oracle, me.unwrap_or(UserId(1)));
         } else if rng.in_thousand(200) {
-            operation = Operation::Idempotent(Idempotent {
-                key: IdempotencyKey(u128::from(rng.below(60)).to_be_bytes()),
+            let key = rng.below(60);
+            let write = Idempotent {
+                key: IdempotencyKey(u128::from(key).to_be_bytes()),
                 operation: Box::new(operation),
-            });
+            };
+            let fingerprint = fingerprint(&write.operation);
+            // Either form may repeat the other.
+            operation = match self.sent.len() % 4 {
+                0 if oracle.level() >= level::FINGERPRINTS => {
+                    Fingerprinted { fingerprint, write }.into()
+                }
+                _ => write.into(),
+            };
         }
         let command = Command {
             request: self.request(),

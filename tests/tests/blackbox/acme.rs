@@ -215,6 +215,25 @@ async fn a_cluster_orders_one_certificate_and_explains_a_failure() {
 }
 
 #[tokio::test]
+async fn a_lapsed_name_does_not_block_the_certificate_of_the_others() {
+    if harness::tier::lacks(&["go"]) {
+        return;
+    }
+    let pebble = Pebble::start(90 * 24 * 3_600).await;
+    let cluster = Cluster::start_with(1, |_, node| {
+        node.extra = pebble.flags();
+        // Nothing responds to challenges there.
+        node.extra
+            .push("--acme-domain=127.0.0.2,127.0.0.3".to_owned());
+        pebble.backends.send_replace(vec![node.http]);
+    })
+    .await;
+    pebble.served(&cluster.nodes[0], &[]).await;
+    warns(&cluster.nodes[0], "omits 127.0.0.2, 127.0.0.3").await;
+    assert_eq!(pebble.count(ISSUED), 1);
+}
+
+#[tokio::test]
 #[ignore = "long: waits for a renewal"]
 async fn a_certificate_is_renewed_once_although_the_ordering_node_is_killed() {
     let lifetime = Duration::from_secs(160);

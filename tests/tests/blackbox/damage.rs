@@ -226,7 +226,17 @@ async fn a_wiped_or_foreign_directory_is_refused() {
     };
     assert!(!status.success());
     let log = cluster.nodes[2].log();
-    assert!(log.contains("wiped"), "{log}");
+    assert!(
+        log.contains("wiped") && !log.contains("yin repair"),
+        "{log}"
+    );
+    let (_, _, errors) = tests::process::run(&words(&[
+        "repair",
+        "--yes",
+        "--data",
+        path(&cluster.nodes[2].data),
+    ]));
+    assert!(errors.contains("a cluster with other nodes"), "{errors}");
 
     // The log of another node under this identity.
     cluster.kill(1);

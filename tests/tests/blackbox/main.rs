@@ -9,6 +9,7 @@ mod backup_rate;
 mod backups;
 mod bench;
 mod breakers;
+mod one_disk;
 // Shared with the tests of `media`, which may not depend on this package.
 #[path = "../../../api/media/tests/media/browser.rs"]
 mod browser;

@@ -174,6 +174,10 @@ async fn a_build_that_is_too_old_says_so_before_it_starts() {
     let text = std::fs::read_to_string(&file).expect("an identity");
     let mut identity: Value = serde_json::from_str(&text).expect("JSON");
     identity["level"] = 99.into();
+    identity
+        .as_object_mut()
+        .expect("an object")
+        .remove("checksum");
     std::fs::write(&file, identity.to_string()).expect("written");
     let serve = words(&[
         "serve",

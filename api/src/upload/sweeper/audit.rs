@@ -47,6 +47,7 @@ impl Sweeper {
                 if bucket::is_used(&view, &key)? {
                     found += 1;
                 } else if own.contains(&folder)
+                    && (self.blobs.on_disk().is_none() || super::local::is_known(&view, &key)?)
                     && !self.is_needed(&view, &key, Duration::from_secs(age_s))?
                 {
                     orphaned += 1;

@@ -19,7 +19,7 @@ use crate::config::settings::{S3Config, SavedKeys};
 use crate::data::directory::DataDirectory;
 
 pub(crate) const FILE: &str = "videos.json";
-const DIRECTORY: &str = "videos";
+pub(crate) const DIRECTORY: &str = "videos";
 /// The number of files that are copied concurrently.
 const PARALLEL: usize = 4;
 
@@ -71,6 +71,18 @@ impl VideoPlace {
         directory.load(FILE)
     }
 
+    /// Returns whether all videos belong in the data directory, even if [`FILE`] is corrupt or missing.
+    pub(crate) fn is_local(directory: &DataDirectory) -> bool {
+        if let Ok(Some(place)) = Self::read(directory) {
+            return place.bucket.is_none();
+        }
+        let remains = std::fs::read(directory.path().join(FILE)).unwrap_or_default();
+        let names_bucket = ["endpoint", "region"]
+            .iter()
+            .any(|field| String::from_utf8_lossy(&remains).contains(field));
+        !names_bucket && directory.path().join(DIRECTORY).metadata().is_ok()
+    }
+
     /// Records that the node in `directory` stores its videos there.
     pub(crate) fn set_local(directory: &DataDirectory) -> Result<()> {
         create_directory(directory)?;
@@ -97,8 +109,8 @@ pub(crate) fn open_blobs(directory: &DataDirectory) -> Result<LocalBlobs> {
     let path = directory.path().join(DIRECTORY);
     LocalBlobs::open(path.clone()).with_context(|| {
         format!(
-            "opening the videos in {0}: mount or restore that directory. If they are lost, run `mkdir -p \
-             {0}/.unfinished`",
+            "opening the videos in {0}: mount or restore that directory. If it is lost, run `mkdir -p \
+             {0}/.unfinished`; the node then copies the videos from its backup",
             path.display()
         )
     })

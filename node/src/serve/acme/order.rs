@@ -2,6 +2,7 @@
 //!
 //! Each run takes one step at the CA and commits its result: create the account, create an order, finish it. Only
 //! a committed order is finalised, so a change of leader at any moment leads to one certificate.
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -95,7 +96,16 @@ impl Job for OrderCertificate {
         } else if !self.is_due(&state, &secrets).await? {
             return Ok(Progress::Done);
         } else if let Err(error) = self.step(&mut state, &mut secrets).await {
-            state.failure = Some(record_failure(&mut secrets, &error));
+            if secrets.order.is_none()
+                && secrets.omit(&failed_names(&error), is_overdue(&state.chain)?)
+            {
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    "ordering the HTTPS certificate without the names that failed"
+                );
+            } else {
+                state.failure = Some(record_failure(&mut secrets, &error));
+            }
         }
         state.revision += 1;
         state.sealed = secrets.seal(&seal)?;
@@ -150,7 +160,11 @@ impl OrderCertificate {
         }
         let issued = secrets.issued.as_ref();
         let is_suitable = issued.is_some_and(|it| it.request.covers(&self.wanted));
-        if !is_suitable || secrets.order.is_some() || secrets.failures > 0 {
+        if !is_suitable
+            || secrets.order.is_some()
+            || secrets.failures > 0
+            || !secrets.omitted.is_empty()
+        {
             return Ok(true);
         }
         if self.plan.chain != state.chain || now_s >= self.plan.ask_s {
@@ -214,7 +228,9 @@ impl OrderCertificate {
             let issued = secrets.issued.as_ref().filter(|_| secrets.failures < 4);
             let issued = issued.filter(|it| it.request.covers(&self.wanted));
             let former = issued.map(|_| state.chain.as_str());
-            let url = self.create_order(&account, former).await?;
+            let url = self
+                .create_order(&account, &secrets.ordered(), former)
+                .await?;
             let key = KeyPair::generate()?.serialize_pem();
             tracing::info!(url, "ordering an HTTPS certificate");
             secrets.order = Some(OpenOrder {
@@ -225,19 +241,31 @@ impl OrderCertificate {
             return Ok(());
         };
         let mut order = account.order(open.url).await?;
-        let Some(chain) = self.finish(&mut order, &open.key).await? else {
+        let Some(chain) = finish(&mut order, &csr(&secrets.ordered(), &open.key)?).await? else {
             secrets.order = None;
             return Err(reason(&mut order).await?);
         };
         let lifetime_s = Leaf::of(&chain)?.lifetime_s;
+        let omitted = Vec::from_iter(secrets.omitted.clone()).join(", ");
+        let failure = (!omitted.is_empty()).then(|| {
+            format!(
+                "the HTTPS certificate omits {omitted}, which failed validation and will be \
+                 tried again: correct the DNS record, or remove the name from the settings"
+            )
+        });
         secrets.complete(open.key, unix_s(SystemTime::now()), lifetime_s);
-        (state.chain, state.failure) = (chain, None);
+        (state.chain, state.failure) = (chain, failure);
         Ok(())
     }
 
     /// Returns the URL of a new order. It names the chain that it replaces, which exempts it from rate limits.
-    async fn create_order(&self, account: &Account, former: Option<&str>) -> Result<String> {
-        let names = self.wanted.domains.iter().map(|name| match name.parse() {
+    async fn create_order(
+        &self,
+        account: &Account,
+        request: &Request,
+        former: Option<&str>,
+    ) -> Result<String> {
+        let names = request.domains.iter().map(|name| match name.parse() {
             Ok(address) => Identifier::Ip(address),
             Err(_) => Identifier::Dns(name.clone()),
         });
@@ -259,32 +287,60 @@ impl OrderCertificate {
         }
         Ok(account.new_order(&new()).await?.url().to_owned())
     }
+}
 
-    /// Continues the order from any status. Returns its chain, or `None` if it is invalid.
-    async fn finish(&self, order: &mut Order, key: &str) -> Result<Option<String>> {
-        if order.state().status == OrderStatus::Pending {
-            request_validation(order).await?;
-        }
-        for poll in 1..=POLLS_MAX {
-            match order.state().status {
-                OrderStatus::Pending | OrderStatus::Processing => {
-                    tokio::time::sleep(poll * POLL_STEP).await;
-                    order.refresh().await?;
-                }
-                OrderStatus::Ready => order.finalize_csr(&self.csr(key)?).await?,
-                OrderStatus::Valid => return Ok(order.certificate().await?),
-                OrderStatus::Invalid => return Ok(None),
+/// Continues the order from any status. Returns its chain, or `None` if it is invalid.
+async fn finish(order: &mut Order, csr: &[u8]) -> Result<Option<String>> {
+    if order.state().status == OrderStatus::Pending {
+        request_validation(order).await?;
+    }
+    for poll in 1..=POLLS_MAX {
+        match order.state().status {
+            OrderStatus::Pending | OrderStatus::Processing => {
+                tokio::time::sleep(poll * POLL_STEP).await;
+                order.refresh().await?;
             }
+            OrderStatus::Ready => order.finalize_csr(csr).await?,
+            OrderStatus::Valid => return Ok(order.certificate().await?),
+            OrderStatus::Invalid => return Ok(None),
         }
-        bail!("the CA has not finished the order in time")
     }
+    bail!("the CA has not finished the order in time")
+}
 
-    fn csr(&self, key: &str) -> Result<Vec<u8>> {
-        let mut params = CertificateParams::new(Vec::from_iter(self.wanted.domains.clone()))?;
-        params.distinguished_name = DistinguishedName::new();
-        let request = params.serialize_request(&KeyPair::from_pem(key)?)?;
-        Ok(request.der().to_vec())
+fn csr(request: &Request, key: &str) -> Result<Vec<u8>> {
+    let mut params = CertificateParams::new(Vec::from_iter(request.domains.clone()))?;
+    params.distinguished_name = DistinguishedName::new();
+    let request = params.serialize_request(&KeyPair::from_pem(key)?)?;
+    Ok(request.der().to_vec())
+}
+
+/// The name for which an order failed validation.
+#[derive(Debug)]
+struct FailedName(String);
+
+impl std::fmt::Display for FailedName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "validating {}", self.0)
     }
+}
+
+/// Returns the names that caused `error`: by a failed validation, or because the CA rejects orders for them.
+fn failed_names(error: &anyhow::Error) -> BTreeSet<String> {
+    if let Some(Error::Api(problem)) = error.downcast_ref() {
+        let names = problem
+            .subproblems
+            .iter()
+            .filter_map(|it| it.identifier.as_ref());
+        return names
+            .map(|name| name.authorized(false).to_string())
+            .collect();
+    }
+    error
+        .downcast_ref()
+        .map(|FailedName(name)| name.clone())
+        .into_iter()
+        .collect()
 }
 
 /// Returns whether the leader has missed the latest time of renewal, for example because it has no ACME settings.
@@ -328,11 +384,12 @@ async fn reason(order: &mut Order) -> Result<anyhow::Error> {
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
-        let challenges = &authorization.refresh().await?.challenges;
-        if let Some(problem) = challenges.iter().find_map(|it| it.error.as_ref()) {
+        let state = authorization.refresh().await?;
+        if let Some(problem) = state.challenges.iter().find_map(|it| it.error.as_ref()) {
             return Ok(anyhow!(
                 "{problem}. Check that each name resolves to this cluster, and that port 80 is open"
-            ));
+            )
+            .context(FailedName(state.identifier().to_string())));
         }
     }
     Ok(own.map_or_else(|| anyhow!("the order has expired"), anyhow::Error::from))

@@ -38,6 +38,8 @@ pub(super) struct Secrets {
     pub(super) account: Option<String>,
     pub(super) order: Option<OpenOrder>,
     pub(super) issued: Option<Issued>,
+    /// Names that failed validation, and that the next or the open order omits.
+    pub(super) omitted: BTreeSet<String>,
     /// Consecutive failed attempts.
     pub(super) failures: u32,
     /// Unix time before which the CA is not contacted.
@@ -115,6 +117,7 @@ impl Secrets {
         }
         if !(former.covers(wanted) && wanted.covers(&former)) {
             self.order = None;
+            self.omitted.clear();
         }
         let issued = self.issued.as_ref();
         let issued = issued.filter(|it| it.changes >= 2 && !it.request.covers(wanted));
@@ -123,13 +126,42 @@ impl Secrets {
         self.paused_until_s <= now_s
     }
 
+    /// Returns the request without the omitted names.
+    pub(super) fn ordered(&self) -> Request {
+        Request {
+            domains: &self.request.domains - &self.omitted,
+            ..self.request.clone()
+        }
+    }
+
+    /// Omits the `failed` names from the next order, if the other names need a certificate now: they have none, or it
+    /// `is_expiring`. Until then, a name that may only be failing briefly keeps its certificate. Returns whether it did.
+    pub(super) fn omit(&mut self, failed: &BTreeSet<String>, is_expiring: bool) -> bool {
+        let before = self.ordered();
+        let rest = Request {
+            domains: &before.domains - failed,
+            ..before.clone()
+        };
+        let is_served = !is_expiring
+            && self
+                .issued
+                .as_ref()
+                .is_some_and(|it| it.request.covers(&rest));
+        let is_useful = rest != before && !rest.domains.is_empty() && !is_served;
+        if is_useful {
+            self.omitted = &self.request.domains - &rest.domains;
+        }
+        is_useful
+    }
+
     /// Records that the open order, with this key, has ended with a certificate.
     pub(super) fn complete(&mut self, key: String, now_s: u64, lifetime_s: u64) {
-        let former = self.issued.take();
-        let former = former.filter(|it| !it.request.covers(&self.request));
+        let request = self.ordered();
+        self.omitted.clear();
+        let former = self.issued.take().filter(|it| !it.request.covers(&request));
         let former = former.filter(|it| now_s < it.at_s + 7 * 24 * 3_600);
         self.issued = Some(Issued {
-            request: self.request.clone(),
+            request,
             key,
             at_s: now_s,
             changes: former.map_or(0, |it| it.changes + 1),
@@ -149,6 +181,9 @@ impl Secrets {
             order.failures += 1;
             order.failures >= ORDER_ATTEMPTS_MAX
         });
+        if self.order.is_none() {
+            self.omitted.clear();
+        }
     }
 }
 
@@ -175,6 +210,26 @@ mod tests {
                 .account
         };
         assert_eq!([1, 2].map(account), [secrets.account, None]);
+    }
+
+    #[test]
+    fn a_failing_name_is_omitted_only_before_expiry_and_tried_again() {
+        let (mut secrets, old) = (Secrets::default(), BTreeSet::from(["old".to_owned()]));
+        secrets.request.domains = ["new", "old"].map(String::from).into();
+        secrets.complete(String::new(), 1, 100);
+        assert!(!secrets.omit(&old, false));
+        assert!(!secrets.omit(&secrets.request.domains.clone(), true));
+        assert!(secrets.omit(&old, true));
+        secrets.complete(String::new(), 75, 100);
+        assert_eq!(
+            Vec::from_iter(&secrets.issued.as_ref().unwrap().request.domains),
+            ["new"]
+        );
+        assert!(secrets.ordered() == secrets.request);
+        assert!(
+            !secrets.omit(&old, false),
+            "the new name has its certificate"
+        );
     }
 
     #[test]

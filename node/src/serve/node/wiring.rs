@@ -18,8 +18,10 @@ use super::RunningNode;
 use crate::admin::server::AdminContext;
 use crate::admin::{community, erasure, media};
 use crate::backup::job::BackupJob;
+use crate::backup::scrub::Scrub;
 use crate::backup::source::BackupSource;
 use crate::config::settings::Config;
+use crate::data::disk_space::UploadDisks;
 use crate::membership::certificates::{RenewCertificate, UpdateAccess};
 use crate::serve::erasure::EraseFiles;
 use crate::serve::gossip_reporter::GossipReporter;
@@ -62,10 +64,19 @@ impl RunningNode {
                 blobs: self.bucket.blobs.clone(),
                 reserve: self.reserve.clone(),
                 access: self.tasks.backups.access.clone(),
+                integrity: self.bucket.integrity.clone(),
+                video_archive: self.tasks.backups.video_archive.clone(),
             },
             settings: self.services.settings.clone(),
             members: self.gossip.members(),
             started: self.started,
+        }
+    }
+
+    fn scrub(&self) -> Scrub {
+        Scrub {
+            source: self.backup_job().source,
+            sweeper: self.sweeper.clone(),
         }
     }
 
@@ -80,6 +91,8 @@ impl RunningNode {
             bucket: self.bucket.clone(),
             sweeper: self.sweeper.clone(),
             cache: self.cache.clone(),
+            scrub: self.scrub(),
+            disks: UploadDisks::new(self.directory.path(), &config.storage),
             public_url: config.api.public_url.clone(),
             reserve: self.reserve.clone(),
             ca_certificate: self.identity.ca_certificate.0.clone(),
@@ -159,6 +172,9 @@ impl RunningNode {
         jobs.push(media::metrics_job(replica()));
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
+        let disks = UploadDisks::new(self.directory.path(), &config.storage);
+        jobs.extend(self.bucket.reclaim_job(self.sweeper.clone(), disks));
+        jobs.extend(self.scrub().jobs());
         jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
         jobs.push(Box::new(Backfill { replica: replica() }));
         let settings = &self.services.settings;

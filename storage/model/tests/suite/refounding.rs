@@ -34,7 +34,7 @@ fn users_stay_and_nodes_go() {
         ..identity
     };
     assert_eq!(founder(&world.memory).unwrap(), NodeId(2));
-    let changes = refound(&world.memory, &new, node(2), start_timeline(2)).unwrap();
+    let changes = refound(&world.memory, &new, node(2), start_timeline(2), false).unwrap();
     world.memory.commit(changes);
 
     assert_eq!(cluster::identity(&world.memory).unwrap(), Some(new));

@@ -17,7 +17,7 @@ use model::conversation::MarkRead;
 use model::error::Rejection;
 use model::favorite::{Like, Unlike};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
-use model::idempotency::{IdempotencyKey, Idempotent};
+use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
 use model::import::{Import, ImportResult, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
 use model::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
@@ -190,6 +190,13 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::push::operations());
     operations.extend(crate::upload::operations());
     operations.push(crate::acme::update(300));
+    operations.push(
+        Fingerprinted {
+            fingerprint: 300,
+            write: idempotent(),
+        }
+        .into(),
+    );
     operations
 }
 

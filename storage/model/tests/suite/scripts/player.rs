@@ -16,7 +16,7 @@ use model::conversation::MarkRead;
 use model::favorite::{self, Like, Unlike};
 use model::feed;
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
-use model::idempotency::Idempotent;
+use model::idempotency::{Fingerprinted, Idempotent};
 use model::import::{Import, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
 use model::level::RaiseLevel;
 use model::message::{self, Part, SendMessage};
@@ -101,7 +101,7 @@ impl Player {
         for label in args.words.iter().filter(|label| label.len() == 2) {
             self.name(format!("{:?}", code(label)), format!("code({label})"));
         }
-        if word == "idempotent" {
+        if ["idempotent", "fingerprinted"].contains(&word) {
             let label = args.word(0);
             self.name(
                 format!("{:?}", idempotency_key(label)),
@@ -252,6 +252,13 @@ impl Player {
             "idempotent" => Operation::Idempotent(Idempotent {
                 key: idempotency_key(args.word(0)),
                 operation: Box::new(self.operation(args.word(1), &args.after(2))),
+            }),
+            "fingerprinted" => Operation::Fingerprinted(Fingerprinted {
+                fingerprint: args.word(1).parse().expect("a number"),
+                write: Idempotent {
+                    key: idempotency_key(args.word(0)),
+                    operation: Box::new(self.operation(args.word(2), &args.after(3))),
+                },
             }),
             "with_link" => Operation::WithLink(model::privacy::WithLink {
                 link: args.word(0).parse().expect("a number"),

@@ -1,0 +1,66 @@
+//! What to advise about corrupt data, which depends on whether other nodes have a copy.
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use storage::state::SharedView;
+use transport::identity::Authority;
+
+use super::{DataDirectory, StoredIdentity};
+
+/// The advice for a node that cannot start, in a cluster that has other nodes.
+pub(crate) const REJOIN: &str =
+    "move this node's data directory away, and join again as a new node";
+
+pub(crate) fn repair_advice(data: &Path) -> String {
+    format!(
+        "run `yin repair --data {}`, which shows its plan first and keeps all videos. Delete nothing",
+        data.display()
+    )
+}
+
+impl StoredIdentity {
+    /// Returns what to do about corrupt data in this node's directory `data`: a repair, or `with_peers`.
+    pub(crate) fn corruption_advice(&self, data: &Path, with_peers: &str) -> String {
+        if self.other_nodes().is_empty() {
+            repair_advice(data)
+        } else {
+            with_peers.to_owned()
+        }
+    }
+}
+
+impl DataDirectory {
+    pub(super) fn corrupt_file(&self, name: &str) -> String {
+        format!(
+            "{} is corrupt: {}",
+            self.path.join(name).display(),
+            self.general_advice()
+        )
+    }
+
+    /// Returns the advice for corruption if the size of the cluster is unknown.
+    pub(super) fn general_advice(&self) -> String {
+        format!(
+            "{}. If the cluster has other nodes, {REJOIN} instead",
+            repair_advice(&self.path)
+        )
+    }
+
+    /// Checks that the seal key decrypts the CA's key in `view`. Without it, no node certificate can be renewed.
+    pub(crate) fn check_seal_key(&self, view: &SharedView) -> Result<()> {
+        let Some(cluster) = model::cluster::identity(view)? else {
+            return Ok(());
+        };
+        let seal = self
+            .seal_key()
+            .context("seal.json is corrupt or unreadable")?
+            .context("seal.json is missing")?;
+        let authority = Authority::unseal(
+            &cluster.cluster_id,
+            &cluster.ca_certificate,
+            &cluster.sealed_ca_key,
+            &seal,
+        );
+        authority.map(drop).context("seal.json is corrupt")
+    }
+}
