@@ -151,7 +151,10 @@ async fn a_cluster_orders_one_certificate_and_explains_a_failure() {
     let mut cluster = Cluster::start_with(1, |_, node| node.extra = pebble.flags()).await;
     // Nothing listens at the redirect port yet.
     let reason = "urn:ietf:params:acme:error:connection";
-    cluster.nodes[0].says(reason).await;
+    warns(&cluster.nodes[0], reason).await;
+    // If one name fails before the other, the other gets an order of its own.
+    let orders = pebble.count(ORDERED);
+    assert!(orders <= 2, "{orders} orders");
     cluster.stop(0).await;
     cluster.run(0);
     warns(&cluster.nodes[0], reason).await;
@@ -167,7 +170,11 @@ async fn a_cluster_orders_one_certificate_and_explains_a_failure() {
     };
     let notice = visit("/").await.text().await.expect("a body");
     assert!(notice.contains("waiting for its HTTPS"), "{notice}");
-    assert_eq!(pebble.count(ORDERED), 1, "the backoff survives a restart");
+    assert_eq!(
+        pebble.count(ORDERED),
+        orders,
+        "the backoff survives a restart"
+    );
 
     // Other settings end the backoff. Only the learner receives the challenges.
     cluster.stop(0).await;

@@ -315,13 +315,13 @@ fn csr(request: &Request, key: &str) -> Result<Vec<u8>> {
     Ok(request.der().to_vec())
 }
 
-/// The name for which an order failed validation.
+/// The names for which an order failed validation.
 #[derive(Debug)]
-struct FailedName(String);
+struct FailedNames(Vec<String>);
 
-impl std::fmt::Display for FailedName {
+impl std::fmt::Display for FailedNames {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "validating {}", self.0)
+        write!(f, "validating {}", self.0.join(", "))
     }
 }
 
@@ -338,8 +338,8 @@ fn failed_names(error: &anyhow::Error) -> BTreeSet<String> {
     }
     error
         .downcast_ref()
-        .map(|FailedName(name)| name.clone())
         .into_iter()
+        .flat_map(|FailedNames(names)| names.clone())
         .collect()
 }
 
@@ -381,16 +381,19 @@ async fn request_validation(order: &mut Order) -> Result<()> {
 /// Returns why an order is invalid. The reason for a failed validation need not be in the order itself.
 async fn reason(order: &mut Order) -> Result<anyhow::Error> {
     let own = order.state().error.clone();
+    let (mut names, mut first) = (Vec::new(), None);
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
         let state = authorization.refresh().await?;
         if let Some(problem) = state.challenges.iter().find_map(|it| it.error.as_ref()) {
-            return Ok(anyhow!(
-                "{problem}. Check that each name resolves to this cluster, and that port 80 is open"
-            )
-            .context(FailedName(state.identifier().to_string())));
+            names.push(state.identifier().to_string());
+            first.get_or_insert_with(|| problem.clone());
         }
+    }
+    if let Some(problem) = first {
+        let advice = "Check that each name resolves to this cluster, and that port 80 is open";
+        return Ok(anyhow!("{problem}. {advice}").context(FailedNames(names)));
     }
     Ok(own.map_or_else(|| anyhow!("the order has expired"), anyhow::Error::from))
 }
