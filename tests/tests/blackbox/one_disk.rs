@@ -21,12 +21,9 @@ async fn unknown_files_are_kept_and_reported() {
     let mut site = Site::new(false).await;
     let (video, data) = (site.upload(1_000).await.unwrap(), site.node.data.clone());
     site.stop().await;
-    assert!(
-        files(&data.join("cache"))
-            .iter()
-            .all(|it| fs::metadata(it).unwrap().len() < 1_000),
-        "a local video was cached"
-    );
+    let is_cached = files(&data.join("cache"))
+        .iter()
+        .any(|it| fs::metadata(it).unwrap().len() >= 1_000);
     let own = data.join(&video.file);
     // Of a former installation, of a later state of this site, and of the operator.
     let kept = [
@@ -55,6 +52,7 @@ async fn unknown_files_are_kept_and_reported() {
     })
     .await;
     assert_eq!(kept.map(|file| file.exists()), [true; 4]);
+    assert!(!is_cached, "a local video was cached");
     site.warns("belong to no video of this site (3,").await;
     assert!(
         site.run("verify --blobs")
