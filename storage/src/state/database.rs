@@ -235,6 +235,11 @@ impl Database {
             read.map_err(|error| self.read_fault("the owner cannot be read", &error))
         };
         let format = read(FORMAT)?;
+        if format.is_none() {
+            // RocksDB opens a database with a truncated MANIFEST as it was earlier, which may be empty.
+            let what = "the record of its format is missing".to_owned();
+            return Err(StateOpenError::Damaged { what });
+        }
         if format.as_deref() != Some(&FORMAT_NUMBER.to_be_bytes()) {
             let what = format!(
                 "the state in {} has format {format:?}, but this version of yin supports \

@@ -17,6 +17,8 @@ use super::site::{Site, Video, copies, files};
 use crate::damage::lock_mounts;
 
 const ACCIDENTS: usize = 4;
+/// Seeds that once showed a bug: a truncated MANIFEST looked like the format of another version.
+const FOUND: [u64; 1] = [1_189];
 
 struct History {
     seed: u64,
@@ -47,7 +49,7 @@ async fn no_accident_loses_a_video_silently() {
         Ok((first, end)) => first.parse().unwrap()..end.parse().unwrap(),
         Err(_) => first..first + if tier::is_long() { 200 } else { 3 },
     };
-    let runs = stream::iter(seeds)
+    let runs = stream::iter(seeds.chain(FOUND))
         .map(|seed| async move { tokio::spawn(History::run(seed)).await.err().map(|_| seed) });
     let failed: Vec<_> = runs
         .buffer_unordered(6)
@@ -214,6 +216,12 @@ impl History {
     async fn fill_disk(&mut self) -> bool {
         let free_mib = [0, 20, 100][self.rng.index(3)];
         self.note(&format!("fill the disk to {free_mib} MiB"));
+        // After an earlier accident, the node takes up to two seconds to set space aside again.
+        let ballast = self.site.node.data.join("reserved-space");
+        wait::until("the reserve", PATIENCE, || async {
+            ballast.metadata().ok().filter(|it| it.len() > 0)
+        })
+        .await;
         let filler = self.site.fill_disk(free_mib);
         if self.rng.in_thousand(500) {
             self.stop(true).await;
