@@ -15,13 +15,10 @@ const TIGHT: Rate = Rate {
 /// Asks until the answer is that this is too often. One more is allowed each second, and a request may take that
 /// long on a busy machine.
 async fn refused_soon(ask: impl AsyncFn(usize) -> Got) -> Got {
-    for number in 0..10 {
-        let got = ask(number).await;
-        if got.status == 429 {
-            return got.failed(429, 4004);
-        }
-    }
-    panic!("ten more are allowed");
+    // Concurrently, because a slow machine would stay within the rate otherwise.
+    let responses = futures_util::future::join_all((0..10).map(|number| ask(number))).await;
+    let limited = responses.into_iter().find(|got| got.code() == 4004);
+    limited.expect("ten more are allowed").failed(429, 4004)
 }
 
 #[tokio::test]

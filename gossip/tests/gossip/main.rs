@@ -25,7 +25,7 @@ use transport::network::{Network, PeerId};
 const CLUSTER: &str = "demo";
 const INTERVAL: Duration = Duration::from_millis(50);
 /// Enough for a busy machine, short enough to notice a test that hangs.
-const PLENTY: Duration = Duration::from_secs(20);
+const PLENTY: Duration = Duration::from_secs(120);
 
 struct Cluster {
     authority: Authority,

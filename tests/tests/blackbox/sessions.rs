@@ -20,10 +20,11 @@ async fn rounds(node: &Node) -> u64 {
 /// Reads at this node until that asks no other node any more.
 async fn stay(node: &Node, login: &Login) {
     let own = [("token", login.token.as_str())];
+    let client = node.client();
     wait::until("reads that ask no other node", PATIENCE, || async {
         let before = rounds(node).await;
         for _ in 0..50 {
-            node.client().get("/douyin/user/", &own).await;
+            client.get("/douyin/user/", &own).await;
         }
         (rounds(node).await == before).then_some(())
     })
