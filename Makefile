@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-before bench-delivery bench-depth bench-discovery bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-before bench-delivery bench-discovery bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
@@ -22,9 +22,6 @@ DATA := ./data
 DEMO = "$$CARGO_TARGET_DIR/debug/demo"
 DEMO_FLAGS = --yin "$$CARGO_TARGET_DIR/debug/yin" --data $(DATA)
 JEPSEN = "$$CARGO_TARGET_DIR/debug/jepsen"
-# This package is outside the workspace, so that its dependencies are not in Cargo.lock.
-HIQLITE_PEER := tests/bench/peers/hiqlite
-HIQLITE_TARGET = "$$YIN_CACHE/peers/hiqlite"
 CLIP := tests/fixtures/clip1.mp4
 # Bash also sets SECONDS, so only a value from make's command line is used.
 CHAOS_SECONDS = $(if $(HOURS),$$(( $(HOURS) * 3600 )),$(if $(filter command line,$(origin SECONDS)),$(SECONDS),600))
@@ -58,16 +55,13 @@ node-start: ## restarts a killed node: make node-start N=1
 
 # The bench measures the release build, since operators run that.
 BENCH_PARTS = -p node -p bench -p micro --bin yin --bin bench --bin fill
-bench: release-rocksdb ## runs the benchmark suite (ROUNDS=, SECONDS=, SCALE=, ONLY=, NODES=, CONNECTIONS=, DEPTH=, LASTING=; HIQLITE=1: also hiqlite)
+bench: release-rocksdb ## runs the benchmark suite (ROUNDS=, SECONDS=, SCALE=, ONLY=, NODES=, CONNECTIONS=, DEPTH=, LASTING=)
 	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
-	@$(if $(filter 1,$(HIQLITE)),$(RELEASE_ENV); cargo build --release --locked --manifest-path $(HIQLITE_PEER)/Cargo.toml \
-		--target-dir $(HIQLITE_TARGET))
 	@$(ENV); exec "$$CARGO_TARGET_DIR/release/bench" run --yin "$$CARGO_TARGET_DIR/release/yin" \
 		--dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(ONLY),--only $(ONLY)) \
 		$(if $(NODES),--nodes $(NODES)) $(if $(CONNECTIONS),--connections $(CONNECTIONS)) \
-		$(if $(DEPTH),--depth $(DEPTH)) $(if $(LASTING),--lasting $(LASTING)) \
-		$(if $(filter 1,$(HIQLITE)),--hiqlite $(HIQLITE_TARGET)/release/hiqlite-peer)
+		$(if $(DEPTH),--depth $(DEPTH)) $(if $(LASTING),--lasting $(LASTING))
 	@$(if $(ONLY),,$(MAKE) --no-print-directory bench-delivery bench-discovery)
 
 bench-discovery: release-rocksdb ## measures the "for you" feed, search and views with 100,000 videos; part of `make bench`
@@ -81,8 +75,6 @@ bench-delivery: release-rocksdb ## compares video delivery with nginx's cache; p
 		--dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS))
 
-# The last commit before nodes had traces, a log on disk, traffic by city, and profiles.
-bench-before: BEFORE := a57ae6c
 bench-before: release-rocksdb ## compares CPU time per request with an older build (BEFORE=COMMIT, ONLY=feed,like, AT_MOST=1.05, PAIRS=, SECONDS=, CITIES=DIR)
 	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
 	@$(ENV); before=$$(tests/scripts/old-yin.sh $(BEFORE)); exec "$$CARGO_TARGET_DIR/release/bench" compare \
@@ -98,11 +90,6 @@ bench-feed: release-rocksdb ## replays an interaction log through the feed index
 
 compare: release-rocksdb ## compares instruction counts of a feed and a like with an older commit; needs valgrind (BEFORE=COMMIT)
 	@tests/ratchet/compare.sh $(BEFORE)
-
-bench-depth: release-rocksdb ## measures CPU time per request on large data sets (OBJECTS=10000,10000000, BIG=1000000, ROUNDS=, KEEP=1)
-	@$(RELEASE_ENV); cargo build --release --locked -p micro --features jemalloc --bin depth
-	@$(ENV); exec "$$CARGO_TARGET_DIR/release/depth" --dir $(DATA)/depth $(if $(OBJECTS),--objects $(OBJECTS)) \
-		$(if $(BIG),--big $(BIG)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(filter 1,$(KEEP)),--keep)
 
 release: release-rocksdb ## builds an optimized `yin` for servers, with RocksDB linked statically
 	@$(RELEASE_ENV); $(RELEASE) -p node --bin yin; deploy/smoke-test.sh "$$CARGO_TARGET_DIR/release/yin"; \

@@ -46,12 +46,6 @@ pub enum Scenario {
     Publish,
     /// Downloads a whole video.
     Media,
-    /// A request to any other server, as a baseline; any HTTP 2xx is a success.
-    Plain {
-        name: &'static str,
-        path: &'static str,
-        is_post: bool,
-    },
 }
 
 impl Scenario {
@@ -99,7 +93,6 @@ impl Scenario {
             Self::ReadLinearizable => "read-linearizable",
             Self::Publish => "publish",
             Self::Media => "media",
-            Self::Plain { name, .. } => name,
         }
     }
 
@@ -143,14 +136,6 @@ impl Scenario {
             Self::Media => {
                 let path = world.any_video(&mut client.rng).path.clone();
                 client.send(Ask::get(path).plain()).await.map(drop)
-            }
-            Self::Plain { path, is_post, .. } => {
-                let ask = if is_post {
-                    Ask::post(path.to_owned())
-                } else {
-                    Ask::get(path.to_owned())
-                };
-                client.send(ask.plain()).await.map(drop)
             }
         }
     }

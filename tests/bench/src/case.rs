@@ -13,13 +13,7 @@ pub(crate) const BESIDE: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     Cluster,
-    /// Bare axum: the cost of HTTP alone.
-    Web,
-    /// The bare replicated append: the cost of HTTP, a network and synced logs.
-    Append,
     Etcd,
-    /// A service with hiqlite inside.
-    Hiqlite,
     /// A service on MariaDB and Redis.
     Stack,
 }
@@ -65,27 +59,8 @@ impl Case {
     }
 }
 
-const HELLO: Scenario = plain("axum-hello", "/hello", false);
-const PAGE: Scenario = plain("axum-page", "/page", false);
-const APPEND: Scenario = plain("append", "/put", true);
-pub(crate) const HIQLITE: &str = "hiqlite-insert";
-const YARDSTICKS: [(Target, Scenario); 3] = [
-    (Target::Web, HELLO),
-    (Target::Web, PAGE),
-    (Target::Append, APPEND),
-];
-
-const fn plain(name: &'static str, path: &'static str, is_post: bool) -> Scenario {
-    Scenario::Plain {
-        name,
-        path,
-        is_post,
-    }
-}
-
 struct Open {
     name: &'static str,
-    target: Target,
     scenario: Scenario,
     /// Part of the rate that the case `base` reached in the closed loop.
     part: f64,
@@ -96,7 +71,6 @@ struct Open {
 const fn half(name: &'static str, scenario: Scenario, base: &'static str) -> Open {
     Open {
         name,
-        target: Target::Cluster,
         scenario,
         part: 0.5,
         base,
@@ -104,11 +78,7 @@ const fn half(name: &'static str, scenario: Scenario, base: &'static str) -> Ope
     }
 }
 
-const OPEN: [Open; 6] = [
-    Open {
-        target: Target::Web,
-        ..half("hello-open", HELLO, "read")
-    },
+const OPEN: [Open; 5] = [
     half("read-open", Scenario::Read, "read"),
     Open {
         beside: Some(Scenario::Like),
@@ -129,19 +99,11 @@ const OPEN: [Open; 6] = [
 /// Returns all cases in the order of a round. Closed loops come first, since open loops need their
 /// rates.
 pub(crate) fn cases(run: &Run, has_etcd: bool, has_stack: bool) -> Vec<Case> {
-    let ours = Scenario::ALL.map(|scenario| (Target::Cluster, scenario));
-    let http = YARDSTICKS
-        .into_iter()
-        .chain(ours)
-        .map(|(target, scenario)| (target, What::Http(scenario), scenario.name()));
-    let hiqlite = run.hiqlite.iter().map(|_| {
-        let insert = What::Http(plain(HIQLITE, "/put", true));
-        (Target::Hiqlite, insert, HIQLITE)
-    });
+    let http = Scenario::ALL.map(|it| (Target::Cluster, What::Http(it), it.name()));
     let etcd = Deed::ALL.map(|deed| (Target::Etcd, What::Etcd(deed), deed.name()));
     let stack = stack::Deed::ALL.map(|deed| (Target::Stack, What::Stack(deed), deed.name()));
     let mut cases: Vec<Case> = http
-        .chain(hiqlite)
+        .into_iter()
         .chain(etcd.into_iter().filter(|_| has_etcd))
         .chain(stack.into_iter().filter(|_| has_stack))
         .filter(|(.., name)| is_wanted(run, name))
@@ -165,7 +127,7 @@ pub(crate) fn cases(run: &Run, has_etcd: bool, has_stack: bool) -> Vec<Case> {
         {
             cases.push(Case {
                 name: open.name.to_owned(),
-                target: open.target,
+                target: Target::Cluster,
                 what: What::Http(open.scenario),
                 connections: USUAL,
                 speed: Speed::PartOf(open.base, open.part),
@@ -200,21 +162,14 @@ pub(crate) fn has_stack(run: &Run) -> bool {
     deeds.any(|deed| is_wanted(run, deed.name()))
 }
 
-pub(crate) fn has_hiqlite(run: &Run) -> bool {
-    is_wanted(run, HIQLITE)
-}
-
 /// Returns the names in `only` that name no case.
 pub(crate) fn unknown(only: &[String]) -> Vec<&str> {
     let known = |name: &str| {
         Scenario::parse(name).is_some()
-            || YARDSTICKS
-                .iter()
-                .any(|(_, scenario)| scenario.name() == name)
             || Deed::ALL.iter().any(|deed| deed.name() == name)
             || stack::Deed::ALL.iter().any(|deed| deed.name() == name)
             || OPEN.iter().any(|open| open.name == name)
-            || [FAILOVER, HIQLITE, INSTALL, LASTING, SCALING, DEPTH, UPLOAD].contains(&name)
+            || [LASTING, DEPTH].contains(&name)
     };
     only.iter()
         .map(String::as_str)
@@ -223,33 +178,12 @@ pub(crate) fn unknown(only: &[String]) -> Vec<&str> {
 }
 
 /// These are not cases, but `--only` accepts them.
-const FAILOVER: &str = "failover";
-const INSTALL: &str = "install";
-const SCALING: &str = "scaling";
 const DEPTH: &str = "depth";
-const UPLOAD: &str = "upload";
 /// Likes for several minutes, once.
 pub(crate) const LASTING: &str = "like-lasting";
 
 pub(crate) fn has_lasting(run: &Run) -> bool {
     is_wanted(run, LASTING)
-}
-
-pub(crate) fn has_upload(run: &Run) -> bool {
-    is_wanted(run, UPLOAD)
-}
-
-pub(crate) fn has_failover(run: &Run) -> bool {
-    is_wanted(run, FAILOVER) && run.nodes >= 3
-}
-
-/// In a smaller cluster further nodes would get a vote.
-pub(crate) fn has_install(run: &Run) -> bool {
-    is_wanted(run, INSTALL) && run.nodes >= 3
-}
-
-pub(crate) fn has_scaling(run: &Run) -> bool {
-    is_wanted(run, SCALING)
 }
 
 pub(crate) fn has_depth(run: &Run) -> bool {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Error, Result};
+use anyhow::{Context, Result};
 use harness::cluster::{KEYS, Node, S3, ask, command};
 use harness::ports::free_address;
 use harness::process::{Process, run, words};
@@ -19,14 +19,12 @@ pub(crate) const RAISED: &str =
 
 /// Tokio's own variable for the number of worker threads; the default is one per processor.
 pub(crate) const THREADS: &str = "TOKIO_WORKER_THREADS";
-/// Log entries that nodes keep behind a snapshot by default. A shorter log is sent as it is.
-const KEPT_ENTRIES: u64 = 20_000;
 
 /// Settings while data is loaded. Password hashes are cheap, since these users never log in again.
 /// Uploads wait longer for a cover: the prepared one (see [`quick`]) is cheaper than a drawn
 /// poster, which takes 10 ms.
 const QUICKLY: &str = "[api.password]\nmemory_kib = 8\npasses = 1\n\
-                       [api.upload]\ncover_wait_ms = 30_000\ncovers_parallel_max = 4\n";
+                       [api.upload]\ncovers_parallel_max = 4\n";
 /// Allows one upload of 2 GB.
 const LARGE_UPLOADS: &str = "[api.upload]\nbytes_max = 4_294_967_296\n";
 
@@ -49,35 +47,9 @@ fn config(is_loading: bool) -> String {
     text
 }
 
-/// A node that joins a cluster with data in it. The bench sends it no requests.
-pub(crate) struct Guest(Node);
-
-impl Guest {
-    /// Waits until the node has applied the data of the others.
-    pub(crate) fn await_ready(&mut self) -> Result<()> {
-        await_ready(&mut self.0)
-    }
-
-    /// Returns its log so far, with one JSON object per line.
-    pub(crate) fn log(&self) -> Result<String> {
-        let process = self.0.process.as_ref().context("the node was started")?;
-        process.log()
-    }
-
-    /// Stops the node and removes its data. The cluster still tries to reach it, since it is not
-    /// retired.
-    pub(crate) fn leave(mut self) -> Result<()> {
-        let process = self.0.process.take().context("the node was started")?;
-        stop(process)?;
-        let data = &self.0.data;
-        std::fs::remove_dir_all(data).with_context(|| format!("removing {}", data.display()))
-    }
-}
-
 pub(crate) struct Cluster {
     yin: PathBuf,
     dir: PathBuf,
-    logs: PathBuf,
     s3: S3,
     members: Vec<Node>,
     join_token: String,
@@ -107,7 +79,6 @@ impl Cluster {
         let mut cluster = Self {
             yin: yin.to_owned(),
             dir: dir.to_owned(),
-            logs: logs.to_owned(),
             s3: S3::new(dir.join("s3"), logs.join("s3.log"))?,
             members,
             join_token: String::new(),
@@ -204,21 +175,6 @@ impl Cluster {
         members.map(|member| member.data.clone()).collect()
     }
 
-    /// Kills the leader with SIGKILL. Returns its number, from 0, and the addresses of the others.
-    pub(crate) fn kill_leader(&mut self) -> Result<(usize, Vec<SocketAddr>)> {
-        let leader = self.leader()?;
-        let member = &mut self.members[leader];
-        drop(member.process.take().context("the leader runs")?);
-        let others = self.members.iter().enumerate();
-        let others = others.filter(|(n, _)| *n != leader);
-        Ok((leader, others.map(|(_, member)| member.http).collect()))
-    }
-
-    pub(crate) fn bring_back(&mut self, n: usize) -> Result<()> {
-        self.start_node(n)?;
-        self.await_ready(n)
-    }
-
     /// Lets the first node recount all counters and indexes of its state.
     ///
     /// # Errors
@@ -248,41 +204,6 @@ impl Cluster {
             is_right(http).then_some(())
         })?;
         Ok(began.elapsed())
-    }
-
-    /// Starts an additional node, number `n` of all that joined this way, counted from 1.
-    pub(crate) fn invite(&self, n: usize) -> Result<Guest> {
-        let number = self.members.len() + n;
-        let mut guest = node(&self.dir, &self.logs, number)?;
-        guest.start(self.command(&guest, number - 1))?;
-        Ok(Guest(guest))
-    }
-
-    /// Returns whether a new node gets a snapshot. That is so if the leader's log has been purged,
-    /// or is long enough to be purged for it.
-    pub(crate) fn has_snapshot_for_new(&mut self) -> Result<bool> {
-        let leader = self.leader()?;
-        let status = ask(&self.yin, &self.members[leader].data, "status");
-        let status = status.map_err(Error::msg).context("asking the leader")?;
-        let index = |name| {
-            let index = status[name].as_u64();
-            index.with_context(|| format!("the status has no field {name}"))
-        };
-        Ok(index("purged_index")? > 0 || index("applied_index")? > KEPT_ENTRIES)
-    }
-
-    /// Returns the number of the node that reports itself as leader.
-    fn leader(&mut self) -> Result<usize> {
-        let members = self.members.iter();
-        let data: Vec<PathBuf> = members.map(|member| member.data.clone()).collect();
-        let leads = |data: &PathBuf| {
-            let status = ask(&self.yin, data, "status");
-            status.is_ok_and(|status| status["role"] == "leader")
-        };
-        let process = self.members[0].process.as_mut().context("node 1 runs")?;
-        await_that(process, "in a cluster with a leader", || {
-            data.iter().position(&leads)
-        })
     }
 
     pub(crate) fn first_http(&self) -> SocketAddr {

@@ -4,18 +4,14 @@
 //! `fill` in the package `micro`, writes states directly.
 //!
 //! See [`cluster`] for the processes, [`yardstick`] for the baselines, [`case`] for the measured
-//! operations, [`rounds`] for their order, [`depth`] for large data sets, and [`goals`] for the targets.
+//! operations, [`rounds`] for their order, and [`depth`] for large data sets.
 mod case;
-mod cgroup;
 mod cluster;
 mod compare;
 mod delivery;
 mod depth;
 mod discovery;
-mod failover;
-mod goals;
 mod http;
-mod install;
 mod meter;
 mod process;
 mod progress;
@@ -23,11 +19,9 @@ mod quick;
 mod report;
 mod rounds;
 mod sample;
-mod scaling;
 mod small;
 mod spread;
 mod stage;
-mod upload;
 mod yardstick;
 
 use std::net::SocketAddr;
@@ -89,33 +83,16 @@ struct Run {
     #[arg(long, value_delimiter = ',', default_value = "1,64,256")]
     connections: Vec<usize>,
     /// Two numbers of objects, to compare the cost of a request. Restarts are timed with the larger
-    /// one. The goals require the default, which takes ten minutes to fill.
+    /// one. The default takes ten minutes to fill.
     #[arg(long, value_delimiter = ',', default_value = "10000,10000000")]
     depth: Vec<usize>,
     /// The built `fill` (package micro); the default is the one beside this program.
     #[arg(long)]
     fill: Option<PathBuf>,
-    /// The built `hiqlite-peer`, to compare with.
-    #[arg(long)]
-    hiqlite: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
 enum Serve {
-    /// Bare axum: a small JSON response, and a feed page that is serialised without storage.
-    Web {
-        #[arg(long)]
-        listen: SocketAddr,
-    },
-    /// The bare replicated append: HTTP and the first log.
-    Lead {
-        #[arg(long)]
-        listen: SocketAddr,
-        #[arg(long)]
-        log: PathBuf,
-        #[arg(long)]
-        follower: Vec<SocketAddr>,
-    },
     /// The service on MariaDB and Redis.
     Stack {
         #[arg(long)]
@@ -127,36 +104,12 @@ enum Serve {
         #[arg(long)]
         redis: PathBuf,
     },
-    /// The bare replicated append: another log.
-    Follow {
-        #[arg(long)]
-        listen: SocketAddr,
-        #[arg(long)]
-        log: PathBuf,
-    },
     /// An S3 server that does not sync, for loading data.
     QuickS3 {
         #[arg(long)]
         listen: SocketAddr,
         #[arg(long)]
         dir: PathBuf,
-    },
-    /// Receives bytes over quinn.
-    StreamIn {
-        #[arg(long)]
-        listen: SocketAddr,
-        /// File to which it writes its certificate.
-        #[arg(long)]
-        certificate: PathBuf,
-    },
-    /// Sends bytes over quinn and prints the seconds that it took.
-    StreamOut {
-        #[arg(long)]
-        to: SocketAddr,
-        #[arg(long)]
-        bytes: u64,
-        #[arg(long)]
-        certificate: PathBuf,
     },
 }
 
@@ -167,28 +120,12 @@ fn main() -> ExitCode {
         Command::Delivery(delivery) => delivery.run(),
         Command::Discovery(discovery) => discovery.run(),
         Command::Serve(serve) => match serve {
-            Serve::Web { listen } => yardstick::web::serve(listen),
             Serve::Stack {
                 listen,
                 mariadb,
                 redis,
             } => yardstick::stack::service::serve(listen, &mariadb, &redis),
-            Serve::Lead {
-                listen,
-                log,
-                follower,
-            } => yardstick::append::lead(listen, &log, &follower),
-            Serve::Follow { listen, log } => yardstick::append::follow(listen, &log),
             Serve::QuickS3 { listen, dir } => quick::serve(listen, dir),
-            Serve::StreamIn {
-                listen,
-                certificate,
-            } => yardstick::stream::take(listen, &certificate),
-            Serve::StreamOut {
-                to,
-                bytes,
-                certificate,
-            } => yardstick::stream::give(to, bytes, &certificate),
         },
     };
     match done {

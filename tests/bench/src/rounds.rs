@@ -8,14 +8,10 @@ use load::Scenario;
 use crate::Run;
 use crate::case::{self, Case};
 use crate::depth::{self, Depth};
-use crate::failover;
-use crate::install::Installs;
 use crate::process::log_folder;
 use crate::report::{self, Line, Results};
 use crate::sample::{self, Rates, Sample};
-use crate::scaling::Scaling;
 use crate::stage::Stage;
-use crate::upload;
 use crate::yardstick::disk::{self, Sync};
 
 /// Starts the servers, loads data, measures and reports.
@@ -39,11 +35,13 @@ pub(crate) fn run(run: &Run) -> Result<()> {
     std::fs::create_dir_all(&dir).with_context(|| format!("making {}", dir.display()))?;
     let dir = dir.canonicalize()?;
     let logs = log_folder(&dir)?;
-    let mut measured = Stage::set(run, &dir, &logs)
-        .and_then(|stage| measure(run, stage, &dir, &logs, load_before));
+    let mut measured =
+        Stage::set(run, &dir, &logs).and_then(|stage| measure(run, stage, &dir, load_before));
     // The first cluster has ended, so the next ones have the processors for themselves.
-    if let Ok(results) = &mut measured {
-        measure_others(run, results, &dir, &logs)?;
+    if let Ok(results) = &mut measured
+        && case::has_depth(run)
+    {
+        results.depth = Some(Depth::measure(run, &run.yin.canonicalize()?, &dir, &logs));
     }
     // Logs are kept after an error, since they show its cause.
     let results = measured.with_context(|| format!("logs are in {}", logs.display()))?;
@@ -56,13 +54,7 @@ pub(crate) fn run(run: &Run) -> Result<()> {
     report::write(&results, &run.dir)
 }
 
-fn measure(
-    run: &Run,
-    mut stage: Stage,
-    dir: &Path,
-    logs: &Path,
-    load_before: String,
-) -> Result<Results> {
+fn measure(run: &Run, stage: Stage, dir: &Path, load_before: String) -> Result<Results> {
     let began = Instant::now();
     let cases = case::cases(run, stage.has_etcd(), stage.stack.is_some());
     let mut samples: Vec<Vec<Sample>> = cases.iter().map(|_| Vec::new()).collect();
@@ -81,27 +73,12 @@ fn measure(
     if case::has_lasting(run) {
         lines.push(lasting(run, &stage, &rates)?);
     }
-    let upload_bytes = case::has_upload(run)
-        .then(|| upload::measure(&stage))
-        .flatten();
-    let failovers = if case::has_failover(run) {
-        failover::measure(&mut stage.cluster, &stage.world, run.rounds)
-    } else {
-        Vec::new()
-    };
-    // Last, since the cluster still tries to reach the joined nodes after they have stopped.
-    let installs =
-        case::has_install(run).then(|| Installs::measure(run, &mut stage, &mut rates, dir, logs));
     eprintln!("measured in {:.0} s", began.elapsed().as_secs_f64());
     Ok(Results {
         settings: report::Settings::of(run, &stage),
         machine: report::Machine::now(load_before),
         starts: stage.starts,
         syncs,
-        upload_bytes,
-        failovers,
-        installs,
-        scaling: None,
         depth: None,
         cases: lines,
     })
@@ -117,19 +94,6 @@ fn lasting(run: &Run, stage: &Stage, rates: &Rates) -> Result<Line> {
     say(run, 1, &case, &sample);
     stage.cluster.forget_logs()?;
     Ok(Line::of((&case, vec![sample])))
-}
-
-/// Measures other clusters. An error is printed and stored, since the rest of the run is worth
-/// keeping.
-fn measure_others(run: &Run, results: &mut Results, dir: &Path, logs: &Path) -> Result<()> {
-    let yin = run.yin.canonicalize()?;
-    if case::has_scaling(run) {
-        results.scaling = Some(Scaling::measure(run, &yin, dir, logs));
-    }
-    if case::has_depth(run) {
-        results.depth = Some(Depth::measure(run, &yin, dir, logs));
-    }
-    Ok(())
 }
 
 fn say(run: &Run, round: usize, case: &Case, sample: &Sample) {

@@ -27,17 +27,6 @@ pub(crate) struct Small {
 }
 
 impl Small {
-    /// Creates `dir`, starts `nodes` nodes in it and loads data.
-    pub(crate) fn start(
-        yin: &Path,
-        dir: &Path,
-        logs: &Path,
-        nodes: usize,
-        scenario: Scenario,
-    ) -> Result<Self> {
-        Self::start_with(yin, dir, logs, nodes, scenario, |_| Ok(()))
-    }
-
     /// Does the same. `equip` may change the cluster before the nodes start with production settings.
     pub(crate) fn start_with(
         yin: &Path,

@@ -12,9 +12,9 @@ use crate::case::{self, Target};
 use crate::cluster::{Cluster, RAISED};
 use crate::meter::{Disk, resident_bytes};
 use crate::progress::Bars;
+use crate::yardstick::EtcdSite;
 use crate::yardstick::etcd::{self, Deed, Etcd};
 use crate::yardstick::stack::{PACKAGES, Programs, Stack};
-use crate::yardstick::{EtcdSite, Site};
 
 /// Enough for large batches in the log, and not more uploads than a node accepts at once.
 const LOAD_CONNECTIONS: usize = 64;
@@ -26,10 +26,7 @@ pub(crate) struct Stage {
     pub(crate) world: Arc<World>,
     pub(crate) disk: Disk,
     pub(crate) starts: Starts,
-    web: Site,
-    append: Site,
     etcd: Option<EtcdSite>,
-    hiqlite: Option<Site>,
     /// `None` also when no case needs it.
     pub(crate) stack: Option<Stack>,
     /// The program that is not installed, if any.
@@ -95,10 +92,7 @@ impl Stage {
             world,
             disk: Disk::of(dir)?,
             starts,
-            web: Site::web(logs)?,
-            append: Site::append(dir, logs)?,
             etcd: start_etcd(dir, logs)?,
-            hiqlite: start_hiqlite(run, dir, logs)?,
             stack: start_stack(wanted, sizes, dir, logs)?,
             stack_lacks: programs.as_ref().err().copied(),
         })
@@ -112,12 +106,6 @@ impl Stage {
     pub(crate) fn nodes(&self, target: Target) -> Vec<Node> {
         match target {
             Target::Cluster => self.cluster.nodes(),
-            Target::Web => self.web.nodes.clone(),
-            Target::Append => self.append.nodes.clone(),
-            Target::Hiqlite => {
-                let site = self.hiqlite.as_ref();
-                site.map(|site| site.nodes.clone()).unwrap_or_default()
-            }
             Target::Stack => {
                 let stack = self.stack.as_ref();
                 let nodes = stack.map(|stack| stack.site.nodes.clone());
@@ -135,9 +123,6 @@ impl Stage {
     pub(crate) fn pids(&self, target: Target) -> Vec<u32> {
         match target {
             Target::Cluster => self.cluster.pids(),
-            Target::Web => self.web.pids(),
-            Target::Append => self.append.pids(),
-            Target::Hiqlite => self.hiqlite.as_ref().map(Site::pids).unwrap_or_default(),
             Target::Stack => {
                 let stack = self.stack.as_ref();
                 stack.map(|stack| stack.site.pids()).unwrap_or_default()
@@ -165,17 +150,6 @@ fn start_etcd(dir: &Path, logs: &Path) -> Result<Option<EtcdSite>> {
         deed: Deed::Put,
     }
     .fill()?;
-    Ok(Some(site))
-}
-
-fn start_hiqlite(run: &Run, dir: &Path, logs: &Path) -> Result<Option<Site>> {
-    let Some(program) = &run.hiqlite else {
-        return Ok(None);
-    };
-    if !case::has_hiqlite(run) {
-        return Ok(None);
-    }
-    let site = Site::hiqlite(program, dir, logs).context("starting hiqlite")?;
     Ok(Some(site))
 }
 

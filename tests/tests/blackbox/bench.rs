@@ -72,7 +72,7 @@ fn run_the_bench() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let bench: PathBuf = yin().with_file_name("bench");
     let flags = "--nodes 1 --rounds 1 --seconds 0.5 --scale 0 --connections 4 \
-                 --only like,feed,axum-hello,append,depth --depth 10000,20000";
+                 --only like,feed,depth --depth 10000,20000";
     let output = Command::new(bench)
         .args(["run", "--yin"])
         .arg(yin())
@@ -86,12 +86,12 @@ fn run_the_bench() {
     assert!(output.status.success(), "{errors}");
     let json = std::fs::read(dir.path().join("results.json")).expect("results");
     let json: Value = serde_json::from_slice(&json).expect("JSON");
-    let cases = json["results"]["cases"].as_array().expect("cases");
+    let cases = json["cases"].as_array().expect("cases");
     let names: Vec<&str> = cases
         .iter()
         .filter_map(|case| case["name"].as_str())
         .collect();
-    assert_eq!(names, ["axum-hello", "append", "like", "feed"]);
+    assert_eq!(names, ["like", "feed"]);
     for case in cases {
         let sample = &case["samples"][0];
         assert_eq!(
@@ -101,17 +101,7 @@ fn run_the_bench() {
         );
     }
     assert_progress(cases.iter().map(|it| &it["samples"][0]["figures"]["done"]));
-    check_depth(&json["results"]["depth"]);
-    let goals = json["goals"].as_array().expect("goals");
-    assert!(goals.len() > 23, "{}", goals.len());
-    let cost = goals.iter().find(|goal| goal["number"] == "19a");
-    let cost = cost.expect("the goal is listed");
-    assert!(cost["measured"]["median"].as_f64() > Some(0.0), "{cost:#}");
-    assert!(
-        cost["verdict"]["NotMeasured"].is_string(),
-        "too few objects"
-    );
-    assert!(dir.path().join("report.html").exists());
+    check_depth(&json["depth"]);
     assert!(!dir.path().join("run").exists(), "the data is removed");
 }
 

@@ -12,11 +12,10 @@ use serde::Serialize;
 
 use crate::Run;
 use crate::depth::side::Side;
-use crate::goals::ERRORS_MAX;
 use crate::sample::Sample;
 
 /// The sizes that the goals name.
-const GOAL: [usize; 2] = [10_000, 10_000_000];
+const DEFAULT_SIZES: [usize; 2] = [10_000, 10_000_000];
 /// With fewer users there are too few new likes; with fewer videos the feed has no full page.
 const OBJECTS_MIN: usize = 10_000;
 /// A point read, a page and a write. The write comes last. Its flushes and compactions are awaited,
@@ -127,60 +126,12 @@ impl Depth {
             }),
         }
     }
-
-    /// Returns the processor time with many objects divided by that with few, for each round.
-    ///
-    /// # Errors
-    /// The reason why there is no result.
-    pub(crate) fn ratios(&self, case: &str) -> Result<Vec<f64>, String> {
-        let [few, many] = self.objects;
-        let (few, many) = (self.costs(case, few)?, self.costs(case, many)?);
-        Ok(many.zip(few).map(|(many, few)| many / few).collect())
-    }
-
-    fn costs(&self, case: &str, objects: usize) -> Result<impl Iterator<Item = f64>, String> {
-        let mut points = self.points.iter();
-        let point = points
-            .find(|point| point.case == case && point.objects == objects)
-            .ok_or_else(|| self.why())?;
-        let sum = |of: fn(&Round) -> u64| point.rounds.iter().map(of).sum::<u64>();
-        let (done, errors) = (sum(|round| round.done), sum(|round| round.errors));
-        if done == 0 || errors as f64 > ERRORS_MAX * done as f64 {
-            return Err(format!(
-                "{case}: {errors} errors and {done} successful operations"
-            ));
-        }
-        Ok(point.rounds.iter().map(|round| round.server_cpu_us))
-    }
-
-    /// Returns the seconds of each restart.
-    ///
-    /// # Errors
-    /// The reason why there is no result.
-    pub(crate) fn restarts(&self) -> Result<Vec<f64>, String> {
-        if self.restarts.is_empty() {
-            return Err(self.why());
-        }
-        Ok(self.restarts.clone())
-    }
-
-    /// Returns why these sizes cannot decide about a goal, if they cannot.
-    pub(crate) fn falls_short(&self) -> Option<String> {
-        let [few, many] = self.objects;
-        let is_goal = self.objects == GOAL;
-        (!is_goal).then(|| format!("DEPTH is {few},{many}: the goal requires 10000,10000000"))
-    }
-
-    fn why(&self) -> String {
-        let missing = self.missing.clone();
-        missing.unwrap_or_else(|| "this was not measured".to_owned())
-    }
 }
 
 impl Default for Depth {
     fn default() -> Self {
         Self {
-            objects: GOAL,
+            objects: DEFAULT_SIZES,
             points: Vec::new(),
             restarts: Vec::new(),
             missing: None,
@@ -220,26 +171,12 @@ fn say(run: &Run, round: usize, case: Scenario, objects: usize, measured: Round)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::sample_results;
 
     #[test]
     fn two_sizes_are_taken_the_smaller_first() {
-        assert_eq!(sizes(&GOAL).unwrap(), GOAL);
+        assert_eq!(sizes(&DEFAULT_SIZES).unwrap(), DEFAULT_SIZES);
         for bad in [&[10_000][..], &[10_000, 10_000], &[9_999, 20_000], &[]] {
             assert!(sizes(bad).is_err(), "{bad:?}");
         }
-    }
-
-    #[test]
-    fn pieces_are_weighed_by_what_was_done() {
-        let mut samples = sample_results(&[("like", 64, [1.0; 3])]).cases.remove(0);
-        samples.samples[0].server_cpu_us = 40.0;
-        samples.samples[0].figures.done = 27;
-        samples.samples[0].figures.seconds = 2.0;
-        let round = Round::of(&samples.samples[..2]);
-        // 27 operations at 40 µs in 2 s, and 9 at 100 µs in 1 s.
-        assert_eq!((round.done, round.errors), (36, 0));
-        assert!((round.per_second - 12.0).abs() < 1e-9);
-        assert!((round.server_cpu_us - 55.0).abs() < 1e-9);
     }
 }

@@ -6,8 +6,6 @@ use comfy_table::{CellAlignment, Table};
 
 use super::{Line, Results};
 use crate::depth::{Depth, Point, Round};
-use crate::goals::{Judged, Verdict};
-use crate::install::{Install, Tails};
 use crate::sample::Sample;
 use crate::spread::Spread;
 
@@ -115,48 +113,9 @@ pub(super) fn depth(depth: &Depth) -> String {
     for column in table.column_iter_mut().skip(1) {
         column.set_cell_alignment(CellAlignment::Right);
     }
-    table.to_string()
-}
-
-pub(super) fn goals(judged: &[Judged]) -> String {
-    let mut table = table(&[
-        "#",
-        "goal",
-        "measured: median (min–max)",
-        "by CPU",
-        "bound",
-        "",
-    ]);
-    for judged in judged {
-        table.add_row([
-            judged.number.to_owned(),
-            judged.what.to_owned(),
-            measured(judged),
-            by_cpu(judged),
-            judged.goal.clone(),
-            verdict(judged),
-        ]);
-    }
-    table.to_string()
-}
-
-pub(super) fn measured(judged: &Judged) -> String {
-    judged.measured.map_or_else(
-        || "–".to_owned(),
-        |spread| spread.text(if spread.median < 20.0 { 2 } else { 0 }),
-    )
-}
-
-pub(super) fn by_cpu(judged: &Judged) -> String {
-    let by_cpu = judged.by_cpu;
-    by_cpu.map_or_else(String::new, |spread| format!("{:.2}", spread.median))
-}
-
-pub(super) fn verdict(judged: &Judged) -> String {
-    match &judged.verdict {
-        Verdict::Met => "met".to_owned(),
-        Verdict::NotMet => "NOT MET".to_owned(),
-        Verdict::NotMeasured(why) => format!("not measured: {why}"),
+    match &depth.missing {
+        Some(reason) => format!("{table}\nincomplete: {reason}"),
+        None => table.to_string(),
     }
 }
 
@@ -168,17 +127,16 @@ pub(super) fn notes(results: &Results) -> String {
         spread.map_or_else(String::new, |spread| spread.text(0))
     };
     let shared = if results.machine.is_shared() {
-        "THIS MACHINE WAS BUSY before the run: throughput and latency are unreliable, so prefer the column by CPU\n"
+        "THIS MACHINE WAS BUSY before the run: throughput and latency are unreliable, so compare CPU times\n"
     } else {
         ""
     };
     format!(
-        "{shared}by CPU: the ratio of CPU time per operation, of servers and clients together\n\
-         {} nodes, {} rounds of {} s, SCALE={}; raised limits: {}\n\
+        "{shared}{} nodes, {} rounds of {} s, SCALE={}; raised limits: {}\n\
          {} CPUs shared by servers and clients; load average before {}, after {}\n\
          one synced append of 4 KiB: {} µs to a growing file, {} µs to a preallocated one\n\
          start on an empty directory {:.0} ms, of all nodes with the data {:.0} ms; \
-         largest idle node {:.0} MB{}",
+         largest idle node {:.0} MB",
         settings.nodes,
         settings.rounds,
         settings.seconds,
@@ -192,44 +150,6 @@ pub(super) fn notes(results: &Results) -> String {
         results.starts.empty_ms,
         results.starts.full_ms,
         results.starts.idle_bytes as f64 / 1e6,
-        installs(results),
-    )
-}
-
-/// Returns the figures behind the ratios of a join; empty when none was measured.
-fn installs(results: &Results) -> String {
-    let times = results.installs.as_ref().map(|all| all.times.as_slice());
-    let times = times.unwrap_or_default();
-    let Some(last) = times.last() else {
-        return String::new();
-    };
-    let spread = |of: fn(&Install) -> f64, digits: usize| {
-        let spread = Spread::of(times.iter().map(of));
-        spread.map_or_else(String::new, |spread| spread.text(digits))
-    };
-    let tails = |of: fn(&Install) -> &Tails| {
-        let median = |value: fn(&Tails) -> Option<f64>| {
-            let spread = Spread::of(times.iter().filter_map(|one| value(of(one))));
-            spread.map_or("–".to_owned(), |us| format!("{:.2}", us.median / 1e3))
-        };
-        format!(
-            "{:.0}/s: {}, {} and {}",
-            of(last).rate,
-            median(|tails| Some(tails.before_us)),
-            median(|tails| Some(tails.during_us)),
-            median(|tails| tails.stream_us),
-        )
-    };
-    format!(
-        "\na joining node's snapshot of {:.0} MB: {} s until installed, {} s over quinn alone; ready \
-         after {} s\np99 in ms before the join, during it and while quinn alone moves the bytes: \
-         reads at {}; likes at {}",
-        last.bytes as f64 / 1e6,
-        spread(|one| one.install_s, 2),
-        spread(|one| one.stream_s, 2),
-        spread(|one| one.ready_s, 2),
-        tails(|one| &one.reads),
-        tails(|one| &one.likes),
     )
 }
 

@@ -3,8 +3,6 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-/// Number of videos on a page.
-pub(super) const VIDEOS: i64 = 30;
 pub(super) const TITLE: &str = "under load";
 pub(super) const SIGNATURE: &str = "Nothing written here yet.";
 

@@ -9,6 +9,7 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use axum::serve::ListenerExt as _;
 use axum::{Json, Router};
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Pool, PoolConstraints, PoolOpts};
@@ -19,7 +20,19 @@ use tokio::sync::Mutex;
 
 use super::like::Like;
 use super::{options, schema};
-use crate::yardstick::web::{Hello, listen_without_delay};
+
+#[derive(Clone, Copy, serde::Serialize)]
+struct Outcome {
+    status_code: i32,
+    status_msg: &'static str,
+}
+
+impl Outcome {
+    const SUCCESS: Self = Self {
+        status_code: 0,
+        status_msg: "success",
+    };
+}
 
 /// As many connections as the usual number of clients, so that their transactions can share a sync.
 const CONNECTIONS: usize = 64;
@@ -44,7 +57,14 @@ pub(crate) fn serve(listen: SocketAddr, mariadb: &Path, redis: &Path) -> Result<
             .route("/feed", get(feed))
             .route("/cached-feed", get(cached_feed))
             .with_state(service);
-        let listener = listen_without_delay(listen).await?;
+        // With `TCP_NODELAY`, like the nodes.
+        let listener = tokio::net::TcpListener::bind(listen)
+            .await?
+            .tap_io(|stream| {
+                if let Err(error) = stream.set_nodelay(true) {
+                    eprintln!("TCP_NODELAY: {error}");
+                }
+            });
         axum::serve(listener, router).await.context("serving")
     })
 }
@@ -129,7 +149,7 @@ async fn cached_feed(
 /// A like that changed nothing is an error of the bench and must not count as done.
 fn acknowledge(changed: Result<bool>) -> Response {
     match changed {
-        Ok(true) => Json(Hello::SUCCESS).into_response(),
+        Ok(true) => Json(Outcome::SUCCESS).into_response(),
         Ok(false) => (StatusCode::CONFLICT, "nothing changed").into_response(),
         Err(error) => failed(error),
     }
