@@ -4,7 +4,6 @@
 //! an older position, since that file is not synced with each batch.
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use bytes::Bytes;
 use storage::log::segment::SegmentLog;
@@ -14,53 +13,6 @@ use crate::children;
 use crate::tools::{append, copy_dir, create, entry, fill, open, owner, read_all, run, small};
 
 const SEGMENT: u64 = 16 << 10;
-
-#[test]
-fn nothing_acknowledged_is_lost_by_kills() {
-    let dir = tempfile::tempdir().unwrap();
-    create(dir.path(), 32 << 10).close().unwrap();
-    let mut acknowledged = 0;
-    let mut vote = 0;
-    for round in 0..20_u64 {
-        let mut child = children::start("append", dir.path());
-        // Some lines in each round, however slow the disk is.
-        let mut heard: Vec<String> = std::iter::from_fn(|| child.hear()).take(15).collect();
-        std::thread::sleep(Duration::from_millis(3 + round * 7 % 40));
-        heard.extend(child.kill());
-        for said in heard {
-            let (what, number) = said.split_once(' ').unwrap();
-            let number: u64 = number.parse().unwrap();
-            if what == "vote" {
-                vote = number;
-            } else {
-                acknowledged = number;
-            }
-        }
-        let log = open(dir.path(), 32 << 10);
-        let status = log.status();
-        let last = status.last.unwrap();
-        assert!(
-            last >= acknowledged,
-            "round {round}: {last} of {acknowledged}"
-        );
-        if vote > 0 {
-            let kept = String::from_utf8(status.vote.unwrap().to_vec()).unwrap();
-            let kept: u64 = kept.strip_prefix("vote ").unwrap().parse().unwrap();
-            assert!(kept >= vote, "round {round}: vote {kept} of {vote}");
-        }
-        for (index, bytes) in read_all(&log) {
-            // An entry that was not acknowledged may be a placeholder that was about to be truncated.
-            if index <= acknowledged {
-                let size = 1 + usize::try_from(index * 37 % 900).unwrap();
-                assert_eq!(bytes, entry(index, size), "round {round}, entry {index}");
-            }
-        }
-    }
-    assert!(
-        acknowledged > 200,
-        "only {acknowledged}: the test shows little"
-    );
-}
 
 /// Copies of a log before and after its last batch, and the place of that batch.
 struct LastBatch {

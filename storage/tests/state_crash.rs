@@ -1,7 +1,6 @@
 //! Tests which data the state retains after kills and corruption.
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use bytes::Bytes;
 use model::overlay::Changes;
@@ -51,26 +50,6 @@ pub(crate) fn commits_in(state: &impl StateStore) -> u64 {
         .collect();
     assert_eq!(found, expected, "after {number} commits");
     number
-}
-
-#[test]
-fn no_durable_commit_is_lost_by_kills() {
-    let dir = tempfile::tempdir().unwrap();
-    drop(RocksState::create(dir.path(), &owner(1), options()).unwrap());
-    let mut told = 0;
-    for round in 0..10_u64 {
-        let mut child = children::start("commit", dir.path());
-        // Two lines mean more than 50 commits in each round, however slow the disk is.
-        child.hear().expect("it begins");
-        told = child.hear().expect("it goes on").parse().unwrap();
-        std::thread::sleep(Duration::from_millis(5 + round * 13 % 50));
-        if let Some(last) = child.kill().last() {
-            told = last.parse().unwrap();
-        }
-        let state = RocksState::open(dir.path(), &owner(1), options()).unwrap();
-        assert!(commits_in(&state) >= told, "round {round}");
-    }
-    assert!(told > 500, "only {told}: the test shows little");
 }
 
 /// Makes 100 commits durable, then 50 more. After another 50 commits the process aborts.

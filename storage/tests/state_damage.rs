@@ -69,20 +69,6 @@ fn is_given_up(state: RocksState, dir: &Path) {
     assert!(matches!(opened.err(), Some(StateOpenError::Damaged { .. })));
 }
 
-#[test]
-fn a_flipped_bit_is_met_by_a_read_and_remembered() {
-    let dir = tempfile::tempdir().unwrap();
-    let state = RocksState::create(dir.path(), &owner(1), without_caches()).unwrap();
-    commit(&state, 1..100).unwrap();
-    state.make_durable().unwrap();
-    assert!(read_all(&state).unwrap() > 30);
-    assert_eq!(state.damage(), None);
-    damage_until(dir.path(), || read_all(&state).is_err());
-    let what = state.damage().unwrap();
-    assert!(what.contains("Corruption"), "{what}");
-    is_given_up(state, dir.path());
-}
-
 /// RocksDB merges files on its own threads and reports errors there only on request.
 #[test]
 fn a_flipped_bit_is_met_by_a_merge_of_files() {

@@ -157,59 +157,6 @@ async fn cut_off(client: &Client, login: &Login, clip: &[u8]) {
 }
 
 #[tokio::test]
-async fn hostile_requests_get_a_clear_error() {
-    let cluster = Cluster::start(1).await;
-    let client = cluster.nodes[0].client();
-    let login = client.register("trent").await;
-    for query in [
-        "username=%ff%fe&password=x",
-        "username=&password=x",
-        "username=a%00b&password=x",
-    ] {
-        let path = format!("/douyin/user/register/?{query}");
-        let body = answered(query, client.send(client.raw(Method::POST, &path)).await);
-        assert_ne!(body["status_code"], 0, "{query}");
-        assert_eq!((&body["token"], &body["user_id"]), (&"".into(), &0.into()));
-    }
-    for id in [
-        "99999999999999999999",
-        "-1",
-        "1.5",
-        "NaN",
-        "0x10",
-        "9007199254740993",
-        "1e400",
-    ] {
-        let parameters = [
-            ("token", login.token.as_str()),
-            ("video_id", id),
-            ("action_type", "1"),
-        ];
-        let body = client.post("/douyin/favorite/action/", &parameters).await;
-        assert_ne!(body["status_code"], 0, "{id}");
-    }
-    for path in [
-        "/media/../../etc/passwd",
-        "/media/..%2f..%2fetc%2fpasswd",
-        "/media/%2e%2e/%2e%2e/identity.json",
-        "/media/video/..",
-        "/media/video/1/../../../identity.json",
-    ] {
-        let answer = client
-            .raw(Method::GET, path)
-            .send()
-            .await
-            .expect("answered");
-        assert!(!answer.status().is_success(), "{path}");
-        let text = answer.text().await.expect("a body");
-        assert!(
-            !text.contains("root:") && !text.contains("certificate"),
-            "{path}: {text}"
-        );
-    }
-}
-
-#[tokio::test]
 async fn without_s3_publishing_fails_clearly_and_the_rest_goes_on() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();

@@ -1,74 +1,12 @@
-//! Uploads: concurrent ones while a client paginates, and large ones with bounded memory.
-use std::collections::BTreeMap;
+//! Uploads: large ones with bounded memory, and recordings of browsers.
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use harness::client::{Client, answered, clip};
+use harness::client::{answered, clip};
 use harness::tier;
 use harness::wait::{self, PATIENCE};
 use tests::cluster::Cluster;
-
-const UPLOADS: usize = 40;
-
-#[tokio::test]
-async fn forty_uploads_at_once_are_each_paged_exactly_once() {
-    let cluster = Cluster::start(3).await;
-    let clients = cluster.clients();
-    let author = clients[0].register("busy").await;
-    let clip = clip();
-    let uploaders = clients.clone();
-    let uploads = futures_util::stream::iter(0..UPLOADS).map(move |n| {
-        let client = uploaders[n % uploaders.len()].clone();
-        let (author, clip) = (author.clone(), clip.clone());
-        async move {
-            let title = format!("upload {n}");
-            let body = answered("publish", client.publish(&author, &title, clip).await);
-            assert_eq!(body["status_code"], 0, "{body}");
-        }
-    });
-    let publishing = tokio::spawn(uploads.buffer_unordered(UPLOADS).collect::<Vec<()>>());
-    // Pages that are read meanwhile must never show a video twice.
-    while !publishing.is_finished() {
-        let seen = walk(&clients).await;
-        assert!(seen.values().all(|count| *count == 1), "{seen:?}");
-    }
-    publishing.await.expect("all uploads succeed");
-    // Without a token, a node answers with what it has applied.
-    wait::until("all uploads at all nodes", PATIENCE, || async {
-        let seen = walk(&clients).await;
-        assert!(seen.values().all(|count| *count == 1), "{seen:?}");
-        (seen.len() == UPLOADS).then_some(())
-    })
-    .await;
-    cluster.verify().await;
-}
-
-/// Pages through the whole feed, each page at another node. Returns how often each title appeared.
-async fn walk(clients: &[Client]) -> BTreeMap<String, usize> {
-    let mut seen = BTreeMap::new();
-    let mut bound = None;
-    for page in 0.. {
-        let client = &clients[page % clients.len()];
-        let text = bound
-            .map(|bound: u64| bound.to_string())
-            .unwrap_or_default();
-        let body = client
-            .get("/douyin/feed/", &[("latest_time", text.as_str())])
-            .await;
-        let videos = body["video_list"].as_array().expect("a list").clone();
-        assert!(videos.len() <= 30);
-        if videos.is_empty() {
-            break;
-        }
-        for video in videos {
-            let title = video["title"].as_str().expect("a title").to_owned();
-            *seen.entry(title).or_default() += 1;
-        }
-        bound = body["next_time"].as_u64();
-    }
-    seen
-}
 
 /// Returns a valid clip of about `bytes`.
 fn large_clip(

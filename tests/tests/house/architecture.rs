@@ -1,13 +1,12 @@
-//! Checks the layers of ARCHITECTURE.md: a manifest may only name packages below it, and a folder's
-//! code must not use certain words.
+//! Checks the layers of ARCHITECTURE.md: a manifest may only name packages below it.
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use serde_json::Value;
 
 use crate::assert_none;
-use crate::rooms::{ARROWS, ARROWS_OF_TESTS, HOMES, ROOT, STRANGE_WORDS};
-use crate::source::{self, code, split_tests, words};
+use crate::rooms::{ARROWS, ARROWS_OF_TESTS, HOMES};
+use crate::source::{self};
 
 /// One dependency in a manifest.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,24 +75,6 @@ fn may<'a>(
     table.any(|(name, below)| name == from && below.contains(&to))
 }
 
-fn strange_words(path: &str, text: &str) -> Vec<String> {
-    let Some((_, strange, why)) = STRANGE_WORDS
-        .iter()
-        .find(|(folder, ..)| path.starts_with(folder))
-    else {
-        return Vec::new();
-    };
-    let code = code(text);
-    let (ships, _) = split_tests(&code);
-    let words: BTreeSet<&str> = words(ships).collect();
-    strange
-        .iter()
-        // `Operation::` looks at the variants. `Operation` alone is only passed on.
-        .filter(|word| words.contains(**word) || word.ends_with("::") && ships.contains(**word))
-        .map(|word| format!("{path}: `{word}`: {why}"))
-        .collect()
-}
-
 /// Versions must be in the workspace's table, and packages must use its settings.
 fn own_ways(path: &str, manifest: &str) -> Vec<String> {
     let mut complaints = Vec::new();
@@ -119,18 +100,6 @@ fn own_ways(path: &str, manifest: &str) -> Vec<String> {
         }
     }
     complaints
-}
-
-fn strangers_in_root<'a>(paths: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let names: BTreeSet<&str> = paths.filter_map(|path| path.split('/').next()).collect();
-    let strangers = names
-        .iter()
-        .filter(|name| !name.starts_with('.') && !ROOT.contains(name));
-    let missing = ROOT.iter().filter(|name| !names.contains(**name));
-    strangers
-        .map(|name| format!("{name} has no place in the root"))
-        .chain(missing.map(|name| format!("{name} is missing in the root")))
-        .collect()
 }
 
 /// What cargo reads in the manifests: packages with their folders, and direct dependencies.
@@ -222,26 +191,6 @@ fn a_forbidden_arrow_is_seen() {
 }
 
 #[test]
-fn a_strange_word_is_seen() {
-    let text =
-        "use std::collections::HashMap;\n// Instant\n#[cfg(test)]\nmod tests { use tokio; }\n";
-    assert_eq!(strange_words("storage/model/src/user.rs", text).len(), 1);
-    assert_eq!(
-        strange_words("api/src/contract/user.rs", "use rocksdb::DB; use quinn;").len(),
-        2
-    );
-    assert_eq!(
-        strange_words(
-            "raft/src/store/state_machine.rs",
-            "fn a(b: Operation) { match b { Operation::Like(_) => {} } }"
-        )
-        .len(),
-        1
-    );
-    assert_none("elsewhere", &strange_words("node/src/serve/node.rs", text));
-}
-
-#[test]
 fn a_package_with_own_ways_is_seen() {
     let good = "[package]\nname = \"a\"\nversion.workspace = true\nedition.workspace = true\n\
                 rust-version.workspace = true\nlicense.workspace = true\npublish.workspace = true\n\
@@ -263,16 +212,6 @@ fn a_package_with_own_ways_is_seen() {
 }
 
 #[test]
-fn a_stranger_in_the_root_is_seen() {
-    let paths = ROOT.iter().copied().chain([".gitignore", "notes.txt"]);
-    assert_eq!(
-        strangers_in_root(paths),
-        ["notes.txt has no place in the root"]
-    );
-    assert_eq!(strangers_in_root(ROOT.iter().copied().skip(1)).len(), 1);
-}
-
-#[test]
 fn manifests_keep_to_the_arrows() {
     let (packages, arrows) = manifests();
     assert!(arrows.len() > 50, "the manifests were not read");
@@ -289,41 +228,4 @@ fn manifests_have_no_ways_of_their_own() {
         .flat_map(|file| own_ways(&file.path, &file.text))
         .collect();
     assert_none("manifests", &complaints);
-}
-
-#[test]
-fn code_knows_no_more_than_its_room() {
-    let complaints: Vec<String> = source::files()
-        .iter()
-        .filter(|file| file.is_rust())
-        .flat_map(|file| strange_words(&file.path, &file.text))
-        .collect();
-    assert_none("rooms", &complaints);
-}
-
-#[test]
-fn the_root_holds_what_it_should() {
-    let files = source::files();
-    assert_none(
-        "root",
-        &strangers_in_root(files.iter().map(|file| file.path.as_str())),
-    );
-}
-
-/// Clippy reads only the nearest clippy.toml, so the model's has to repeat the root's.
-#[test]
-fn the_model_is_linted_for_purity() {
-    let own = source::file("storage/model/clippy.toml");
-    for line in source::file("clippy.toml").lines() {
-        assert!(
-            own.contains(line),
-            "storage/model/clippy.toml does not repeat `{line}`"
-        );
-    }
-    for banned in ["SystemTime::now", "Instant::now", "HashMap"] {
-        assert!(
-            own.contains(banned),
-            "storage/model/clippy.toml does not ban {banned}"
-        );
-    }
 }

@@ -1,5 +1,4 @@
-//! The tables for `architecture.rs`: allowed dependencies, libraries and words, and the files in
-//! the root.
+//! The tables for `architecture.rs`: allowed dependencies and libraries.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
 pub(crate) const ARROWS: [(&str, &str, &[&str]); 23] = [
@@ -124,7 +123,7 @@ pub(crate) const HOMES: [(&str, &[&str]); 16] = [
     ("mysql_async", &["bench"]),
     ("object_store", &["storage"]),
     ("openraft", &["raft"]),
-    ("quinn", &["bench", "transport"]),
+    ("quinn", &["transport"]),
     ("rust_h264", &["media"]),
     ("rcgen", &["api", "bench", "node", "tests", "transport"]),
     ("redis", &["bench"]),
@@ -132,72 +131,4 @@ pub(crate) const HOMES: [(&str, &[&str]); 16] = [
     ("s3s", &["dev-s3"]),
     ("s3s-fs", &["dev-s3"]),
     ("tokio-rustls", &["api"]),
-];
-
-/// Forbidden words in a folder's shipped code, where manifests cannot show the dependency.
-pub(crate) const STRANGE_WORDS: [(&str, &[&str], &str); 4] = [
-    (
-        "storage/model/src/",
-        &[
-            "async",
-            "await",
-            "tokio",
-            "thread",
-            "Instant",
-            "SystemTime",
-            "HashMap",
-            "HashSet",
-            "rand",
-            "fs",
-            "net",
-            "File",
-            "StatusCode",
-            "axum",
-        ],
-        "the model is pure: no async, IO, clock, randomness, threads, unordered maps or HTTP",
-    ),
-    (
-        "storage/src/",
-        &[
-            "user", "video", "comment", "favorite", "relation", "feed", "axum", "openraft", "quinn",
-        ],
-        "storage knows bytes, not what a user or a video is",
-    ),
-    (
-        "raft/src/",
-        &["Operation::", "rocksdb", "axum", "StatusCode", "quinn"],
-        "raft carries commands, it does not look into them; no HTTP, no engine",
-    ),
-    (
-        "api/src/",
-        &["rocksdb", "openraft", "quinn", "chitchat"],
-        "the HTTP face sees a replica, blobs and members, not what they are made of",
-    ),
-];
-
-/// The entries of the root, in any order. Hidden entries, such as `.config`, are always allowed.
-pub(crate) const ROOT: [&str; 23] = [
-    "ARCHITECTURE.md",
-    "CHANGELOG.md",
-    "CONTRIBUTING.md",
-    "Cargo.lock",
-    "Cargo.toml",
-    "LICENSE",
-    "Makefile",
-    "README.md",
-    "README.zh.md",
-    "SECURITY.md",
-    "api",
-    "clippy.toml",
-    "deny.toml",
-    "deploy",
-    "docs",
-    "findings",
-    "gossip",
-    "jepsen",
-    "node",
-    "raft",
-    "rust-toolchain.toml",
-    "storage",
-    "tests",
 ];

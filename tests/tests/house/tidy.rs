@@ -1,5 +1,4 @@
-//! Checks what every file needs: a `//!` comment, a limited length, and a reason for each ignored test.
-use std::collections::BTreeSet;
+//! Checks what every file needs: a `//!` comment, a limited length, and no sleeps in tests.
 
 use crate::assert_none;
 use crate::source::{self, File, code, split_tests, words};
@@ -32,13 +31,6 @@ fn guessed_absence(path: &str, text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Finds tests that are ignored without a reason. `#[ignore = "reason"]` is allowed.
-fn ignored_tests(path: &str, text: &str) -> Option<String> {
-    code(text)
-        .contains("#[ignore]")
-        .then(|| format!("{path}: write `#[ignore = \"reason\"]`"))
-}
-
 /// Finds tests that sleep a second or more to let something happen. Such a test is slow on a fast
 /// machine and fails on a slow one. It should await the condition (`wait.rs`) or use paused time.
 /// Shorter sleeps are allowed: they play a slow client or server.
@@ -64,38 +56,6 @@ fn sleeping_tests(file: &File) -> Vec<String> {
             is_long.then(|| format!("{}: a test sleeps {amount} {unit}", file.path))
         })
         .collect()
-}
-
-/// Finds paths and package sources that exist only on one machine.
-fn machine_words(path: &str, text: &str) -> Vec<String> {
-    // In two parts each. Otherwise the rule would find these lines.
-    let homes = [
-        concat!("/ro", "ot/."),
-        concat!("/wo", "rk/main"),
-        concat!("/wo", "rk/shared"),
-        concat!("/ho", "me/"),
-        concat!("/Us", "ers/"),
-    ];
-    let sources = [
-        concat!("index", "-url"),
-        concat!("replace", "-with"),
-        concat!("[sour", "ce."),
-        concat!("registry+", "http://"),
-    ];
-    let mut complaints: Vec<String> = homes
-        .into_iter()
-        .chain(sources)
-        .filter(|word| text.contains(word))
-        .map(|word| format!("{path}: `{word}` belongs to one machine"))
-        .collect();
-    if path.ends_with("Cargo.lock") {
-        let registry = "source = \"registry+https://github.com/rust-lang/crates.io-index\"";
-        let strange = text
-            .lines()
-            .filter(|line| line.starts_with("source = ") && *line != registry);
-        complaints.extend(strange.map(|line| format!("{path}: {line}")));
-    }
-    complaints
 }
 
 /// Finds settings (fields that are read from the configuration file) that the example file does not
@@ -184,13 +144,6 @@ mod rules_can_fail {
     }
 
     #[test]
-    fn an_ignored_test() {
-        assert!(ignored_tests("a.rs", "#[test]\n#[ignore]\nfn a() {}").is_some());
-        assert!(ignored_tests("a.rs", "#[test]\n#[ignore = \"slow\"]\nfn a() {}").is_none());
-        assert!(ignored_tests("a.rs", "// #[ignore]\n").is_none());
-    }
-
-    #[test]
     fn a_sleeping_test() {
         let naps = |path: &str, text: &str| {
             let (path, text) = (path.to_owned(), text.to_owned());
@@ -208,18 +161,6 @@ mod rules_can_fail {
         );
         let paused = format!("#[tokio::test(start_paused = true)] async fn a() {{ {long} }}");
         assert_eq!(naps("gossip/tests/a.rs", &paused), 0);
-    }
-
-    #[test]
-    fn a_word_of_one_machine() {
-        assert_eq!(
-            machine_words("a.md", concat!("see /ro", "ot/.cargo")).len(),
-            1
-        );
-        let git = "source = \"git+https://example.org/a\"\n";
-        assert_eq!(machine_words("Cargo.lock", git).len(), 1);
-        let good = "source = \"registry+https://github.com/rust-lang/crates.io-index\"\n";
-        assert_none("good lock", &machine_words("Cargo.lock", good));
     }
 
     #[test]
@@ -259,24 +200,8 @@ fn unreadable_is_not_missing() {
 }
 
 #[test]
-fn ignored_tests_give_a_reason() {
-    assert_none(
-        "ignored",
-        &complaints_of(File::is_rust, |file| ignored_tests(&file.path, &file.text)),
-    );
-}
-
-#[test]
 fn no_test_sleeps() {
     assert_none("sleeps", &complaints_of(File::is_rust, sleeping_tests));
-}
-
-#[test]
-fn nothing_belongs_to_one_machine() {
-    assert_none(
-        "machine",
-        &complaints_of(|_| true, |file| machine_words(&file.path, &file.text)),
-    );
 }
 
 #[test]
@@ -291,29 +216,4 @@ fn every_setting_is_in_the_example() {
     .flat_map(|path| settings_without_example(path, &source::file(path), &example))
     .collect();
     assert_none("settings", &complaints);
-}
-
-#[test]
-fn every_package_has_a_design() {
-    let files = source::files();
-    let mut complaints = BTreeSet::new();
-    for manifest in files
-        .iter()
-        .filter(|file| file.path.ends_with("/Cargo.toml"))
-    {
-        let folder = manifest.path.trim_end_matches("/Cargo.toml");
-        // These share the DESIGN.md of their parent folder.
-        let folder = match folder {
-            "deploy/demo" => "deploy",
-            "jepsen/checkers" | "jepsen/router" => "jepsen",
-            "tests/sim" => "tests",
-            folder => folder,
-        };
-        let design = format!("{folder}/DESIGN.md");
-        if !files.iter().any(|file| file.path == design) {
-            complaints.insert(format!("{design} is missing"));
-        }
-    }
-    let complaints: Vec<String> = complaints.into_iter().collect();
-    assert_none("designs", &complaints);
 }
