@@ -3,6 +3,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+/// A node is not ready while it lags by more committed log entries than this.
+pub(crate) const READY_LAG_ENTRIES_MAX: u64 = 10_000;
+
 /// The node's `[api]` settings. Every field has a default; unknown fields are rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -64,8 +67,6 @@ pub struct Options {
     pub chat_waiting_max: usize,
     /// A chat poll also returns the user's own messages, for clients that do not show them by themselves.
     pub chat_poll_includes_own: bool,
-    /// `/readyz` fails while this node lags by more committed log entries than this.
-    pub ready_lag_entries_max: u64,
     /// `/readyz` fails if no quorum confirms the leader within this time.
     pub ready_timeout_ms: u64,
     pub password: PasswordOptions,
@@ -81,13 +82,10 @@ pub struct PasswordOptions {
     /// Memory of one hash.
     pub memory_kib: u32,
     pub passes: u32,
-    pub lanes: u32,
     /// Concurrent hashes; 0: half of the CPUs, at least one.
     pub parallel_max: usize,
     /// How long a request may be queued before it gets 503.
     pub wait_ms: u64,
-    /// The maximum length of the queue.
-    pub waiting_max: usize,
 }
 
 /// Limits for the size and speed of uploads.
@@ -114,8 +112,6 @@ pub struct UploadOptions {
     pub unproven_bytes_max: u64,
     /// Concurrent cover decoders; 0: half of the CPUs, at least one.
     pub covers_parallel_max: usize,
-    /// How long an upload waits for a decoder before it gets a generated poster.
-    pub cover_wait_ms: u64,
     /// How long a complete upload waits for an unavailable bucket before it fails.
     pub bucket_wait_ms: u64,
     /// An unreferenced blob is deleted when it is older than this.
@@ -149,9 +145,6 @@ pub struct RateLimits {
     pub read_per_user: Rate,
     pub register_per_address: Rate,
     pub login_per_address: Rate,
-    /// Ignored; accepted only so that older configuration files remain valid.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub login_per_name: Option<Rate>,
     pub upload_per_address: Rate,
     pub upload_per_user: Rate,
     pub write_per_address: Rate,
@@ -213,7 +206,6 @@ impl Default for Options {
             chat_wait_ms_max: 20_000,
             chat_waiting_max: 2_048,
             chat_poll_includes_own: false,
-            ready_lag_entries_max: 10_000,
             ready_timeout_ms: 1_000,
             password: PasswordOptions::default(),
             upload: UploadOptions::default(),
@@ -229,10 +221,8 @@ impl Default for PasswordOptions {
         Self {
             memory_kib: 19 * 1_024,
             passes: 2,
-            lanes: 1,
             parallel_max: 0,
             wait_ms: 5_000,
-            waiting_max: 256,
         }
     }
 }
@@ -250,7 +240,6 @@ impl Default for UploadOptions {
             timeout_ms: 3_600_000,
             unproven_bytes_max: 4 << 30,
             covers_parallel_max: 0,
-            cover_wait_ms: 10_000,
             bucket_wait_ms: 12_000,
             orphan_age_s: 24 * 3_600,
             resumable_lifetime_s: 24 * 3_600,
@@ -269,7 +258,6 @@ impl Default for RateLimits {
             read_per_user: rate(0, 0),
             register_per_address: rate(20, 2_000),
             login_per_address: rate(20, 2_000),
-            login_per_name: None,
             upload_per_address: rate(5, 500),
             upload_per_user: rate(2, 200),
             write_per_address: rate(2_000, 20_000),
@@ -330,15 +318,6 @@ mod tests {
         let text = serde_json::to_string(&options).unwrap();
         assert_eq!(serde_json::from_str::<Options>(&text).unwrap(), options);
         assert_eq!(serde_json::from_str::<Options>("{}").unwrap(), options);
-    }
-
-    #[test]
-    fn settings_of_older_files_are_read() {
-        let old = r#"{"limits":{"login_per_name":{"per_second":10,"burst":1000}}}"#;
-        serde_json::from_str::<Options>(old)
-            .unwrap()
-            .check()
-            .unwrap();
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(crate) mod service {
     // 5 was a single write.
     pub(crate) const READ_INDEX: Service = service(6, TrafficClass::Forward, "raft-read-index");
     pub(crate) const ADMIN: Service = service(7, TrafficClass::Forward, "raft-admin");
-    pub(crate) const SNAPSHOT: Service = service(8, TrafficClass::Bulk, "raft-snapshot");
+    // The number 8 is retired.
     pub(crate) const TRANSFER: Service = service(9, TrafficClass::Urgent, "raft-transfer-leader");
     pub(crate) const PEEK: Service = service(10, TrafficClass::Urgent, "raft-peek");
     pub(crate) const WRITES: Service = service(11, TrafficClass::Forward, "raft-writes");
@@ -188,7 +188,7 @@ pub(crate) struct SnapshotRest<'a> {
     pub(crate) skipped: u64,
 }
 
-/// Sent before the bytes of a snapshot, to a node with an older build.
+/// Sent before the bytes of a snapshot.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotHead<'a> {
     pub(crate) vote: WireVote,
@@ -327,7 +327,7 @@ pub(crate) enum Admin {
     TransferLeader {
         to: Option<u64>,
     },
-    /// Moves log time to the clocks of a majority. Builds before levels do not know this.
+    /// Moves log time to the clocks of a majority.
     AcceptClocks,
 }
 
@@ -358,46 +358,10 @@ pub(crate) struct NodeInfo {
     pub(crate) level: u32,
 }
 
-/// The same answer for builds before levels.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LegacyNodeInfo {
-    pub(crate) now: Timestamp,
-    pub(crate) is_disk_low: bool,
-}
-
-/// Sent as a question, this asks for an [`NodeInfo`]. Builds before levels send an empty question, and ignore
-/// what one contains. A longer answer gets the next number.
-const WANTS_ABOUT: u8 = 1;
-
 impl NodeInfo {
-    pub(crate) fn question() -> Bytes {
-        codec::encode(&WANTS_ABOUT)
-    }
-
-    /// Returns the answer in the form that the asking node understands.
-    pub(crate) fn answer(self, question: &[u8]) -> Bytes {
-        let wants = codec::decode("a question", question).unwrap_or(0);
-        if wants >= WANTS_ABOUT && self.level > 0 {
-            return codec::encode(&self);
-        }
-        let Self {
-            now, is_disk_low, ..
-        } = self;
-        codec::encode(&LegacyNodeInfo { now, is_disk_low })
-    }
-
-    /// Reads the answer of any build.
-    pub(crate) fn read(answer: &[u8]) -> Result<Self, Malformed> {
-        // An `NodeInfo` is longer, so the two forms cannot be confused.
-        if let Ok(about) = codec::decode("a node status report", answer) {
-            return Ok(about);
-        }
-        let LegacyNodeInfo { now, is_disk_low } = codec::decode("a peek", answer)?;
-        Ok(Self {
-            now,
-            is_disk_low,
-            level: 0,
-        })
+    /// Returns the request for a [`NodeInfo`]: the version of the response that the sender can decode.
+    pub(crate) fn request() -> Bytes {
+        codec::encode(&1_u8)
     }
 }
 

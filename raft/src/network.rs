@@ -196,7 +196,7 @@ impl Peer {
     /// # Errors
     /// When the peer does not answer. It may have a part of the snapshot, and would drop that part if all of
     /// the snapshot came again.
-    async fn announce(&self, vote: Vote, info: &SnapshotInfo) -> RpcResult<(Service, Bytes, u64)> {
+    async fn announce(&self, vote: Vote, info: &SnapshotInfo) -> RpcResult<(Bytes, u64)> {
         let head = SnapshotHead {
             vote: vote.into(),
             bytes: info.bytes,
@@ -204,21 +204,13 @@ impl Peer {
         };
         let question = codec::encode(&info.id);
         let (kept, within) = (service::SNAPSHOT_KEPT, self.transfer_stall);
-        match self
+        let answer = self
             .network
             .request(self.peer, kept, question, within)
-            .await
-        {
-            Ok(answer) => {
-                let skipped = decode_answer(kept, &answer)?;
-                let id = info.id.clone();
-                let rest = codec::encode(&SnapshotRest { head, id, skipped });
-                Ok((service::SNAPSHOT_REST, rest, skipped))
-            }
-            // It runs an older build.
-            Err(Error::Refused { .. }) => Ok((service::SNAPSHOT, codec::encode(&head), 0)),
-            Err(error) => Err(rpc_error(error)),
-        }
+            .await;
+        let skipped = decode_answer(kept, &answer.map_err(rpc_error)?)?;
+        let id = info.id.clone();
+        Ok((codec::encode(&SnapshotRest { head, id, skipped }), skipped))
     }
 
     /// Has a new snapshot taken, because this one cannot be read. To openraft the peer seems unreachable
@@ -317,7 +309,8 @@ impl RaftNetworkV2<Types> for Peer {
             }
         }
         let data = snapshot.snapshot;
-        let (service, head, skipped) = tokio::select! {
+        let service = service::SNAPSHOT_REST;
+        let (head, skipped) = tokio::select! {
             closed = &mut cancel => return Err(StreamingError::Closed(closed)),
             announced = self.announce(vote, &data.info) => announced?,
         };
@@ -342,7 +335,7 @@ impl RaftNetworkV2<Types> for Peer {
             }
         };
         let answer = answer.map_err(|error| StreamingError::from(rpc_error(error)))?;
-        let taken: SnapshotTaken = decode_answer(service::SNAPSHOT, &answer)?;
+        let taken: SnapshotTaken = decode_answer(service::SNAPSHOT_REST, &answer)?;
         Ok(SnapshotResponse::new(taken.vote.into()))
     }
 

@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::level;
 use openraft::raft::{AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest};
 use storage::state::SnapshotInfo;
 use tokio::sync::mpsc;
@@ -43,17 +42,9 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
         };
         (service, Arc::new(answering))
     };
-    let receive = |service: Service| -> (Service, Arc<dyn Receiver>) {
-        let receiving = SnapshotHandler {
-            core: Arc::downgrade(core),
-            service,
-        };
-        (service, Arc::new(receiving))
-    };
-    // A build that is older than leases does not know these.
-    let knows_leases = core.options.level >= level::SESSION_LEASES;
-    let of_leases = [service::SESSIONS, service::REVOKE, service::YIELD];
-    let of_leases = of_leases.into_iter().filter(|_| knows_leases);
+    let snapshots: Arc<dyn Receiver> = Arc::new(SnapshotHandler {
+        core: Arc::downgrade(core),
+    });
     Handlers {
         requests: [
             service::VOTE,
@@ -68,14 +59,13 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
             service::START,
             service::VOTERS,
             service::SNAPSHOT_KEPT,
+            service::SESSIONS,
+            service::REVOKE,
+            service::YIELD,
         ]
-        .into_iter()
-        .chain(of_leases)
         .map(ask)
-        .collect(),
-        transfers: [service::SNAPSHOT, service::SNAPSHOT_REST]
-            .map(receive)
-            .into(),
+        .into(),
+        transfers: [(service::SNAPSHOT_REST, snapshots)].into(),
     }
 }
 
@@ -130,7 +120,7 @@ impl ServiceHandler {
                     is_disk_low: core.is_disk_low(),
                     level: core.options.level,
                 };
-                Ok(about.answer(&body))
+                Ok(codec::encode(&about))
             }
             service::START => {
                 let told: StartAnnouncement = codec::decode(self.service.name, &body)?;
@@ -316,7 +306,6 @@ fn in_own_name(from: PeerId, name: u64) -> Result<(), HandlerError> {
 /// Receives snapshots, one at a time.
 struct SnapshotHandler {
     core: Weak<Core>,
-    service: Service,
 }
 
 impl Receiver for SnapshotHandler {
@@ -337,14 +326,7 @@ impl SnapshotHandler {
         head: Bytes,
         chunks: mpsc::Receiver<Result<Bytes, Error>>,
     ) -> Result<Bytes, HandlerError> {
-        let rest = match self.service {
-            service::SNAPSHOT_REST => codec::decode(self.service.name, &head)?,
-            _ => SnapshotRest {
-                head: codec::decode(self.service.name, &head)?,
-                id: String::new(),
-                skipped: 0,
-            },
-        };
+        let rest: SnapshotRest<'_> = codec::decode(service::SNAPSHOT_REST.name, &head)?;
         let announced: &SnapshotHead<'_> = &rest.head;
         in_own_name(from, announced.vote.node())?;
         let core = there(&self.core)?;
@@ -410,8 +392,7 @@ async fn store(
     };
     let stored = snapshot_transfer::receive(durability, arrived, announced, chunks).await;
     stored.map_err(|BrokenTransfer { why, arrived }| {
-        // Older builds send no id, and begin anew.
-        if let Some(arrived) = arrived.filter(|_| !id.is_empty()) {
+        if let Some(arrived) = arrived {
             core.incoming_snapshots.keep(id, arrived);
         }
         HandlerError(why)

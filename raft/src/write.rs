@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use model::command::Reply;
 use model::error::Rejection;
-use model::level;
 use model::time::Timestamp;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -48,7 +47,7 @@ pub(crate) async fn write(
     };
     let issued = match proposal.issued {
         Some(issued) => issued,
-        None => issue(core, None)?,
+        None => issue(core)?,
     };
     let mut retried = RetriedWrite {
         core,
@@ -69,7 +68,7 @@ pub(crate) async fn write(
     if proposal.issued.is_none() && reply == Reply::Rejected(Rejection::RequestExpired) {
         // Certainly not done: this node was far behind the log when it set the time of issue, and is not any
         // more.
-        retried.write.issued = issue(core, Some(issued))?;
+        retried.write.issued = issue(core)?;
         (reply, index) = retried.until_done().await?;
         answered_after = begun.elapsed();
         reach(core, index, deadline).await?;
@@ -96,14 +95,10 @@ async fn reach(core: &Core, index: u64, deadline: Instant) -> Result<(), Error> 
 }
 
 /// Returns the time of issue for a new request: request time as this node knows it, which no wall clock
-/// moves. `refused` is the time with which the log refused the same request as too old.
-///
-/// The wall clock is used before the first command. It is also used at level 0 if request time has not moved
-/// since the refusal: a leader with a build before levels compares requests with its own clock.
-fn issue(core: &Core, refused: Option<Timestamp>) -> Result<Timestamp, Error> {
+/// moves. The wall clock is used only before the first command.
+fn issue(core: &Core) -> Result<Timestamp, Error> {
     let known = core.request_time()?;
-    let is_stuck = refused.is_some_and(|refused| known <= refused) && core.level()? < level::CLOCKS;
-    Ok(if known == Timestamp(0) || is_stuck {
+    Ok(if known == Timestamp(0) {
         core.clock.now()
     } else {
         known

@@ -14,10 +14,10 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, V
 
 use crate::codec::{self, Malformed, SequenceBuilder};
 use crate::message::{
-    Admin, AdminOutcome, Appended, Heard, LegacyNodeInfo, NodeInfo, ReadIndex, Revocation, Revoked,
-    SessionGrant, SessionResponse, SnapshotHead, SnapshotRest, SnapshotTaken, StartAnnouncement,
-    Transfer, Transferred, WireVoteRequest, WireVoteResponse, Write, WriteOutcome, Yielded,
-    decode_append, encode_append,
+    Admin, AdminOutcome, Appended, Heard, NodeInfo, ReadIndex, Revocation, Revoked, SessionGrant,
+    SessionResponse, SnapshotHead, SnapshotRest, SnapshotTaken, StartAnnouncement, Transfer,
+    Transferred, WireVoteRequest, WireVoteResponse, Write, WriteOutcome, Yielded, decode_append,
+    encode_append,
 };
 use crate::read::session_lease::SessionKey;
 use crate::types::{
@@ -229,15 +229,8 @@ fn questions_and_outcomes_keep_their_bytes() {
             "010400".to_owned(),
         ),
         (codec::encode(&AdminOutcome::Done), "0100".to_owned()),
-        (
-            codec::encode(&LegacyNodeInfo {
-                now: Timestamp(300),
-                is_disk_low: true,
-            }),
-            "01ac0201".to_owned(),
-        ),
         (codec::encode(&Admin::AcceptClocks), "0105".to_owned()),
-        (NodeInfo::question(), "0101".to_owned()),
+        (NodeInfo::request(), "0101".to_owned()),
         (codec::encode(&about()), "01ac020102".to_owned()),
     ];
     assert_held(&held);
@@ -315,24 +308,6 @@ fn about() -> NodeInfo {
         is_disk_low: true,
         level: 2,
     }
-}
-
-/// Builds before levels send only the version byte as the question, and can read only a [`LegacyNodeInfo`].
-#[test]
-fn builds_before_levels_understand_how_a_node_is_and_are_understood() {
-    let old_question = codec::encode(&());
-    let answer = about().answer(&old_question);
-    let understood: LegacyNodeInfo = codec::decode("a peek", &answer).unwrap();
-    assert!(understood.is_disk_low && understood.now == Timestamp(300));
-    let old = NodeInfo {
-        level: 0,
-        ..about()
-    };
-    assert_eq!(NodeInfo::read(&answer).unwrap(), old);
-
-    let answer = about().answer(&NodeInfo::question());
-    assert_eq!(NodeInfo::read(&answer).unwrap(), about());
-    assert!(NodeInfo::read(&old_question).is_err());
 }
 
 fn assert_held(held: &[(Bytes, String)]) {

@@ -115,7 +115,7 @@ impl Town {
             deeds: deeds.iter().rev().copied().collect(),
             step: Step::Idle,
         };
-        let mut table = LeaseTable::new(ms(WAIT), ms(0));
+        let mut table = LeaseTable::new(ms(WAIT));
         let mut held = [(); 2].map(|()| HeldSessions::new(ms(trust)));
         let question = held[0].ask(vec![SESSION], ms(0));
         let taken = table.ask(id(0), &[SESSION], true, ms(0));

@@ -6,13 +6,11 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use model::account::{CodeHash, IssueResetCode, ResetPassword};
 use model::id::NodeId;
-use model::level::LATEST;
 use tokio::time::{Instant, sleep, timeout};
 use transport::memory::Link;
 use transport::network::{Network, PeerId};
 
 use crate::interface::{Consistency, Error};
-use crate::options::Options;
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::wait::eventually;
 use crate::tests::support::words::TOKEN;
@@ -226,29 +224,6 @@ async fn a_node_has_no_lease_when_it_is_removed() {
     cluster.say(leader, "without it").await.unwrap();
     let late = cluster.node(4).replica.read(SESSION, SOON).await;
     assert!(matches!(late, Err(Error::Unavailable { .. })));
-}
-
-/// An older build would acknowledge a write while another node holds the session.
-#[tokio::test(start_paused = true)]
-async fn beside_an_older_build_there_are_no_leases() {
-    let make = |node: NodeId| Options {
-        level: if node.0 == 1 { 0 } else { LATEST },
-        ..Options::new(node)
-    };
-    let cluster = Cluster::with(3, make).await;
-    for leader in [1, 2] {
-        let now = cluster.leader().await;
-        let to = Some(NodeId(leader));
-        cluster.node(now).replica.transfer_leader(to).await.unwrap();
-        for number in 0..12_u64 {
-            let (writer, reader) = (number % 3 + 1, number / 2 % 3 + 1);
-            let text = format!("number {number} under {leader}");
-            cluster.say(writer, &text).await.unwrap();
-            assert_eq!(cluster.said(reader, SESSION).await.last(), Some(&text));
-            let alone = cluster.node(reader).replica.read_at_once(TOKEN).unwrap();
-            assert!(alone.is_none());
-        }
-    }
 }
 
 #[tokio::test(start_paused = true)]

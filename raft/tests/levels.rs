@@ -2,7 +2,8 @@
 use std::time::Duration;
 
 use model::id::NodeId;
-use model::level::{self, LATEST};
+use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::level::{self, LATEST, OLDEST};
 
 use crate::interface::{Consistency, Error};
 use crate::options::Options;
@@ -10,10 +11,10 @@ use crate::tests::support::cluster::Cluster;
 use crate::tests::support::wait::eventually;
 use crate::tests::support::words;
 
-/// Options of a build that knows no levels.
+/// Options of the previous release.
 fn old(node: NodeId) -> Options {
     Options {
-        level: 0,
+        level: OLDEST,
         ..Options::new(node)
     }
 }
@@ -39,7 +40,7 @@ async fn a_level_begins_when_the_last_member_was_upgraded() {
         })
         .await;
         tokio::time::sleep(Duration::from_secs(10)).await;
-        let expected = if waits_for.is_empty() { LATEST } else { 0 };
+        let expected = if waits_for.is_empty() { LATEST } else { OLDEST };
         assert_eq!(level(&cluster, upgraded).await, expected);
     }
     assert_eq!(cluster.settled().await, ["meanwhile"; 3]);
@@ -55,11 +56,15 @@ async fn a_level_waits_for_a_silent_member_and_for_a_learner() {
         cluster.leader().await;
     }
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(level(&cluster, 1).await, 0, "the learner's build is old");
+    assert_eq!(
+        level(&cluster, 1).await,
+        OLDEST,
+        "the learner's build is old"
+    );
     cluster.restart(4).await;
     cluster.isolate(4);
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(level(&cluster, 1).await, 0, "the learner is silent");
+    assert_eq!(level(&cluster, 1).await, OLDEST, "the learner is silent");
     let waits_for = cluster.node(1).replica.survey().waits_for();
     assert_eq!(waits_for, [NodeId(4)].into());
     cluster.hub.heal();
@@ -74,10 +79,17 @@ async fn a_level_waits_for_a_silent_member_and_for_a_learner() {
 async fn a_command_of_a_later_level_does_not_get_into_the_log() {
     let cluster = Cluster::with(3, old).await;
     let leader = cluster.leader().await;
-    let leap = model::time::advance(LATEST, model::time::Timestamp(1), false);
+    let (key, operation) = (IdempotencyKey([1; 16]), Box::new(level::raise(OLDEST)));
+    let newer = Fingerprinted {
+        fingerprint: 1,
+        write: Idempotent { key, operation },
+    };
     for id in [leader, cluster.follower().await] {
         let replica = &cluster.node(id).replica;
-        let refused = replica.write(words::proposal(leap.clone()), Duration::from_secs(2));
+        let refused = replica.write(
+            words::proposal(newer.clone().into()),
+            Duration::from_secs(2),
+        );
         let Err(Error::Unavailable { why, .. }) = refused.await else {
             panic!("it was taken");
         };

@@ -2,34 +2,20 @@
 # Builds `yin` from an older commit, once, and prints its path. The build takes minutes, because it compiles the old
 # versions of all libraries.
 #
-#   tests/scripts/old-yin.sh            from before feature levels: `make test-long` upgrades nodes of that build
-#   tests/scripts/old-yin.sh COMMIT     from this commit, as `make release` does: `make bench-before` measures it
+#   tests/scripts/old-yin.sh [COMMIT]    builds like `make release`; by default the previous release, 0.9.0
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
-if [ $# -eq 0 ]; then
-    # The last commit before feature levels.
-    commit=8e9094e
-    yin=$YIN_CACHE/old/yin-$commit
-    profile=debug
-else
-    commit=$1
-    yin=$YIN_CACHE/old/release-$commit
-    profile=release
-fi
+commit=${1:-5368dd1}
+yin=$YIN_CACHE/old/release-$commit
 
-# build: compiles the commit in the present folder.
+# build: compiles the commit in the current directory, in a separate shell because it may use another RocksDB.
 build() {
-    if [ "$profile" = release ]; then
-        # In a shell of its own, since another RocksDB may belong to that commit.
-        env -u CARGO_TARGET_DIR -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC YIN_ROCKSDB=static bash -euc '
-            deploy/rocksdb.sh static
-            source deploy/env.sh
-            cargo build --release --locked --features node/jemalloc -p node --bin yin --target-dir target'
-    else
-        cargo build --locked -p node --bin yin --target-dir target
-    fi
+    env -u CARGO_TARGET_DIR -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC YIN_ROCKSDB=static bash -euc '
+        deploy/rocksdb.sh static
+        source deploy/env.sh
+        cargo build --release --locked --features node/jemalloc -p node --bin yin --target-dir target'
 }
 
 if [ ! -x "$yin" ]; then
@@ -39,6 +25,6 @@ if [ ! -x "$yin" ]; then
     "$YIN_ROOT/tests/scripts/old-tree.sh" "$commit" "$building"
     # A separate target directory, so that the present binary is not replaced.
     (cd "$building" && build) >&2
-    mv "$building/target/$profile/yin" "$yin"
+    mv "$building/target/release/yin" "$yin"
 fi
 echo "$yin"

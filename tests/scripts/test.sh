@@ -70,8 +70,7 @@ describe_machine() {
 threads=$(($(nproc) * 5 / 2))
 if [ -n "${YIN_LONG:-}" ]; then
     YIN_OLD=${YIN_OLD:-$(tests/scripts/old-yin.sh)}
-    YIN_BEFORE_RENDITIONS=${YIN_BEFORE_RENDITIONS:-$(tests/scripts/old-yin.sh 3dda11e)}
-    export YIN_OLD YIN_BEFORE_RENDITIONS NEXTEST_PROFILE=long RUST_TEST_THREADS=1
+    export YIN_OLD NEXTEST_PROFILE=long RUST_TEST_THREADS=1
     tests/scripts/monitoring-tools.sh victoria-metrics otel-collector >/dev/null
     test_flags+=(--include-ignored)
     threads=1

@@ -104,9 +104,9 @@ mod tests {
     use model::feed;
     use model::id::VideoId;
     use model::memory::Memory;
+    use model::registration::Register;
     use model::relation::Follow;
     use model::token::TokenHash;
-    use model::user::Register;
     use model::video::{BlobRef, Publish};
 
     use super::*;
@@ -138,11 +138,7 @@ mod tests {
 
         fn register(&mut self, name: &str) -> (UserId, TokenHash) {
             let token = TokenHash([u8::try_from(self.changes).unwrap(); 32]);
-            let register = Register {
-                name: name.to_owned(),
-                password_hash: "$".to_owned(),
-                token,
-            };
+            let register = Register::new(name.to_owned(), "$".to_owned(), token);
             match self.change(None, Operation::Register(register)) {
                 Reply::Registered { user } => (user, token),
                 other => panic!("{other:?}"),
@@ -160,6 +156,7 @@ mod tests {
                 title: title.to_owned(),
                 video: blob("v"),
                 cover: blob("c"),
+                ..Publish::default()
             };
             match self.change(Some(by), Operation::Publish(publish)) {
                 Reply::Published { video, .. } => video,

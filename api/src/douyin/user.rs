@@ -15,7 +15,7 @@ pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
         call.params.input("username")?,
         call.params.input("password")?,
     );
-    let session = service::user::register(&call, name, password, None, &mut Vec::new()).await?;
+    let session = service::user::register(&call, name, password, None, &[]).await?;
     respond_with_session(session)
 }
 

@@ -18,6 +18,7 @@ use crate::http::address::Origin;
 use crate::http::base_url::BaseUrl;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::route::Route;
+use crate::options::READY_LAG_ENTRIES_MAX;
 use crate::service::app::App;
 use crate::service::call::Call;
 
@@ -66,7 +67,7 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let own = own.unwrap_or_else(BaseUrl::localhost);
     let sources = nodes.usable_sources(own.as_str());
     let is_usable = |found: &ServingNode<'_>| sources.contains(&found.node.url_source);
-    let serving = nodes.serving(app.options().ready_lag_entries_max);
+    let serving = nodes.serving(READY_LAG_ENTRIES_MAX);
     // A client that cannot use the address of this node learns that it is right where it is.
     let usable = serving.filter(|found| is_usable(found) || found.id == me);
     let mut ranked: Vec<(ServingNode<'_>, Option<Estimate>)> = usable
@@ -127,7 +128,7 @@ pub(crate) fn nearer_node(
         return None;
     }
     let place = ClientLocation::of(request.extensions(), origin);
-    let lag_max = app.options().ready_lag_entries_max;
+    let lag_max = READY_LAG_ENTRIES_MAX;
     let own = || BaseUrl::of_request(request.uri(), request.headers(), origin);
     let edge = &app.parts.edge;
     let node = edge.nearer_node(app.parts.node, place, lag_max, own)?;

@@ -9,7 +9,6 @@ use model::account::{
 use model::command::Reply;
 use model::deletion::DeleteAccount;
 use model::id::UserId;
-use model::level;
 use model::time::Timestamp;
 use model::user;
 use raft::interface::{Consistency, Written};
@@ -128,7 +127,6 @@ pub(crate) async fn verify_email(call: &Call, name: &str, code: Input<'_>) -> Re
 /// so that neither the response nor its latency reveals that.
 pub(crate) async fn request_reset(call: &Call, name: String) -> Result<(), ApiError> {
     let mailer = mailer(&call.app)?.clone();
-    call.require_level(level::ACCOUNTS).await?;
     let slot = mailer.reserve().ok_or(Code::Overloaded)?;
     let app = call.app.clone();
     tokio::spawn(async move {
@@ -194,7 +192,6 @@ pub(crate) async fn confirm_password(
     caller: Caller,
     password: Input<'_>,
 ) -> Result<String, ApiError> {
-    call.require_level(level::ACCOUNTS).await?;
     let wrong = || {
         ApiError::invalid(
             Code::PasswordWrong,
@@ -228,7 +225,6 @@ async fn check_code(
     code: Input<'_>,
     accepts: fn(&Recovery, CodeHash, Timestamp) -> bool,
 ) -> Result<(UserId, CodeHash), ApiError> {
-    call.require_level(level::ACCOUNTS).await?;
     let view = call.read_behind_barrier().await?.view;
     let (hash, now) = (codes::hash(code.value), model::time::log_time(&view)?);
     match id_of(&view, name)? {

@@ -181,12 +181,6 @@ impl App {
         routes: &'static [Route],
     ) -> Result<Self, InvalidSetting> {
         let parsed = options.parse(routes)?;
-        if options.limits.login_per_name.is_some() {
-            tracing::warn!(
-                "the setting `api.limits.login_per_name` is obsolete: remove it from the configuration; wrong \
-                 passwords for a name now cause increasing delays"
-            );
-        }
         let hasher = Hasher::new(
             &options.password,
             Arc::clone(&parts.hashing),

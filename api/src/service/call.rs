@@ -339,7 +339,7 @@ impl Call {
 
     /// Returns whether the cluster has reached the feature level `needed`.
     pub(crate) async fn has_level(&self, needed: u32) -> Result<bool, ApiError> {
-        Ok(needed == level::INITIAL
+        Ok(needed == level::UNSET
             || level::of(&self.read_locally().await?.view)? >= needed
             // This node may not have applied the new level yet.
             || level::of(&self.read_behind_barrier().await?.view)? >= needed)
@@ -359,8 +359,7 @@ impl Call {
         Code::Internal.into()
     }
 
-    /// Adds the client's own key to the write of a user. Without a user, or before the feature level,
-    /// the key has no effect.
+    /// Adds the client's idempotency key to the write of a user. Without a user, the key has no effect.
     async fn with_key(
         &self,
         actor: Option<TokenHash>,
@@ -372,15 +371,12 @@ impl Call {
         let Some(key) = self.idempotency_key.filter(|_| applies) else {
             return Ok(operation);
         };
-        if !self.has_level(level::IDEMPOTENCY_KEYS).await? {
-            return Ok(operation);
-        }
         let write = Idempotent {
             key,
             operation: Box::new(operation),
         };
         Ok(match sent {
-            Some(fingerprint) if self.has_level(level::FINGERPRINTS).await? => {
+            Some(fingerprint) if self.has_level(level::V0_10).await? => {
                 Fingerprinted { fingerprint, write }.into()
             }
             _ => write.into(),

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use crate::options::Options;
+use crate::options::READY_LAG_ENTRIES_MAX;
 use crate::service::app::NodeParts;
 
 /// The query parameters of `/readyz`. A load balancer that sends only reads uses
@@ -78,7 +79,7 @@ impl Health {
             follows: Arc::clone(&parts.follows),
             draining: parts.draining.clone(),
             settings: watch::Sender::new(Some(u64::MAX)),
-            lag_entries_max: options.ready_lag_entries_max,
+            lag_entries_max: READY_LAG_ENTRIES_MAX,
             timeout_ms: options.ready_timeout_ms,
         }
     }

@@ -248,11 +248,11 @@ mod tests {
         let index =
             Followed::<Count>::start("test", replica.subscribe(), [held.clone(), held.clone()]);
         let register_and_count = async |number: u8| {
-            let register = Operation::Register(model::user::Register {
-                name: number.to_string(),
-                password_hash: String::new(),
-                token: TokenHash([number; 32]),
-            });
+            let register = Operation::Register(model::registration::Register::new(
+                number.to_string(),
+                String::new(),
+                TokenHash([number; 32]),
+            ));
             replica.propose(register, 60 * WAIT_MAX).await.unwrap();
             let reading = replica.read(Consistency::Local, WAIT_MAX).await.unwrap();
             index.read(reading.position, |it| it.0).await

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use model::user::fold_spaced_name;
+use model::user::canonical_name;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -132,7 +132,7 @@ impl Logins for Tally {
 
 impl LoginAttempt {
     fn new(name: &str, address: IpAddr) -> Self {
-        let digest: [u8; 32] = Sha256::digest(fold_spaced_name(name)).into();
+        let digest: [u8; 32] = Sha256::digest(canonical_name(name)).into();
         Self {
             name: *digest.first_chunk().expect("16 of 32 bytes"),
             address: subnet(address),

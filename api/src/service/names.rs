@@ -5,7 +5,7 @@
 use model::error::Fault;
 use model::registration::NameForms;
 use model::site;
-use model::user::fold_spaced_name;
+use model::user::canonical_name;
 use model::view::View;
 use sha2::{Digest, Sha256};
 use unicode_normalization::UnicodeNormalization;
@@ -42,7 +42,7 @@ fn skeletons(name: &str) -> Vec<String> {
     let of = |text: &str| skeleton(text).collect::<String>();
     let written = of(&name.nfkc().collect::<String>());
     // The skeleton of `0` is `O`, so the result is folded again.
-    let reduce = |text: &str| fold_spaced_name(&of(&fold_spaced_name(text)));
+    let reduce = |text: &str| canonical_name(&of(&canonical_name(text)));
     let mut both = vec![reduce(name), reduce(&written)];
     both.dedup();
     both

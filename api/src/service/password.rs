@@ -15,6 +15,9 @@ use crate::limits::scheduler::{FairScheduler, parallel};
 use crate::options::{InvalidSetting, PasswordOptions};
 use crate::seam::{self, BlockingExecutor, Random};
 
+/// The maximum number of requests that wait for a hash.
+const WAITING_MAX: usize = 256;
+
 const SALT_BYTES: usize = 16;
 const OUTPUT_BYTES: usize = 32;
 
@@ -51,7 +54,7 @@ impl Hasher {
         Ok(Self {
             dummy: argon.dummy(random).map_err(|why| invalid(&why))?.into(),
             argon: Arc::new(argon),
-            scheduler: FairScheduler::new(parallel(options.parallel_max), options.waiting_max),
+            scheduler: FairScheduler::new(parallel(options.parallel_max), WAITING_MAX),
             wait: Duration::from_millis(options.wait_ms),
             blocking,
         })
@@ -116,7 +119,7 @@ fn argon2(options: &PasswordOptions) -> Result<Argon2<'static>, InvalidSetting> 
     Params::new(
         options.memory_kib,
         options.passes,
-        options.lanes,
+        Params::DEFAULT_P_COST,
         Some(OUTPUT_BYTES),
     )
     .map(|params| Argon2::new(Algorithm::Argon2id, Version::V0x13, params))
@@ -244,15 +247,18 @@ mod tests {
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
     fn hasher(memory_kib: u32, waiting_max: usize) -> Hasher {
-        let options = PasswordOptions {
-            memory_kib,
-            passes: 1,
-            lanes: 1,
-            parallel_max: 1,
-            wait_ms: 20,
-            waiting_max,
+        let mut hasher = {
+            let options = PasswordOptions {
+                memory_kib,
+                passes: 1,
+
+                parallel_max: 1,
+                wait_ms: 20,
+            };
+            Hasher::new(&options, Arc::new(ThreadPool), &SystemRandom).unwrap()
         };
-        Hasher::new(&options, Arc::new(ThreadPool), &SystemRandom).unwrap()
+        hasher.scheduler = FairScheduler::new(1, waiting_max);
+        hasher
     }
 
     #[tokio::test]

@@ -1,6 +1,5 @@
 //! Editing the caller's profile: display name, bio and avatar.
 use model::idempotency::fingerprint;
-use model::level;
 use model::profile::{EditProfile, SetAvatar};
 use raft::interface::Written;
 
@@ -57,7 +56,6 @@ pub(crate) async fn set_avatar(
     caller: Caller,
     image: &[u8],
 ) -> Result<Written, ApiError> {
-    call.require_level(level::ACCOUNTS).await?;
     let uploads = &call.app.uploads;
     let _slot = uploads.enter_as(caller.user).await?;
     let stored = uploads.store_avatar(image).await;

@@ -1,10 +1,10 @@
 //! Registration and login.
-use model::command::{Operation, Reply};
+use model::command::Reply;
 use model::error::Fault;
 use model::id::UserId;
-use model::level;
-use model::registration::{self, Join};
-use model::user::{self, Login, Profile, Register, SignIn, SignUp};
+use model::registration;
+use model::registration::Register;
+use model::user::{self, Login, Profile};
 use model::view::View;
 use raft::interface::Written;
 
@@ -51,14 +51,13 @@ pub(crate) fn id_of(view: &impl View, name: &str) -> Result<Option<UserId>, Faul
 
 /// Validates the name and the password, creates the account, and logs it in.
 ///
-/// `recovery_codes` are stored with the account. Before [`level::ACCOUNTS`] they cannot be, and the vector is
-/// cleared.
+/// `recovery_codes` are stored with the account.
 pub(crate) async fn register(
     call: &Call,
     name: Input<'_>,
     password: Input<'_>,
     invitation: Option<&str>,
-    recovery_codes: &mut Vec<String>,
+    recovery_codes: &[String],
 ) -> Result<NewSession, ApiError> {
     let (app, field, name) = (&call.app, name.field, name.value.trim());
     check_line(field, name, NAME_CHARACTERS_MAX)?;
@@ -85,28 +84,16 @@ pub(crate) async fn register(
     }
     let forms = names::forms(&known.view, name)?;
     let token = NewToken::new(&*app.parts.random);
-    let sign_up = SignUp {
-        register: Register {
-            name: name.to_owned(),
-            password_hash: hash_password(call, password.value).await?,
-            token: token.hash(),
-        },
+    let register = Register {
+        name: name.to_owned(),
+        password_hash: hash_password(call, password.value).await?,
+        token: token.hash(),
         user_agent: user_agent(call),
         recovery_codes: recovery_codes.iter().map(|it| codes::hash(it)).collect(),
+        invitation,
+        forms,
     };
-    let operation = if call.has_level(level::COMMUNITY).await? {
-        Operation::from(Join {
-            sign_up,
-            invitation,
-            name: forms,
-        })
-    } else if call.has_level(level::ACCOUNTS).await? {
-        Operation::from(sign_up)
-    } else {
-        recovery_codes.clear();
-        Operation::from(sign_up.register)
-    };
-    let written = call.write(None, operation).await?;
+    let written = call.write(None, register.into()).await?;
     let Reply::Registered { user } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };
@@ -178,14 +165,9 @@ async fn try_login(
         verified_hash: account.password_hash,
         rehashed: check.rehashed,
         token: token.hash(),
+        user_agent: user_agent(call),
     };
-    let operation = if level::of(&reader.view)? < level::ACCOUNTS {
-        Operation::from(login)
-    } else {
-        let user_agent = user_agent(call);
-        Operation::from(SignIn { login, user_agent })
-    };
-    let written = call.write(None, operation).await?;
+    let written = call.write(None, login.into()).await?;
     let Reply::LoggedIn { user } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };

@@ -9,11 +9,10 @@ use http::{HeaderMap, request};
 use model::command::{Operation, Reply};
 use model::id::UserId;
 use model::level;
-use model::media::PublishVideo;
-use model::privacy::{ShareVideo, Sharing, WithLink};
+use model::privacy::{Sharing, WithLink};
 use model::upload::PublishUpload;
 use model::video::{self, Publish};
-use model::visibility::{Audience, Labels};
+use model::visibility::Labels;
 use raft::interface::Written;
 use sha2::{Digest as _, Sha256};
 use tokio::time;
@@ -304,7 +303,7 @@ impl<F: UploadForm> Upload<F> {
             } else if first.is_none() {
                 self.rejection.clone().map_or(Ok(()), Err)?;
                 call.precheck_upload(caller, self.bytes_min).await?;
-            } else if call.has_level(level::FINGERPRINTS).await? {
+            } else if call.has_level(level::V0_10).await? {
                 self.rejection
                     .get_or_insert_with(|| Code::Unavailable.into());
             }
@@ -359,50 +358,27 @@ impl<F: UploadForm> Upload<F> {
             (None, None) => return Err(ApiError::missing(F::FILE)),
             (None, Some(id)) => Resumable::assemble(call, caller, id).await?,
         };
-        if sharing.audience.is_some_and(|it| it != Audience::Public)
-            || sharing.comments_off == Some(true)
-            || labels != Labels::default()
-        {
-            // The video must never be published without them.
-            call.require_level(level::COMMUNITY).await?;
-        }
-        // If this node has not applied a new level yet, the video is processed like those of earlier builds.
-        let level = call.app.parts.replica.level()?;
-        let has_renditions = level >= level::RENDITIONS;
         let options = call.app.options().upload.clone();
-        let duration_s_max = if has_renditions {
-            options.duration_s_max
-        } else {
-            0
-        };
         let stored = video
-            .store(&call.app.uploads, &call.trace, duration_s_max)
+            .store(&call.app.uploads, &call.trace, options.duration_s_max)
             .await?;
-        let publish = Publish {
+        sharing.link = new_link(&call.app);
+        let video = Publish {
             title,
             video: stored.video.clone(),
             cover: stored.cover.clone(),
-        };
-        let video = PublishVideo {
-            publish,
             properties: properties(
                 &stored.clip,
                 stored.video.bytes,
                 options.rendition_height_max,
             ),
             needs_cover: stored.needs_cover,
-        };
-        sharing.link = new_link(&call.app);
-        let video = ShareVideo {
-            video,
             sharing,
             labels,
         };
-        let operation = match (self.resumable, level) {
-            (Some(upload), _) => PublishUpload { upload, video }.into(),
-            (_, level::COMMUNITY..) => video.into(),
-            (_, level::RENDITIONS..) => video.video.into(),
-            _ => video.video.publish.into(),
+        let operation = match self.resumable {
+            Some(upload) => PublishUpload { upload, video }.into(),
+            None => video.into(),
         };
         Ok((operation, stored))
     }

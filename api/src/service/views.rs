@@ -5,8 +5,8 @@ use std::time::Duration;
 use index::feed::FeedIndex;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
+use model::time;
 use model::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
-use model::{level, time};
 use parking_lot::Mutex;
 use raft::interface::{Consistency, Error, Reading};
 use storage::state::SharedView;
@@ -106,12 +106,8 @@ impl Call {
     /// Lets a committed like count for trends and the user's taste. A failure does not affect the like.
     pub(crate) async fn rank_like(&self, user: UserId, video: VideoId) {
         let (views, like) = (&self.app.views, vec![(video, Signal::Liked)]);
-        let added = self.read_locally().await.and_then(|reader| {
-            let has_level = level::of(&reader.view)? >= level::VIEWS;
-            has_level
-                .then(|| views.add(&reader.view, user, like))
-                .transpose()
-        });
+        let reader = self.read_locally().await;
+        let added = reader.and_then(|reader| views.add(&reader.view, user, like));
         if let Err(error) = added {
             tracing::debug!(?error, "a like does not count for the feeds");
         }

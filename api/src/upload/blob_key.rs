@@ -5,10 +5,9 @@
 //! 3f0c…9a/c/20231231/8Yd…A.jpg      a cover
 //! 3f0c…9a/m/5be1…07                 a mark: see sweeper::marks
 //! 3f0c…9a/u/1025/7731…4/9c…e2        a piece of a resumable upload: see pieces
-//! v/20231231/kZx…Q.mp4              a video of a build before feature level 1, of any cluster
 //! ```
 //!
-//! Clusters that share a bucket therefore never collide. A video's record contains its full key, in either form.
+//! Clusters that share a bucket therefore never collide. A video's record contains its full key.
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::time::Timestamp;
@@ -23,9 +22,6 @@ pub(crate) enum BlobKind {
     Mark,
     Piece,
 }
-
-/// The folders without a cluster's id, which builds before feature level 1 used.
-pub(crate) const OLD_FOLDERS: [&str; 2] = ["v/", "c/"];
 
 /// The folder of one kind, with the slash at its end.
 pub(crate) fn folder(cluster: &str, kind: BlobKind) -> String {

@@ -19,6 +19,9 @@ use crate::limits::scheduler::parallel;
 use crate::options::UploadOptions;
 use crate::seam::{self, BlockingExecutor};
 
+/// How long an upload waits for a decoder before it gets a generated poster.
+const DECODER_WAIT: Duration = Duration::from_secs(10);
+
 pub(crate) use media::{Container, SNIFF_BYTES};
 
 /// The largest cover that a child process may make from untrusted bytes.
@@ -57,7 +60,7 @@ impl Pictures {
             cover_worker,
             turns: Semaphore::new(parallel(options.covers_parallel_max)),
             cleaning: Arc::new(Semaphore::new(CLEANING_MAX)),
-            wait: Duration::from_millis(options.cover_wait_ms),
+            wait: DECODER_WAIT,
             avatars: DefaultPictures::new(media::avatar),
             backgrounds: DefaultPictures::new(media::background),
             blocking,

@@ -20,7 +20,7 @@ use model::erasure::{self, Place, ReportErasure, Schedule};
 use model::read::Read as _;
 use model::sweep::RetireBlob;
 use model::time::{self, Timestamp};
-use model::{bucket, key, level, replaced, upload};
+use model::{bucket, key, replaced, upload};
 use raft::interface::{self, Consistency, Proposal, Reading};
 use raft::replica::Replica;
 use storage::blob::{self, Blobs};
@@ -28,7 +28,7 @@ use storage::state::SharedView;
 
 pub use self::audit::BlobAudit;
 use crate::seam::{self, Random};
-use crate::upload::blob_key::{self, BlobKind, OLD_FOLDERS};
+use crate::upload::blob_key::{self, BlobKind};
 use crate::upload::pieces;
 
 /// The time limit of one read or write of the replica.
@@ -75,23 +75,20 @@ pub enum Error {
 }
 
 impl Sweeper {
-    /// Goes through the bucket once. Does nothing before feature level 1.
+    /// Goes through the bucket once.
     ///
     /// # Errors
     /// [`Error`] when the bucket or the log does not answer, or another cluster's mark is found.
     pub async fn sweep(&self) -> Result<Swept, Error> {
         let mut swept = Swept::default();
-        if level::of(&self.read(Consistency::Local).await?.view)? < level::BUCKET_MARKS {
-            return Ok(swept);
-        }
         if let Some(disk) = self.blobs.on_disk() {
             swept = self.sweep_disk(disk).await?;
             self.report_erasure().await?;
             return Ok(swept);
         }
         self.mark().await?;
-        let is_claimed = self.check_marks().await?;
-        for folder in self.folders(is_claimed) {
+        self.check_marks().await?;
+        for folder in self.folders() {
             let mut keys = self.blobs.list(&folder);
             while let Some(entry) = keys.next().await {
                 let (key, age_s) = entry?;
@@ -182,13 +179,8 @@ impl Sweeper {
     }
 
     /// Returns the folders that only this cluster uses.
-    fn folders(&self, is_claimed: bool) -> Vec<String> {
-        let own =
-            [BlobKind::Video, BlobKind::Cover].map(|kind| blob_key::folder(&self.cluster, kind));
-        let old = OLD_FOLDERS.iter().filter(|_| is_claimed);
-        own.into_iter()
-            .chain(old.map(|folder| (*folder).to_owned()))
-            .collect()
+    fn folders(&self) -> [String; 2] {
+        [BlobKind::Video, BlobKind::Cover].map(|kind| blob_key::folder(&self.cluster, kind))
     }
 
     /// Returns whether the state or a backup references a blob of this `age`. A new one may belong to an

@@ -99,15 +99,9 @@ pub(super) async fn create_user(call: V1Call) -> HandlerResult {
     } = call.json()?;
     let (name, password) = (Input::new("name", &name), Input::new("password", &password));
     service::user::check_new_password(password)?;
-    let mut recovery_codes = codes::recovery_set(&*call.app.parts.random);
-    let session = service::user::register(
-        &call,
-        name,
-        password,
-        invite.as_deref(),
-        &mut recovery_codes,
-    )
-    .await?;
+    let recovery_codes = codes::recovery_set(&*call.app.parts.random);
+    let session =
+        service::user::register(&call, name, password, invite.as_deref(), &recovery_codes).await?;
     Ok(created(&Registration {
         user: User::logged_in(&call, &session).await?,
         token: session.token,

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use axum::response::IntoResponse;
 use http::StatusCode;
 use index::feed::{FeedIndex, Reason, Tuning};
+use model::feed;
 use model::id::VideoId;
 use model::page::Page;
 use model::viewing::{self, Signal, TuneFeed};
 use model::visibility::{self, Context, UserState, VideoRef};
-use model::{feed, level};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -88,7 +88,6 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         let message = format!("views has more than {REPORTS_MAX} items: send several requests");
         return Err(ApiError::invalid(Code::BodyMalformed, "views", message));
     }
-    call.require_level(level::VIEWS).await?;
     let accepted = Ok(StatusCode::ACCEPTED.into_response());
     let Some(caller @ Caller { user, .. }) = reader.caller else {
         return accepted;

@@ -18,11 +18,11 @@ use flate2::Compression;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
+use model::account;
 use model::error::Fault;
 use model::id::UserId;
 use model::time::Timestamp;
 use model::visibility::{self, UserState};
-use model::{account, level};
 use raft::interface::Consistency;
 use serde::Serialize;
 use serde_json::Value;
@@ -85,7 +85,6 @@ struct Download {
 pub(super) async fn create_export(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let PasswordConfirmation { password } = call.json()?;
-    call.require_level(level::COMMUNITY).await?;
     let password_hash = confirm_password(&call, caller, Input::new("password", &password)).await?;
     let (user, expires) = (caller.user, call.app.parts.clock.now().0 + URL_LIFETIME_MS);
     let view = call.read_locally().await?.view;

@@ -8,21 +8,21 @@ use crate::http::error::HandlerResult;
 use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 
-/// The features that depend on the cluster's feature level.
+/// The features, each with the feature level that it needs.
 const FEATURES: &[(&str, u32)] = &[
-    ("accounts", level::ACCOUNTS),
-    ("conversations", level::UNREAD_COUNTS),
-    ("deletion", level::COMMUNITY),
-    ("discovery", level::VIEWS),
-    ("email", level::ACCOUNTS),
-    ("moderation", level::COMMUNITY),
-    ("notifications", level::NOTIFICATIONS),
-    ("privacy", level::COMMUNITY),
-    ("push", level::NOTIFICATIONS),
-    ("replies", level::REPLIES),
-    ("resumable_uploads", level::RESUMABLE_UPLOADS),
-    ("search", 0),
-    ("video_editing", level::VIDEO_EDITING),
+    ("accounts", level::UNSET),
+    ("conversations", level::UNSET),
+    ("deletion", level::UNSET),
+    ("discovery", level::UNSET),
+    ("email", level::UNSET),
+    ("moderation", level::UNSET),
+    ("notifications", level::UNSET),
+    ("privacy", level::UNSET),
+    ("push", level::UNSET),
+    ("replies", level::UNSET),
+    ("resumable_uploads", level::UNSET),
+    ("search", level::UNSET),
+    ("video_editing", level::UNSET),
 ];
 
 /// This service's limits and features.
@@ -132,12 +132,9 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             comments_per_day: site::limit(&view, &site::COMMENTS)?,
             conversations_per_day: site::limit(&view, &site::CONVERSATIONS)?,
         },
-        push_public_key: (level >= level::NOTIFICATIONS)
-            .then(|| super::push::public_key(&call, &view))
-            .transpose()?,
+        push_public_key: Some(super::push::public_key(&call, &view)?),
         max_upload_bytes: call.app.options().upload.bytes_max,
-        max_duration_ms: (level >= level::RENDITIONS && duration_s > 0)
-            .then(|| duration_s.saturating_mul(1_000)),
+        max_duration_ms: (duration_s > 0).then(|| duration_s.saturating_mul(1_000)),
         min_password_length: PASSWORD_CHARACTERS_MIN as u64,
         features: features
             .map(|(name, _)| *name)

@@ -1,6 +1,7 @@
 //! Videos and likes.
 use axum::response::IntoResponse;
 use http::StatusCode;
+use model::command::Operation;
 use model::deletion::{DeleteVideo, ForceDelete};
 use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
@@ -10,7 +11,7 @@ use model::key::VideoById;
 use model::media::{ChooseCover, Status};
 use model::moderation::role;
 use model::page::Page;
-use model::privacy::{Sharing, UpdateVideo};
+use model::privacy::Sharing;
 use model::read::Read as _;
 use model::video::{self, EditVideo, VideoItem};
 use model::visibility::{self, Context, Labels, Role, VideoRef, VideoState};
@@ -45,7 +46,7 @@ pub(super) struct Video {
     mentions: Vec<String>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
-    /// This, `width` and `height` are absent until a video from an earlier release or an import has been examined.
+    /// This, `width` and `height` are absent until an imported video has been examined.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     duration_ms: Option<u64>,
@@ -286,27 +287,19 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
     let sharing = Sharing {
         audience: AUDIENCES.parse("audience", update.audience.as_deref())?,
         comments_off: update.comments_enabled.map(|is_on| !is_on),
-        link: 0,
+        link: new_link(&call.app),
     };
     let labels = Labels {
         is_sensitive: update.sensitive == Some(true),
         is_ai_generated: update.ai_generated == Some(true),
     };
     let operation = |title| {
-        let edit = EditVideo { video, title };
-        if (sharing, labels) == Default::default() {
-            return edit.into();
-        }
-        let sharing = Sharing {
-            link: new_link(&call.app),
-            ..sharing
-        };
-        UpdateVideo {
-            edit,
+        Operation::from(EditVideo {
+            video,
+            title,
             sharing,
             labels,
-        }
-        .into()
+        })
     };
     let title = update.title.as_deref().map(str::trim);
     let sent = fingerprint(&operation(title.map(str::to_owned)));

@@ -1,6 +1,5 @@
 //! A write with an `Idempotency-Key` is applied once, whichever node receives the retry.
 use api::WordAction;
-use model::cluster::Configure;
 use model::command::Operation;
 use model::level;
 use reqwest::multipart::{Form, Part};
@@ -115,10 +114,12 @@ async fn a_key_belongs_to_one_request_that_was_done() {
 
     // What was refused may succeed later, with the same key.
     let friends_only = |value: &str| {
-        Operation::Configure(Configure {
-            name: "chat.friends_only".to_owned(),
-            value: value.to_owned(),
-        })
+        let seen = u64::from(value == "false");
+        Operation::from(model::setting::ChangeSettings::one(
+            "chat.friends_only",
+            value,
+            seen,
+        ))
     };
     cluster.propose(friends_only("true")).await;
     message(&client, &anna, "b", berta.id, "hi")

@@ -3,8 +3,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use model::cluster::Configure;
-use model::command::Operation;
 use model::time::Timestamp;
 use raft::clock::Clock;
 use tokio::task::JoinHandle;
@@ -248,13 +246,8 @@ async fn a_cluster_may_want_friendship_first() {
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
-    let name = "chat.friends_only".to_owned();
-    cluster
-        .propose(Operation::Configure(Configure {
-            name,
-            value: "true".to_owned(),
-        }))
-        .await;
+    let change = model::setting::ChangeSettings::one("chat.friends_only", "true", 0);
+    cluster.propose(change.into()).await;
     client.tell(&anna, berta.id, "x").await.refused(3007);
     client.follow(&anna, berta.id, 1).await.ok();
     client.follow(&berta, anna.id, 1).await.ok();

@@ -2,8 +2,8 @@
 use std::time::{Duration, Instant};
 
 use model::command::Operation;
+use model::registration::Register;
 use model::token::TokenHash;
-use model::user::Register;
 use raft::interface::Consistency;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -105,7 +105,12 @@ async fn names_and_passwords_have_limits() {
         .request(Method::POST, "/douyin/user/login/")
         .query(&[("username", &name), ("password", &password)]);
     client.send(login).await.ok();
+    // These need their invisible joiners.
+    for name in ["می\u{200c}خواهم", "👩\u{200d}💻"] {
+        register(name, "secret-1").await.ok();
+    }
     for (name, password, code) in [
+        ("\u{a0}\u{ad}", "x", 1004),
         ("", "x", 1001),
         ("x", "", 1001),
         ("   ", "x", 1004),
@@ -205,11 +210,11 @@ async fn a_hash_of_other_parameters_is_renewed_by_logins_at_the_same_time() {
         .hash_password_with_salt(b"geheim", b"some salt of 16b")
         .unwrap()
         .to_string();
-    let register = Operation::Register(Register {
-        name: "old".to_owned(),
-        password_hash: old.clone(),
-        token: TokenHash([5; 32]),
-    });
+    let register = Operation::Register(Register::new(
+        "old".to_owned(),
+        old.clone(),
+        TokenHash([5; 32]),
+    ));
     cluster.propose(register).await;
     let stored = async || {
         let reading = cluster

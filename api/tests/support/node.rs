@@ -90,12 +90,7 @@ impl Cluster {
 
     /// Starts a cluster of `count` voters.
     pub(crate) async fn with(count: u64, options: api::Options) -> Self {
-        Self::with_level(count, options, model::level::LATEST).await
-    }
-
-    /// Like [`Cluster::with`], with builds that know only the feature levels up to `level`.
-    pub(crate) async fn with_level(count: u64, options: api::Options, level: u32) -> Self {
-        Self::start(count, options, level, Arc::new(SystemClock)).await
+        Self::start(count, options, model::level::LATEST, Arc::new(SystemClock)).await
     }
 
     /// Like [`Cluster::one`], with the test's own clock.

@@ -1,12 +1,10 @@
 //! Accounts, sessions and the caller's profile. Mail is tested in
 //! `tests/tests/blackbox/accounts.rs`.
-use model::level;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Api, id, start};
 use crate::support::client::{Got, User};
-use crate::support::node::{Cluster, options};
 
 impl Api {
     /// Returns a client with the token in `session`, a response to a registration or a login.
@@ -216,24 +214,4 @@ async fn a_profile_is_edited_and_shown_in_both_apis() {
     anna.call("DELETE /me/avatar").await.is(204);
     assert_eq!(anna.get("/me").await["avatar_url"], generated);
     assert_eq!(api.download(&uploaded).await.0, 404);
-}
-
-#[tokio::test]
-async fn registration_and_logout_work_during_the_upgrade() {
-    let cluster = Cluster::with_level(1, options(), level::ACCOUNTS - 1).await;
-    let api = Api::new(cluster.client());
-    let (anna, codes) = api.sign_up().await;
-    assert_eq!(codes, json!([]));
-    for early in [
-        anna.send("PATCH /me", json!({"bio": "a"})).await,
-        anna.put_avatar(Vec::new()).await,
-        anna.send("POST /me/recovery-codes", json!({"password": "password 1"}))
-            .await,
-        api.reset("anna", &json!("code"), "password 2").await,
-    ] {
-        early.problem(503, "upgrade_in_progress", "");
-    }
-    assert_eq!(anna.get("/me/sessions").await["items"][0]["current"], true);
-    anna.call("DELETE /me/sessions/current").await.is(204);
-    anna.is_logged_out().await;
 }

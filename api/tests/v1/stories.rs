@@ -271,27 +271,6 @@ async fn a_strangers_messages_are_unread_until_marked() {
 }
 
 #[tokio::test]
-async fn new_features_wait_for_the_upgrade() {
-    let cluster = Cluster::with_level(1, options(), model::level::UNREAD_COUNTS - 1).await;
-    let anna = Api::new(cluster.client()).register("anna").await;
-    let mark = format!(
-        "PUT /conversations/{}/read",
-        anna.register("berta").await.id()
-    );
-    assert_eq!(anna.get("/site").await["features"], json!(["search"]));
-    let early = anna.call(&mark).await;
-    early.problem(503, "upgrade_in_progress", "");
-    assert_eq!(early.header("x-yin-outcome"), Some("not_applied"));
-    let (_cluster, upgraded) = start(1).await;
-    assert!(
-        upgraded.get("/site").await["features"]
-            .as_array()
-            .unwrap()
-            .contains(&json!("conversations"))
-    );
-}
-
-#[tokio::test]
 async fn share_pages_have_escaped_previews() {
     let mut options = options();
     options.cdn_url = Some("https://cdn.example".to_owned());

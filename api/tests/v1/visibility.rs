@@ -498,13 +498,3 @@ async fn a_mute_or_a_label_filter_changes_only_that_viewers_feed() {
         bert.get(&path).await;
     }
 }
-
-#[tokio::test]
-async fn before_the_feature_level_a_private_upload_is_rejected() {
-    let cluster = Cluster::with_level(1, options(), level::RENDITIONS).await;
-    let anna = Api::new(cluster.client()).register("anna").await;
-    upload(&anna, "private")
-        .await
-        .problem(503, "upgrade_in_progress", "");
-    assert_eq!(anna.get("/feeds/latest").await["items"], json!([]));
-}

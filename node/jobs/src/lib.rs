@@ -1,9 +1,9 @@
 //! Background jobs: the [`Job`] trait, the [`Runner`] that schedules jobs and tracks their status, and the
 //! jobs that both the node and the simulator run ([`sweeps`], [`media`], [`purge`]).
-pub mod backfill;
 pub mod freshness;
 mod job;
 pub mod media;
+pub mod name_index;
 pub mod purge;
 mod runner;
 mod status;

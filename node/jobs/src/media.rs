@@ -1,5 +1,5 @@
 //! The jobs that process videos: workers for the replicated queue ([`model::job`]), its upkeep, and the cleaning
-//! of videos from earlier builds.
+//! of imported videos.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use model::job::{
     self, AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
 use model::media::RecordCleaning;
-use model::{level, time, video};
+use model::{time, video};
 use raft::interface::{Consistency, Reading};
 use raft::replica::Replica;
 use tokio::time::{Instant, sleep};
@@ -50,7 +50,7 @@ impl MediaJobs {
     /// not transcode.
     #[must_use]
     pub fn all(self, workers: usize) -> Vec<Box<dyn Job>> {
-        let spec = |spec: Spec| spec.from_level(level::RENDITIONS).every(self.interval);
+        let spec = |spec: Spec| spec.every(self.interval);
         let (announcer, settler) = (self.clone(), self.clone());
         let mut jobs = vec![
             spec(Spec::every_node("announce-transcoder"))
@@ -278,7 +278,7 @@ impl Worker {
     }
 }
 
-/// Removes private metadata from videos that earlier builds stored, or that were imported, one at a time.
+/// Removes private metadata from imported videos, one at a time.
 ///
 /// It needs no lease: the log accepts only the first result for a video.
 struct CleanVideos {

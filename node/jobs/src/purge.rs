@@ -5,7 +5,6 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use model::command::Reply;
 use model::id::UserId;
-use model::level;
 use model::purge::{self, Part, Purge};
 use raft::interface::Consistency;
 use raft::replica::Replica;
@@ -43,9 +42,7 @@ impl Purger {
 #[async_trait]
 impl Job for Purger {
     fn spec(&self) -> Spec {
-        Spec::leader("purge-deleted")
-            .from_level(level::COMMUNITY)
-            .every(self.interval)
+        Spec::leader("purge-deleted").every(self.interval)
     }
 
     /// Does one step of each part, so that a long scan does not delay the purges of videos.

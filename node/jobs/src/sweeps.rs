@@ -7,7 +7,6 @@ use anyhow::{Context as _, Result};
 use api::sweeper::{self, Sweeper};
 use async_trait::async_trait;
 use model::command::{Operation, Reply};
-use model::level;
 use model::sweep::Sweep;
 use raft::replica::Replica;
 use tokio::sync::watch;
@@ -71,7 +70,6 @@ impl Job for BlobSweep {
         // No early retries: each attempt adds a mark to the state, which keeps only the latest marks. After
         // many failed attempts, this cluster's own mark in the bucket would look foreign.
         Spec::leader("sweep-blobs")
-            .from_level(level::BUCKET_MARKS)
             .every(self.interval)
             .first_retry(self.interval)
     }

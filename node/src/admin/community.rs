@@ -11,17 +11,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jobs::{Job, Spec};
 use metrics::{counter, gauge};
-use model::error::{Fault, Rejection};
+use model::error::Fault;
 use model::outbox::{self, AckEvents, Hook, SetWebhook, Target};
 use model::registration::CreateInvitation;
-use model::{level, site, time};
+use model::{site, time};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
-use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
+use crate::admin::server::{ReadyNode, failure, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -63,7 +63,7 @@ pub(crate) async fn invite(
     ReadyNode(admin): ReadyNode,
     Json(request): Json<InviteRequest>,
 ) -> Result<Json<InviteResponse>, Response> {
-    current_view(&admin).await?;
+    admin.current_view().await?;
     let code = codes::generate(&SystemRandom);
     let create = CreateInvitation {
         code: codes::hash(&code),
@@ -82,7 +82,7 @@ pub(crate) async fn invite(
 pub(crate) async fn webhooks(
     ReadyNode(admin): ReadyNode,
 ) -> Result<Json<Vec<WebhookInfo>>, Response> {
-    let view = current_view(&admin).await?;
+    let view = admin.current_view().await?;
     let all = Hook::ALL.into_iter().map(|hook| info(&view, hook));
     Ok(Json(all.collect::<Result<_, _>>().map_err(unavailable)?))
 }
@@ -91,7 +91,7 @@ pub(crate) async fn change_webhook(
     ReadyNode(admin): ReadyNode,
     Json((hook, change)): Json<(Hook, WebhookChange)>,
 ) -> Result<Json<WebhookInfo>, Response> {
-    let old = outbox::webhook(&current_view(&admin).await?, hook).map_err(unavailable)?;
+    let old = outbox::webhook(&admin.current_view().await?, hook).map_err(unavailable)?;
     let mut shown = None;
     let (operation, what) = match change {
         WebhookChange::Set { url, new_secret } => {
@@ -115,15 +115,14 @@ pub(crate) async fn change_webhook(
     tracing::info!(target: "audit", hook = hook.name(), what, "a webhook was changed");
     Ok(Json(WebhookInfo {
         secret: shown.map(|secret| format!("whsec_{}", STANDARD.encode(secret))),
-        ..info(&current_view(&admin).await?, hook).map_err(unavailable)?
+        ..info(&admin.current_view().await?, hook).map_err(unavailable)?
     }))
 }
 
 /// Suggests the preset while anybody may register and no quota is set.
 pub(crate) async fn suggestions(replica: &Replica) -> Result<Vec<String>> {
     let view = replica.read(Consistency::Local, TIMEOUT).await?.view;
-    let mut is_exposed = level::of(&view)? >= level::COMMUNITY
-        && site::value(&view, &site::REGISTRATION)?.is_some_and(|it| it == "open");
+    let mut is_exposed = site::value(&view, &site::REGISTRATION)?.is_some_and(|it| it == "open");
     for spec in site::SETTINGS
         .iter()
         .filter(|it| it.name.starts_with("quota."))
@@ -150,17 +149,6 @@ pub(crate) fn metrics_job(replica: Replica) -> Box<dyn Job> {
             Ok(())
         }
     })
-}
-
-/// Returns a linearizable view, or an error before [`level::COMMUNITY`].
-pub(crate) async fn current_view(admin: &AdminContext) -> Result<SharedView, Response> {
-    let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
-    let (view, needed) = (reading.map_err(unavailable)?.view, level::COMMUNITY);
-    if level::of(&view).map_err(unavailable)? < needed {
-        let rejection = Rejection::LevelTooLow { needed };
-        return Err(failure(StatusCode::CONFLICT, rejection));
-    }
-    Ok(view)
 }
 
 fn info(view: &SharedView, hook: Hook) -> Result<WebhookInfo, Fault> {

@@ -5,7 +5,7 @@ use model::deletion::ForceDelete;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::purge::{self, Part};
-use model::{level, time};
+use model::time;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
@@ -39,7 +39,7 @@ pub(crate) async fn delete_user(
     ReadyNode(admin): ReadyNode,
     Json(name): Json<String>,
 ) -> Result<Json<Deleted>, Response> {
-    let user = users::named(&admin, name.trim(), level::COMMUNITY).await?;
+    let user = users::named(&admin, name.trim()).await?;
     admin.propose(ForceDelete::Account(user).into()).await?;
     tracing::warn!(target: "audit", user = user.0, "an operator deleted an account");
     Ok(Json(Deleted { id: user.0 }))
@@ -49,7 +49,6 @@ pub(crate) async fn delete_video(
     ReadyNode(admin): ReadyNode,
     Json(id): Json<u64>,
 ) -> Result<Json<Deleted>, Response> {
-    users::view_at(&admin, level::COMMUNITY).await?;
     admin
         .propose(ForceDelete::Video(VideoId(id)).into())
         .await?;

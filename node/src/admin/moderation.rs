@@ -6,7 +6,7 @@ use axum::response::Response;
 use model::command::Reply;
 use model::moderation::action::Measure;
 use model::moderation::{Decide, Subject};
-use model::{level, text};
+use model::text;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::server::{ReadyNode, failure, unavailable};
@@ -43,13 +43,8 @@ pub(crate) async fn decide(
     Json(decision): Json<Decision>,
 ) -> Result<Json<Decided>, Response> {
     let subject = match decision.about {
-        About::Name(name) => {
-            Subject::User(users::named(&admin, name.trim(), level::COMMUNITY).await?)
-        }
-        About::Id(subject) => {
-            users::view_at(&admin, level::COMMUNITY).await?;
-            subject
-        }
+        About::Name(name) => Subject::User(users::named(&admin, name.trim()).await?),
+        About::Id(subject) => subject,
     };
     if !is_line(&decision.reason, 1000) {
         let why = "the reason must be one line of 1 to 1,000 characters";
@@ -79,12 +74,11 @@ pub(crate) async fn issue_service_token(
         let why = "the name must have 1 to 32 characters";
         return Err(failure(StatusCode::BAD_REQUEST, why));
     }
-    users::view_at(&admin, level::COMMUNITY).await?;
     let (issue, token) = api::service_token(name.to_owned(), &SystemRandom);
     admin.propose(issue.into()).await?;
     tracing::info!(target: "audit", name, "a service token was issued");
     // This node has applied the command by then.
-    users::view_at(&admin, level::COMMUNITY).await?;
+    admin.current_view().await?;
     let token = token(admin.replica.status().applied_index);
     Ok(Json(ServiceToken { token }))
 }

@@ -85,6 +85,13 @@ pub(crate) struct AdminContext {
 }
 
 impl AdminContext {
+    /// Returns a linearizable view of the state.
+    pub(crate) async fn current_view(&self) -> Result<storage::state::SharedView, Response> {
+        let timeout = Duration::from_secs(10);
+        let reading = self.replica.read(Consistency::Linearizable, timeout).await;
+        Ok(reading.map_err(unavailable)?.view)
+    }
+
     /// Returns whether `node` is alive according to gossip. This node is.
     pub(crate) fn is_alive(&self, node: NodeId, members: &MemberList) -> bool {
         let member = members.get(&PeerId(node.0));

@@ -17,7 +17,7 @@ use storage::state::SharedView;
 use crate::admin::config_changes::Differences;
 use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::status::if_readable;
-use crate::admin::{backups, community, setting_warnings};
+use crate::admin::{backups, setting_warnings};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
 use crate::data::cluster_settings::UsedSettings;
@@ -241,7 +241,7 @@ pub(crate) async fn change(
         |edit: &SettingEdit| model::site::SETTINGS.iter().any(|it| it.name == edit.name);
     if edits.iter().any(is_of_site) {
         // Before their feature level, these would be stored without effect.
-        community::current_view(&admin).await?;
+        admin.current_view().await?;
     }
     let probed = backups::check_settings(&admin, &edits).await;
     probed.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;

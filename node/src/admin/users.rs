@@ -1,5 +1,4 @@
 //! The handlers behind `yin user`.
-use std::time::Duration;
 
 use api::codes;
 use api::seam::SystemRandom;
@@ -7,16 +6,10 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::account::{CODE_LIFETIME_MS, IssueResetCode};
-use model::error::Rejection;
 use model::id::UserId;
-use model::level;
-use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
-use storage::state::SharedView;
 
 use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
-
-const WITHIN: Duration = Duration::from_secs(10);
 
 /// A new password reset code. It is shown only once.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -33,7 +26,7 @@ pub(crate) async fn issue_reset_code(
     Json(name): Json<String>,
 ) -> Result<Json<ResetCode>, Response> {
     let name = name.trim();
-    let user = named(&admin, name, level::ACCOUNTS).await?;
+    let user = named(&admin, name).await?;
     let code = codes::generate(&SystemRandom);
     let issue = IssueResetCode {
         user,
@@ -51,24 +44,9 @@ pub(crate) async fn issue_reset_code(
     }))
 }
 
-/// Returns the current state, if the cluster has the feature level `needed`.
-pub(crate) async fn view_at(admin: &AdminContext, needed: u32) -> Result<SharedView, Response> {
-    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
-    let view = reading.map_err(unavailable)?.view;
-    if level::of(&view).map_err(unavailable)? < needed {
-        let why = Rejection::LevelTooLow { needed };
-        return Err(failure(StatusCode::CONFLICT, why));
-    }
-    Ok(view)
-}
-
-/// Returns the user with this name, if the cluster has the feature level `needed`.
-pub(crate) async fn named(
-    admin: &AdminContext,
-    name: &str,
-    needed: u32,
-) -> Result<UserId, Response> {
-    let view = view_at(admin, needed).await?;
+/// Returns the user with this name.
+pub(crate) async fn named(admin: &AdminContext, name: &str) -> Result<UserId, Response> {
+    let view = admin.current_view().await?;
     let Some(user) = model::user::named(&view, name).map_err(unavailable)? else {
         let why = format!(
             "no user is named {name:?}: give the name used to log in, not the display name"

@@ -27,7 +27,6 @@ const CHECKSUM_DIGITS: usize = 16;
 const HEAD_BYTES: usize = 12;
 
 /// A file with the entries from `first` to `last`, named `FIRST-LAST-SHA256-TIMELINE-DIGEST-DIGEST-TIME`.
-/// Legacy names end after the checksum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Segment {
     pub(crate) timeline: TimelineId,
@@ -48,7 +47,7 @@ impl Segment {
         let mut parts = name.split('-');
         let (first, last) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
         let sha256 = parts.next()?.to_owned();
-        let mut next = || parts.next().unwrap_or("0");
+        let mut next = || parts.next().unwrap_or_default();
         let hex = |text| u64::from_str_radix(text, 16).ok();
         let segment = Self {
             timeline: next().parse().ok()?,
@@ -65,9 +64,6 @@ impl Segment {
     /// Returns its path in the folder of its cluster.
     pub(crate) fn path(&self) -> String {
         let path = format!("{LOG}/{}-{}-{}", self.first, self.last, self.sha256);
-        if self.timeline == TimelineId::LEGACY {
-            return path;
-        }
         let (first, last) = self.digests;
         format!(
             "{path}-{}-{first:012x}-{last:012x}-{:x}",
@@ -124,20 +120,9 @@ pub(crate) async fn extend(
     last: u64,
     throttle: &Throttle,
 ) -> Result<()> {
-    // After an upgrade, the legacy segments continue up to the first backup that has a timeline.
-    let legacy = Timeline {
-        id: TimelineId::LEGACY,
-        ..Timeline::default()
-    };
-    let mut ranges = vec![(owned.timeline.clone(), last)];
-    if owned.timeline == Timeline::default() {
-        let first_backup = owned.history().backups.first().map(|name| name.index);
-        ranges.push((legacy, last.min(first_backup.unwrap_or(last))));
-    }
-    for (timeline, last) in ranges {
-        if let Some(first) = first_missing(source, owned, &timeline)? {
-            copy(source, owned, timeline.id, first..last, throttle).await?;
-        }
+    let timeline = owned.timeline.clone();
+    if let Some(first) = first_missing(source, owned, &timeline)? {
+        copy(source, owned, timeline.id, first..last, throttle).await?;
     }
     Ok(())
 }
@@ -204,11 +189,8 @@ fn build(timeline: TimelineId, entries: &[(u64, Bytes)]) -> Result<Option<(Segme
             continue;
         };
         let bytes = encode(&entries[..=place])?;
-        // Older builds read legacy segments, and expect the whole checksum.
         let mut sha256 = Checksum::of(&bytes);
-        if timeline != TimelineId::LEGACY {
-            sha256.truncate(CHECKSUM_DIGITS);
-        }
+        sha256.truncate(CHECKSUM_DIGITS);
         let segment = Segment {
             timeline,
             first: entries[0].0,

@@ -11,8 +11,7 @@
 //! CLUSTER/resets/2.9f3c01ab        this timeline found its earlier backups gone
 //! ```
 //!
-//! Each file contains its checksum or is named after it. Builds before feature level 6 wrote no timelines; their
-//! files belong to [`TimelineId::LEGACY`].
+//! Each file contains its checksum or is named after it.
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -91,22 +90,16 @@ impl BackupName {
             written_s: time.as_second().try_into().ok()?,
             index: parts.next()?.parse().ok()?,
             node: parts.next()?.parse().ok()?,
-            timeline: parts.next().unwrap_or("0").parse().ok()?,
-            id: u64::from_str_radix(parts.next().unwrap_or("0"), 16).ok()?,
-            is_scheduled: parts.next().is_none_or(|kind| kind == "scheduled"),
+            timeline: parts.next()?.parse().ok()?,
+            id: u64::from_str_radix(parts.next()?, 16).ok()?,
+            is_scheduled: parts.next()? == "scheduled",
         };
         (parsed.to_string() == name).then_some(parsed)
     }
 
-    /// Returns its sort key: timeline, then log index. Legacy backups may come from several histories, whose
-    /// order only their times tell.
-    pub(crate) fn order(&self) -> (TimelineId, u64, u64) {
-        let is_legacy = self.timeline == TimelineId::LEGACY;
-        (
-            self.timeline,
-            if is_legacy { self.written_s } else { 0 },
-            self.index,
-        )
+    /// Returns its sort key: timeline, then log index.
+    pub(crate) fn order(&self) -> (TimelineId, u64) {
+        (self.timeline, self.index)
     }
 }
 
@@ -114,9 +107,6 @@ impl fmt::Display for BackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = calendar_time(self.written_s.saturating_mul(1_000));
         write!(f, "{}-{}-{}", time.strftime(TIME), self.index, self.node)?;
-        if self.timeline == TimelineId::LEGACY {
-            return Ok(());
-        }
         let kind = if self.is_scheduled {
             "scheduled"
         } else {
@@ -147,6 +137,17 @@ impl Catalog {
             conflicts: store.parse_names(CONFLICTS, timeline).await?,
             resets: store.parse_names(RESETS, timeline).await?,
         })
+    }
+
+    /// Checks that the folder of a cluster has no backups from before timelines, which [`Catalog::load`] ignores.
+    pub(crate) async fn check_supported(store: &BackupStore) -> Result<()> {
+        let is_old = |name: &str| BackupName::parse(&format!("{name}-1-{:016x}-extra", 0));
+        let old: Vec<_> = store.parse_names(BACKUPS, is_old).await?;
+        ensure!(
+            old.is_empty(),
+            "this location has backups from before 0.9.0: restore them with yin 0.9.0, and back up to another location"
+        );
+        Ok(())
     }
 
     /// Returns the catalogs of all clusters in a location, by cluster id.
@@ -185,12 +186,6 @@ impl Catalog {
     /// # Errors
     /// When none of them can be read.
     pub(crate) async fn timeline(&self, store: &BackupStore, id: TimelineId) -> Result<Timeline> {
-        if id == TimelineId::LEGACY {
-            return Ok(Timeline {
-                id,
-                ..Timeline::default()
-            });
-        }
         let stored = manifest::read_json(store, &format!("{TIMELINES}/{id}")).await;
         if stored.is_err() {
             for name in self.backups.iter().filter(|name| name.timeline == id) {
@@ -297,9 +292,7 @@ impl History {
     /// # Errors
     /// When the manifest of that backup cannot be read.
     pub(crate) async fn digest_at(&self, store: &BackupStore, index: u64) -> Result<Option<u64>> {
-        let ends_there = |it: &&Segment| {
-            it.timeline != TimelineId::LEGACY && (it.last, it.end) == (index, index)
-        };
+        let ends_there = |it: &&Segment| (it.last, it.end) == (index, index);
         if let Some(segment) = self.segments.iter().find(ends_there) {
             return Ok(Some(segment.digests.1));
         }

@@ -13,7 +13,6 @@ use model::backup::{BackupEvent, CompletedBackup};
 use model::erasure::{Place, Schedule};
 use model::level;
 use model::time::{self, Timestamp};
-use model::timeline::TimelineId;
 use serde::{Deserialize, Serialize};
 use storage::blob::{self, ByteRange};
 use tokio::sync::watch;
@@ -193,9 +192,6 @@ async fn announce(
     order: &BackupOrder,
     progress: &watch::Sender<BackupProgress>,
 ) -> Result<u64> {
-    if owned.timeline.id == TimelineId::LEGACY {
-        return Ok(0);
-    }
     let id = u64::from_ne_bytes(random::bytes());
     let announced = async {
         source.report(vec![BackupEvent::Started { id }]).await?;
@@ -292,23 +288,21 @@ impl BackupWriter<'_> {
             "point-in-time recovery is not possible between the previous backup and this one",
             archived.err(),
         );
-        if name.timeline != TimelineId::LEGACY {
-            let backup = CompletedBackup {
-                location: order.to.to_string(),
-                name: name.to_string(),
-                index: name.index,
-                written: Timestamp(manifest.written_ms),
-                has_blobs: order.with_blobs,
-            };
-            let is_scheduled = order.is_scheduled;
-            let reported = source
-                .report(vec![BackupEvent::Completed {
-                    backup,
-                    is_scheduled,
-                }])
-                .await;
-            self.warn("`yin status` does not show this backup", reported.err());
-        }
+        let backup = CompletedBackup {
+            location: order.to.to_string(),
+            name: name.to_string(),
+            index: name.index,
+            written: Timestamp(manifest.written_ms),
+            has_blobs: order.with_blobs,
+        };
+        let is_scheduled = order.is_scheduled;
+        let reported = source
+            .report(vec![BackupEvent::Completed {
+                backup,
+                is_scheduled,
+            }])
+            .await;
+        self.warn("`yin status` does not show this backup", reported.err());
         if let Some(retention) = order.retention {
             let archive = source.video_archive.lock().await;
             let pruned = retention::prune(&owned, retention).await;

@@ -2,7 +2,6 @@
 //! replicated, so every node reports the same.
 use model::backup::{self, BackupStatus, BackupTask};
 use model::error::Fault;
-use model::level;
 use model::view::View;
 use serde::{Deserialize, Serialize};
 
@@ -162,11 +161,6 @@ fn warnings(
     options: &BackupOptions,
     location: &str,
 ) -> Result<Vec<String>, Fault> {
-    if level::of(view)? < level::TIMELINES {
-        return Ok(vec![format!(
-            "the state of backups is unknown until all nodes are upgraded: check {location} with `yin backup list`"
-        )]);
-    }
     let failures = status.failures.values();
     let mut warnings: Vec<_> = failures
         .map(|it| format!("{} (node {}, {location})", it.reason, it.node))

@@ -11,9 +11,10 @@ use std::time::Duration;
 use harness::rng::Rng;
 use model::command::{Operation, Reply, RequestId};
 use model::id::{NodeId, UserId};
+use model::registration::Register;
 use model::time::Timestamp;
 use model::token::TokenHash;
-use model::user::{self, Register};
+use model::user;
 use raft::clock::{Clock, SystemClock};
 use raft::interface::Proposal;
 use raft::options::{Options, Parts};
@@ -154,11 +155,7 @@ impl World {
 
     async fn write(&mut self, site: usize) {
         let (source, name) = (self.start(site).await, self.unique_name());
-        let register = Register {
-            name: name.clone(),
-            password_hash: "$h".to_owned(),
-            token: TokenHash(random::bytes()),
-        };
+        let register = Register::new(name.clone(), "$h".to_owned(), TokenHash(random::bytes()));
         let (request, operation) = (RequestId(random::bytes()), Operation::Register(register));
         let proposal = Proposal {
             request,

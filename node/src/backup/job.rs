@@ -445,7 +445,7 @@ async fn drill(source: &BackupSource, location: &BackupLocation, options: &Backu
 }
 
 async fn record(source: &BackupSource, events: Vec<BackupEvent>) {
-    if let Err(error) = tasks::report(source, events).await {
+    if let Err(error) = source.report(events).await {
         tracing::warn!(%error, "the result of the backup was not recorded");
     }
 }

@@ -1,6 +1,6 @@
 //! Lists the backups in a location, with their timelines and origins.
 use anyhow::Result;
-use model::timeline::{Cause, Timeline, TimelineId};
+use model::timeline::{Cause, Timeline};
 use serde::{Deserialize, Serialize};
 
 use crate::backup::catalog::{Catalog, Moment};
@@ -43,9 +43,7 @@ pub(crate) async fn of_catalogs(
 ) -> Vec<ListedBackup> {
     let mut listed = Vec::new();
     for (cluster, catalog) in all {
-        // Node 0 stands for a restore by an older build.
-        let begun = catalog.begun.iter().filter(|name| name.node > 0);
-        let mut names: Vec<_> = catalog.backups.iter().chain(begun).collect();
+        let mut names: Vec<_> = catalog.backups.iter().chain(&catalog.begun).collect();
         names.sort_by_key(|name| name.order());
         for names in names.chunk_by(|one, other| one.timeline == other.timeline) {
             let id = names[0].timeline;
@@ -106,13 +104,7 @@ pub(crate) fn timelines(backups: &[ListedBackup]) -> String {
 
 fn origin(timeline: &Timeline) -> String {
     let Some(parent) = timeline.ancestors.first() else {
-        let is_legacy = timeline.id == TimelineId::LEGACY;
-        return if is_legacy {
-            "from before feature level 6"
-        } else {
-            "original"
-        }
-        .to_owned();
+        return "original".to_owned();
     };
     let (id, index) = (parent.id, parent.shared_index);
     match timeline.cause {

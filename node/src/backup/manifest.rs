@@ -33,10 +33,9 @@ pub(crate) struct BackupManifest {
     /// Files that each have a list of [`StoredFile`]: the copied videos and covers, by their keys. `None`: they
     /// were not copied.
     pub(crate) blob_lists: Option<Vec<StoredFile>>,
-    /// `None` before feature level 6.
     pub(crate) timeline: Option<Timeline>,
     /// The [`digest`](crate::backup::archive::digest) of the entry `index`, which links the backup to the log.
-    /// `None` before feature level 6, or if the node's log did not have the entry.
+    /// `None` if the node's log did not have the entry.
     pub(crate) entry_digest: Option<u64>,
     /// Its files contain nothing that was deleted before this request time; `None` if that is unknown.
     pub(crate) clean_before: Option<Timestamp>,

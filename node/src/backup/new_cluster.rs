@@ -372,7 +372,7 @@ pub(crate) async fn replay(
                     break;
                 }
                 let (entries, end) = (segment.read(store).await?, replay.index());
-                // Manifests from before feature level 6 have no digest, so this is their only link to the log.
+                // For a manifest without a digest, this is the only link to the log.
                 ensure!(
                     replay.fits(&entries)?,
                     "the archived log after entry {end} belongs to another history than this backup: use --index {end}"

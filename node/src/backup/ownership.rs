@@ -11,7 +11,6 @@ use std::fmt;
 use anyhow::{Result, bail};
 use model::backup::{self, BackupEvent};
 use model::command::Operation;
-use model::level;
 use model::timeline::{self, Cause, StartTimeline, Timeline, TimelineId};
 use storage::state::SharedView;
 
@@ -28,7 +27,6 @@ pub(crate) struct OwnedLocation {
     pub(crate) cluster_id: String,
     pub(crate) store: BackupStore,
     pub(crate) catalog: Catalog,
-    /// [`TimelineId::LEGACY`] until all nodes know timelines.
     pub(crate) timeline: Timeline,
     /// The last log entry that this node had applied when it checked.
     pub(crate) applied: u64,
@@ -144,11 +142,7 @@ pub(crate) async fn acquire(
     let (store, catalog) = open(source, location).await?;
     // After the listing, so that the state has everything that this cluster wrote there.
     let (reading, is_current) = source.read().await?;
-    let mut timeline = timeline::current(&reading.view)?;
-    let is_legacy = level::of(&reading.view)? < level::TIMELINES;
-    if is_legacy {
-        timeline.id = TimelineId::LEGACY;
-    }
+    let timeline = timeline::current(&reading.view)?;
     let mut owned = OwnedLocation {
         cluster_id: source.cluster_id.clone(),
         store,
@@ -161,7 +155,7 @@ pub(crate) async fn acquire(
         bail!(NotOwner::Behind);
     }
     let evidence = match owned.later_timeline() {
-        None if !is_legacy => owned.other_history(source, &reading.view).await?,
+        None => owned.other_history(source, &reading.view).await?,
         evidence => evidence,
     };
     if let Some(evidence) = evidence {
@@ -187,7 +181,7 @@ pub(crate) async fn acquire(
             .write_whole(&format!("{RESETS}/{id}"), note.into())
             .await?;
     }
-    if !is_legacy && owned.catalog.timelines.insert(id) {
+    if owned.catalog.timelines.insert(id) {
         manifest::write_json(&owned.store, &format!("{TIMELINES}/{id}"), &owned.timeline).await?;
     }
     Ok(owned)

@@ -27,7 +27,7 @@ const SAFETY: Service = Service {
     class: TrafficClass::Forward,
     name: "safety",
 };
-/// Takes a [`PeerRequest`]. Builds before feature level 6 reject it.
+/// Takes a [`PeerRequest`].
 const BACKUP: Service = Service {
     number: 92,
     class: TrafficClass::Forward,
@@ -81,9 +81,8 @@ impl PeerHandler {
         let stores = self.log.upgrade().zip(self.state.upgrade());
         let (log, state) = stores.context("this node is stopping")?;
         if request.is_empty() {
-            // Older builds expect an optional second field.
             let extent = quorum_recovery::extent(&*log, &*state)?;
-            return Ok(postcard::to_stdvec(&(extent, None::<()>))?);
+            return Ok(postcard::to_stdvec(&extent)?);
         }
         Ok(match postcard::from_bytes(request)? {
             PeerRequest::Entries { first } => {
@@ -122,7 +121,7 @@ pub(crate) async fn extent(network: &dyn Network, peer: PeerId) -> Result<LogExt
 /// Returns about 1 MiB of the entries of `peer` from `first` on; none if its log lacks that entry.
 ///
 /// # Errors
-/// When it does not respond, or runs an older build.
+/// When it does not respond.
 pub(crate) async fn entries(
     network: &dyn Network,
     peer: PeerId,
@@ -139,7 +138,7 @@ pub(crate) async fn entries(
 /// Has `peer` run [`probe`]. Returns its result.
 ///
 /// # Errors
-/// When it does not respond, or runs an older build.
+/// When it does not respond.
 pub(crate) async fn probe_at(
     network: &dyn Network,
     peer: PeerId,

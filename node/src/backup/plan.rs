@@ -81,6 +81,11 @@ pub(crate) async fn plan(
     throttle: &Throttle,
 ) -> Result<Plan> {
     let all = Catalog::load_all(root).await?;
+    if all.iter().all(|(_, catalog)| catalog.backups.is_empty()) {
+        for (cluster, _) in &all {
+            Catalog::check_supported(&root.folder(cluster)).await?;
+        }
+    }
     let (cluster, catalog) = choose_cluster(root, &all, selection).await?;
     let store = root.folder(cluster);
     catalog.check_key(&store).await?;
@@ -92,21 +97,8 @@ pub(crate) async fn plan(
              {id} is the history of the one that wrote first, which may be a copy: check the restored data"
         ));
     }
-    let mut history = catalog.history(cluster, &catalog.timeline(&store, id).await?);
-    if candidates(&history, selection).next().is_none() && selection.timeline.is_none() {
-        history = catalog.history(
-            cluster,
-            &catalog.timeline(&store, TimelineId::LEGACY).await?,
-        );
-        if selection.target.is_none_or(|it| it == ReplayTarget::End) && selection.backup.is_none() {
-            warnings.push(format!(
-                "timeline {id} has no complete backup: this one is from before the upgrade"
-            ));
-        }
-    } else {
-        notes.extend(abandoned(catalog, &history));
-    }
-
+    let history = catalog.history(cluster, &catalog.timeline(&store, id).await?);
+    notes.extend(abandoned(catalog, &history));
     let (name, manifest) =
         first_intact(&store, &history, selection, throttle, &mut warnings).await?;
     level::check(manifest.level).map_err(|Fault(why)| anyhow!(why))?;
@@ -301,9 +293,7 @@ fn abandoned(catalog: &Catalog, history: &History) -> Vec<String> {
     let shared: BTreeSet<_> = shared
         .chain(history.backups.iter().map(|it| (it.timeline, it.index)))
         .collect();
-    let positions = catalog
-        .positions()
-        .filter(|it| it.0 != TimelineId::LEGACY && it.1 > 0);
+    let positions = catalog.positions().filter(|it| it.1 > 0);
     for (id, index) in positions.filter(|it| !shared.contains(it)) {
         outside
             .entry(id)

@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use model::level;
 use model::replaced::{self, HoldBlobs};
 use model::time::{self, Timestamp};
-use model::timeline::TimelineId;
 use raft::interface::Consistency;
 
 use crate::backup::catalog::{BACKUPS, BEGUN, BackupName, Catalog};
@@ -41,6 +39,8 @@ pub(crate) enum Retention {
 /// # Errors
 /// When a retained manifest is corrupt, or the store fails. Then nothing more is deleted.
 pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result<()> {
+    // Their files would look unused.
+    Catalog::check_supported(&owned.store).await?;
     let OwnedLocation { store, catalog, .. } = owned;
     let (old, kept) = catalog.backups.split_at(first_retained(owned, retention));
     for name in old {
@@ -136,7 +136,7 @@ pub(crate) async fn hold_blobs(
                 && holds.keys().any(|(held, _)| *held == location)
         }
     };
-    if level::of(&view)? < level::RENDITIONS || !is_change {
+    if !is_change {
         return Ok(());
     }
     drop(view);
@@ -162,10 +162,8 @@ fn first_retained(owned: &OwnedLocation, retention: Retention) -> usize {
     };
     // Backups of an abandoned history do not count.
     let history = owned.history().backups;
-    let counts = |name: &BackupName| {
-        (name.is_scheduled || !only_scheduled)
-            && (name.timeline == TimelineId::LEGACY || history.contains(name))
-    };
+    let counts =
+        |name: &BackupName| (name.is_scheduled || !only_scheduled) && history.contains(name);
     let newest_first = owned.catalog.backups.iter().enumerate().rev();
     let first = newest_first
         .filter(|(_, name)| counts(name))
@@ -211,7 +209,7 @@ mod tests {
         }
         let manifest = serde_json::json!({
             "format": 1, "cluster_id": "c", "node": 1, "incarnation": "", "made_ms": 0, "index": index,
-            "written_ms": 0, "level": 6, "files": files,
+            "written_ms": 0, "level": 10, "files": files,
         });
         let (timeline, written_s) = (Timeline::default().id, 1_000 - index);
         let name = BackupName {

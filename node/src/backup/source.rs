@@ -95,7 +95,7 @@ impl BackupSource {
     /// Records results in the cluster's state.
     ///
     /// # Errors
-    /// When there is no quorum, or the cluster's feature level is too low.
+    /// When there is no quorum.
     pub(crate) async fn report(&self, events: Vec<BackupEvent>) -> Result<()> {
         self.write(Operation::ReportBackup(ReportBackup { events }))
             .await

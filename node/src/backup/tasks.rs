@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use model::backup::{self, BackupEvent, BackupFailure, BackupTask, RestorePoint};
-use model::level;
 use model::time::{self, Timestamp};
-use model::timeline::TimelineId;
 use raft::refounding::ReplayTarget;
 use storage::state::SharedView;
 
@@ -234,7 +232,7 @@ pub(crate) async fn report_archiving(
             })
         }));
     }
-    report(source, events).await?;
+    source.report(events).await?;
     match result {
         Ok(survey) => retention::hold_blobs(source, location, &survey.catalog, false).await,
         Err(_) => Ok(()),
@@ -259,17 +257,6 @@ pub(crate) fn outcome(
         reason,
     });
     BackupEvent::Outcome { task, failure }
-}
-
-/// Records events, once the cluster's feature level has them.
-///
-/// # Errors
-/// When there is no quorum.
-pub(crate) async fn report(source: &BackupSource, events: Vec<BackupEvent>) -> Result<()> {
-    if source.replica.level()? < level::TIMELINES {
-        return Ok(());
-    }
-    source.report(events).await
 }
 
 /// Archives the rest of the log before a node stops.
@@ -315,9 +302,7 @@ impl Survey {
     ) -> Result<Option<BackupOrder>> {
         let age_ms = match (&self.scheduled, backup::status(view)?.scheduled) {
             (None, _) => u64::MAX,
-            (Some(name), Some(time)) if name.timeline != TimelineId::LEGACY => {
-                time.elapsed_ms(view)?
-            }
+            (Some(_), Some(time)) => time.elapsed_ms(view)?,
             (Some(name), _) => time::last_stamp(view)?.0.abs_diff(name.written_s * 1_000),
         };
         let is_scheduled = age_ms >= options.every_ms();

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Args, ValueEnum};
-use model::replaced::BEFORE_UPGRADE;
 
 use crate::admin::backups::BackupRequest;
 use crate::backup::create::BackupProgress;
@@ -56,8 +55,7 @@ pub(crate) enum BackupAction {
     /// Writes a new encryption key to --key-file.
     Keygen,
     /// Declares that the backups in --to are no longer needed, so that the replaced videos and images which only
-    /// they reference are deleted from the bucket. `--to before-upgrade` means all backups by builds below
-    /// feature level 8.
+    /// they reference are deleted from the bucket.
     Forget,
 }
 
@@ -132,14 +130,11 @@ impl BucketArgs {
 async fn forget(flags: &BackupArgs) -> Result<()> {
     let data = flags.data.as_deref();
     let data = data.context("specify the data directory of a running node with --data")?;
-    let location = match flags
+    let to = flags
         .to
         .as_deref()
-        .context("specify the backup location with --to")?
-    {
-        BEFORE_UPGRADE => BEFORE_UPGRADE.to_owned(),
-        location => BackupLocation::from_argument(location)?.to_string(),
-    };
+        .context("specify the backup location with --to")?;
+    let location = BackupLocation::from_argument(to)?.to_string();
     client::post::<()>(data, "/backup/forget", &location).await?;
     if flags.output == Output::Table {
         println!("replaced files are no longer kept for the backups in {location}");

@@ -30,10 +30,6 @@ pub(crate) enum BucketCommand {
     Claim {
         #[command(flatten)]
         admin: AdminArgs,
-        /// Also deletes orphaned blobs written before feature level 1. Their names contain no cluster id, so any
-        /// other cluster that uses the bucket loses its old videos.
-        #[arg(long)]
-        old_names: bool,
         /// Claims the bucket even if the copy used it in the last 20 minutes.
         #[arg(long)]
         force: bool,
@@ -43,14 +39,13 @@ pub(crate) enum BucketCommand {
 pub(crate) async fn run(command: BucketCommand) -> Result<()> {
     match command {
         BucketCommand::Move { admin, to } => move_videos(&admin, &to).await,
-        BucketCommand::Claim {
-            admin,
-            old_names,
-            force,
-        } => {
+        BucketCommand::Claim { admin, force } => {
             let path = format!("/bucket/claim?force={force}");
-            client::post::<()>(&admin.data, &path, &old_names).await?;
-            output::print(&admin, &(), |()| claimed(old_names))
+            // A node of 0.9.0 requires this body.
+            client::post::<()>(&admin.data, &path, &false).await?;
+            output::print(&admin, &(), |()| {
+                "deletion of this cluster's orphaned blobs has resumed".to_owned()
+            })
         }
     }
 }
@@ -99,13 +94,4 @@ async fn move_videos(admin: &AdminArgs, to: &BucketArgs) -> Result<()> {
             HumanBytes(done.moved_bytes)
         )
     })
-}
-
-fn claimed(old_names: bool) -> String {
-    let old = if old_names {
-        ", including those that older builds stored without a cluster id"
-    } else {
-        ""
-    };
-    format!("deletion of this cluster's orphaned blobs has resumed{old}")
 }

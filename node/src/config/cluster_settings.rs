@@ -87,7 +87,7 @@ const fn breaker_rule(
 }
 
 /// All of them, by name.
-pub(crate) static SETTINGS: [SettingRow; 54] = [
+pub(crate) static SETTINGS: [SettingRow; 52] = [
     api_option(
         "api.cdn_url",
         SettingKind::Text { bytes_max: 1_000 },
@@ -373,12 +373,6 @@ pub(crate) static SETTINGS: [SettingRow; 54] = [
         "Share of slow requests at which the bucket's circuit breaker opens.",
     ),
     breaker_rule(
-        "breaker.bucket.window_ms",
-        number(100, 600_000),
-        "ms",
-        "The window over which bucket requests are counted.",
-    ),
-    breaker_rule(
         "breaker.leader.calls_min",
         number(0, 1_000_000),
         "requests",
@@ -401,12 +395,6 @@ pub(crate) static SETTINGS: [SettingRow; 54] = [
         number(1, 100),
         "%",
         "Share of slow requests at which the leader's circuit breaker opens.",
-    ),
-    breaker_rule(
-        "breaker.leader.window_ms",
-        number(100, 600_000),
-        "ms",
-        "The window over which requests to the leader are counted.",
     ),
     SettingRow {
         spec: SettingSpec {

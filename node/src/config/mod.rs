@@ -9,6 +9,7 @@ pub(crate) mod host_port;
 pub(crate) mod https;
 pub(crate) mod log_filter;
 pub(crate) mod named_option;
+mod obsolete;
 pub(crate) mod operators;
 pub(crate) mod profile;
 pub(crate) mod settings;

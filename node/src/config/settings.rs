@@ -53,6 +53,9 @@ pub(crate) struct Config {
     /// Whether the command is `yin up`.
     #[serde(skip)]
     pub(crate) is_up: bool,
+    /// The settings in the file that are ignored.
+    #[serde(skip)]
+    pub(crate) obsolete: Vec<&'static str>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -317,7 +320,19 @@ impl Config {
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let text = std::fs::read_to_string(path)
             .with_context(|| format!("reading the configuration {}", path.display()))?;
-        toml::from_str(&text).with_context(|| format!("parsing {}", path.display()))
+        let context = || format!("parsing {}", path.display());
+        let mut file = toml::from_str(&text).with_context(context)?;
+        let obsolete = super::obsolete::remove(&mut file);
+        // Only errors from the text have line numbers.
+        let config = if obsolete.is_empty() {
+            toml::from_str(&text)
+        } else {
+            file.try_into()
+        };
+        Ok(Self {
+            obsolete,
+            ..config.with_context(context)?
+        })
     }
 
     fn overlay(&mut self, flags: &ServeArgs) {

@@ -70,24 +70,25 @@ pub(crate) struct StoredIdentity {
     pub(crate) peers: Vec<(u64, String)>,
     /// The highest feature level that log and state may contain. A build that does not know it must not start
     /// here.
-    #[serde(default)]
+    #[serde(default = "unsupported_level")]
     pub(crate) level: u32,
     /// The generation of the last start. It rises with each start, even if the clock was set back.
     #[serde(default)]
     pub(crate) generation: u64,
 }
 
-/// Replaces `true` in `is_established` from feature level 1 on. Older builds ignore `level`, but expect a
-/// boolean here. So they end at their start, and their error shows this text.
-const TOO_NEW: &str = "yes, at a feature level that this build of yin does not know: start the newer \
-                       build again";
+/// The level of a file without one, which is older than any supported release.
+fn unsupported_level() -> u32 {
+    model::level::OLDEST - 1
+}
 
+/// Release 0.9.0 writes a text instead of `true`.
 fn bool_or_text<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
     enum Established {
         Bool(bool),
-        Text(#[expect(dead_code, reason = "they are for people")] String),
+        Text(#[expect(dead_code, reason = "only the type matters")] String),
     }
     Ok(match Established::deserialize(deserializer)? {
         Established::Bool(is_established) => is_established,
@@ -281,9 +282,6 @@ impl DataDirectory {
 
     pub(crate) fn save_identity(&self, identity: &StoredIdentity) -> Result<()> {
         let mut shown = serde_json::to_value(identity)?;
-        if identity.level > 0 && identity.is_established {
-            shown["is_established"] = TOO_NEW.into();
-        }
         shown["checksum"] = shown.as_object().map(checksum).into();
         self.save("identity.json", &shown)
     }
@@ -468,35 +466,6 @@ mod tests {
         assert!(error.contains("in use"), "{error}");
         drop(held);
         DataDirectory::lock(dir.path()).expect("free again");
-    }
-
-    #[test]
-    fn from_level_1_on_builds_before_levels_are_told_at_their_start() {
-        /// What an older build reads.
-        #[derive(Debug, Deserialize)]
-        #[expect(dead_code, reason = "only whether it can be read counts")]
-        struct OldIdentity {
-            node: u64,
-            is_established: bool,
-        }
-        let dir = tempfile::tempdir().unwrap();
-        let held = DataDirectory::lock(dir.path()).unwrap();
-        let text = r#"{"cluster_id": "c", "node": 1, "incarnation": "", "zone": "",
-            "ca_certificate": "", "certificate": "", "key": "", "is_established": true, "peers": []}"#;
-        std::fs::write(dir.path().join("identity.json"), text).unwrap();
-        let read_as_before = || held.load::<OldIdentity>("identity.json");
-
-        let identity = held
-            .change_identity(|identity| identity.generation = 7)
-            .unwrap();
-        assert!(identity.is_established && identity.level == 0);
-        assert!(read_as_before().is_ok(), "the way back is open");
-
-        held.change_identity(|identity| identity.level = 1).unwrap();
-        let identity = held.identity().unwrap().unwrap();
-        assert!(identity.is_established && identity.level == 1 && identity.generation == 7);
-        let error = format!("{:#}", read_as_before().unwrap_err());
-        assert!(error.contains("start the newer build again"), "{error}");
     }
 
     #[test]

@@ -32,8 +32,8 @@ pub(crate) fn reject_root(data: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Removes the rights of other users from a node's data directory. Earlier builds made it readable if the
-/// umask allowed that. A directory without a node is not changed unless it is empty, because it may be the
+/// Removes the rights of other users from a node's data directory. A copy may have
+/// changed them. A directory without a node is not changed unless it is empty, because it may be the
 /// wrong one. Files of other users are not changed either, such as the root of a container volume.
 pub(crate) fn restrict_existing_files(data: &Path) {
     let is_empty = || std::fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_none());

@@ -13,7 +13,6 @@ use model::cluster::{AdmitNode, NodeInfo};
 use model::command::{Command, Operation, Reply, RequestId};
 use model::error::Fault;
 use model::id::NodeId;
-use model::level::RENEWALS;
 use model::read::Read as _;
 use model::time::Timestamp;
 use model::token::TokenHash;
@@ -200,12 +199,8 @@ impl ClusterAdmission {
             other => return Err(reject(format!("unexpected reply {other:?}"))),
         };
         let peer = PeerId(node.0);
-        let certificate = if model::level::of(&reading.view).map_err(reject)? < RENEWALS {
-            authority.sign(&applicant.csr, peer)
-        } else {
-            let now = certificates::date(model::time::log_time(&reading.view).map_err(reject)?);
-            authority.renew(&applicant.csr, peer, 0, now)
-        };
+        let now = certificates::date(model::time::log_time(&reading.view).map_err(reject)?);
+        let certificate = authority.renew(&applicant.csr, peer, 0, now);
         let certificate = certificate.map_err(reject)?;
         tracing::info!(
             target: "audit",
@@ -485,7 +480,7 @@ mod tests {
                 issued: minute(issued),
                 stamp: minute(stamp),
                 actor: None,
-                operation: model::level::raise(model::level::INITIAL),
+                operation: model::level::raise(model::level::UNSET),
             };
             state.commit(model::apply::apply(&state, command).unwrap().changes);
         }

@@ -16,7 +16,6 @@ use model::command::{Operation, Reply};
 use model::error::Fault;
 use model::event::Event;
 use model::id::NodeId;
-use model::level;
 use model::time::Timestamp;
 use model::view::View;
 use raft::interface::Consistency;
@@ -260,7 +259,7 @@ impl RenewCertificate {
             let view = self.node.replica.read(consistency, WITHIN).await?.view;
             let now = date(model::time::log_time(&view)?);
             let is_due = identity::is_renewal_due(&identity.certificate.0, now)?;
-            if !is_due || level::of(&view)? < level::RENEWALS {
+            if !is_due {
                 return Ok(());
             }
         }

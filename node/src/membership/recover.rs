@@ -167,19 +167,12 @@ impl Survivor<'_> {
         // Stored first. If this command is killed before its end, the next start deletes the note.
         let others = members.voters.iter().filter(|node| **node != me);
         directory.save_former_voters(&others.map(|node| node.0).collect::<Vec<_>>())?;
-        directory
-            .change_identity(|identity| identity.level = identity.level.max(level::TIMELINES))?;
-        let operations = [
-            level::raise(level::TIMELINES),
+        let start = (
+            RequestId(random::bytes()),
             Operation::StartTimeline(timeline),
-        ];
-        let operations = operations.map(|operation| (RequestId(random::bytes()), operation));
-        let recovering = quorum_recovery::become_only_voter(
-            me,
-            &*self.stores.log,
-            self.state,
-            operations.into(),
         );
+        let recovering =
+            quorum_recovery::become_only_voter(me, &*self.stores.log, self.state, vec![start]);
         let QuorumRecovery { former, last_index } = recovering
             .await
             .context("making this node the only voter")?;

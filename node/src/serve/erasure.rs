@@ -10,7 +10,6 @@ use async_trait::async_trait;
 use jobs::{Job, Progress, Spec};
 use model::backup;
 use model::erasure::{Place, ReportErasure, Schedule};
-use model::level;
 use model::time::Timestamp;
 use storage::log::LogStore as _;
 use storage::state::SharedView;
@@ -114,7 +113,7 @@ impl EraseFiles {
 #[async_trait]
 impl Job for EraseFiles {
     fn spec(&self) -> Spec {
-        let spec = Spec::every_node("erase-files").from_level(level::COMMUNITY);
+        let spec = Spec::every_node("erase-files");
         spec.every(Duration::from_secs(1))
     }
 

@@ -265,6 +265,9 @@ impl RunningNode {
     /// Serves clients until the node has to end, then finishes running requests.
     async fn serve(&self, config: &Config, http: HttpServer) -> Result<ExitReason> {
         let http_address = http.listener.local_addr().context("the HTTP listener")?;
+        for setting in &config.obsolete {
+            tracing::warn!(setting, "this setting is obsolete: remove it from the file");
+        }
         if config.is_up {
             let (directory, is_local) = (&self.directory, self.bucket.is_local());
             site::welcome(config, directory, &self.replica, http_address, is_local).await?;

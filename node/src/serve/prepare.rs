@@ -29,6 +29,10 @@ pub(crate) async fn node(
     directory: &Arc<DataDirectory>,
     startup: &Startup,
 ) -> Result<(MonitoredBucket, StoredIdentity, LogAndState)> {
+    // Before anything changes the data. An unreadable identity is reported below.
+    if let Ok(Some(identity)) = directory.identity() {
+        model::level::check(identity.level)?;
+    }
     telemetry::write_to_disk(DiskOptions::of(&config.storage, directory.path()));
     let aside = startup.when_disk_has_space(directory.path(), || directory.finish_superseding());
     if let Some(aside) = aside.await? {
@@ -61,8 +65,6 @@ pub(crate) async fn node(
         // Version 0.9.0 cached local videos too.
         media_cache::delete(directory.path());
     }
-    // Before anything opens the data.
-    model::level::check(identity.level).map_err(|Fault(why)| anyhow::anyhow!(why))?;
     loop {
         line::set_node(identity.node);
         startup.wait_for_clock(&identity).await?;

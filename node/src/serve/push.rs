@@ -15,7 +15,7 @@ use jobs::{Job, Progress, Spec};
 use model::id::UserId;
 use model::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
 use model::user::Profile;
-use model::{cluster, level, notification};
+use model::{cluster, notification};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use serde::Serialize;
@@ -75,7 +75,7 @@ struct Payload {
 #[async_trait]
 impl Job for Push {
     fn spec(&self) -> Spec {
-        let spec = Spec::leader("web-push").from_level(level::NOTIFICATIONS);
+        let spec = Spec::leader("web-push");
         spec.every(Duration::from_secs(1))
     }
 

@@ -9,7 +9,7 @@ use api::codes;
 use model::command::{Operation, Reply};
 use model::registration::{self, CreateInvitation};
 use model::setting::{self, ChangeSettings, SettingEdit};
-use model::{level, site};
+use model::site;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use ring::hmac;
@@ -121,9 +121,6 @@ async fn set_up(
     }
     let view =
         || async { anyhow::Ok(replica.read(Consistency::Linearizable, TIMEOUT).await?.view) };
-    if level::of(&view().await?)? < level::FIRST_ADMIN {
-        return Ok(None);
-    }
     let stored = setting::stored(&view().await?)?;
     let backups = has_local_videos.then_some(("backup.with_blobs", "true"));
     let mut edits = Vec::new();

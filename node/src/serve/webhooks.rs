@@ -11,7 +11,7 @@ use model::id::{UserId, VideoId};
 use model::key::{self, Newest};
 use model::outbox::{self, AckEvents, Hook, QueuedEvent, Subject, Target};
 use model::read::Read as _;
-use model::{level, moderation, visibility};
+use model::{moderation, visibility};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use reqwest::header::CONTENT_TYPE;
@@ -50,7 +50,7 @@ impl Job for Deliver {
             Hook::Moderation => "webhook-moderation",
             Hook::Cdn => "webhook-cdn",
         };
-        Spec::leader(name).from_level(level::COMMUNITY)
+        Spec::leader(name)
     }
 
     async fn work(&mut self) -> Result<Progress> {

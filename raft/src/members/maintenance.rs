@@ -4,7 +4,7 @@
 //! Both are commands that the leader proposes ahead of queued writes. The model defines their effects.
 use model::command::{Operation, Reply};
 use model::level;
-use model::time::{self, Timestamp};
+use model::time::{AdvanceClock, Timestamp};
 
 use crate::core::Core;
 use crate::interface::{Consistency, Error};
@@ -98,30 +98,30 @@ async fn raise(core: &Core, surveyed: &SurveyResult) {
         feature_level = common,
         "all members support a new feature level; activating it"
     );
-    let outcome = propose(core, level::raise(common), None).await;
+    let outcome = propose(core, level::raise(common)).await;
     if !matches!(outcome, WriteOutcome::Done { .. }) {
         tracing::warn!(?outcome, "could not raise the feature level; retrying");
     }
 }
 
 async fn jump(core: &Core, term: u64, to: ClockReading, is_ordered: bool) -> WriteOutcome {
-    // A new leader may not have applied the rise of the level yet.
-    let reading = read::read(
+    // A new leader may not have applied the latest request time yet.
+    let timeout = core.election() * 4;
+    if let Err(error) = read::read(
         core,
         RequestOrigin::Node,
         Consistency::Linearizable,
-        core.election() * 4,
+        timeout,
     )
-    .await;
-    let level = reading.and_then(|_| core.level());
-    let level = match level {
-        Ok(level) => level,
-        Err(error) => return core.refused(&error.to_string()),
+    .await
+    {
+        return core.refused(&error.to_string());
+    }
+    let advance = AdvanceClock {
+        to: to.time,
+        is_ordered,
     };
-    // At level 0, the stamp of the command moves log time.
-    let stamp = (level < level::CLOCKS).then_some(to.time);
-    let operation = time::advance(level, to.time, is_ordered);
-    let outcome = propose(core, operation, stamp).await;
+    let outcome = propose(core, advance.into()).await;
     if let WriteOutcome::Done { reply, .. } = &outcome
         && !matches!(reply, Reply::Rejected(_))
     {
@@ -130,16 +130,13 @@ async fn jump(core: &Core, term: u64, to: ClockReading, is_ordered: bool) -> Wri
     outcome
 }
 
-/// Proposes a command of the leader itself, with the usual stamp if none is given.
-async fn propose(core: &Core, operation: Operation, stamp: Option<Timestamp>) -> WriteOutcome {
+/// Proposes a command of the leader itself.
+async fn propose(core: &Core, operation: Operation) -> WriteOutcome {
     let times = || -> Result<(Timestamp, Timestamp), Error> {
-        let stamp = match stamp {
-            Some(stamp) => stamp,
-            None => core.stamp_at_once()?,
-        };
-        // At level 0, the stamp decides whether a request is too old.
+        let stamp = core.stamp_at_once()?;
+        // In a new cluster, request time equals the stamp.
         let issued = match core.level()? {
-            level if level < level::CLOCKS => stamp,
+            level::UNSET => stamp,
             _ => core.request_time()?,
         };
         Ok((stamp, issued))

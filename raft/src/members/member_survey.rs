@@ -11,6 +11,7 @@ use model::time::Timestamp;
 use tokio::time::Instant;
 use transport::network::PeerId;
 
+use crate::codec;
 use crate::core::Core;
 use crate::message::{NodeInfo, service};
 use crate::time::stamp::{ClockReading, MajorityClocks};
@@ -43,7 +44,7 @@ pub struct MemberReport {
     pub ahead_ms: i64,
     /// How far its clock is ahead of the majority's.
     pub off_ms: i64,
-    /// The highest feature level that its build knows; 0 for builds before levels.
+    /// The highest feature level that its build knows.
     pub level: u32,
     pub is_disk_low: bool,
 }
@@ -157,10 +158,10 @@ async fn ask(core: &Core, node: u64, reading: ClockReading) -> Option<MemberRepo
     let within = WITHIN.max(Duration::from_millis(core.options.timing.election_min_ms));
     let answer = core
         .network
-        .request(PeerId(node), service::PEEK, NodeInfo::question(), within)
+        .request(PeerId(node), service::PEEK, NodeInfo::request(), within)
         .await;
     let half_way = began + asked.elapsed() / 2;
-    let about = match answer.map(|answer| NodeInfo::read(&answer)) {
+    let about = match answer.map(|answer| codec::decode::<NodeInfo>(service::PEEK.name, &answer)) {
         Ok(Ok(about)) => about,
         Ok(Err(error)) => {
             tracing::warn!(%error, peer = node, "could not decode a peer's status report");

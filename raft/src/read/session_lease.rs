@@ -66,8 +66,7 @@ pub(crate) struct SessionLeases {
     state: Mutex<LeaseState>,
     /// The latest term that this node leads or led.
     led: watch::Sender<LedTerm>,
-    /// The feature level allows leases. It never falls.
-    is_on: AtomicBool,
+
     /// Reads that have to ask the leader.
     waiting: mpsc::Sender<QueuedSession>,
     /// A client wants to know how old answers can be.
@@ -143,7 +142,7 @@ impl SessionLeases {
             clock,
             state: Mutex::new(state),
             led: watch::Sender::default(),
-            is_on: AtomicBool::default(),
+
             waiting,
             is_age_wanted: AtomicBool::default(),
             wanted: Notify::new(),

@@ -11,10 +11,9 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
-use model::apply::REPEAT_HORIZON_MS;
 use model::command::{Command, Operation, Reply, RequestId};
 use model::level;
-use model::time::{self, Timestamp};
+use model::time::Timestamp;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -30,9 +29,6 @@ use crate::recovery::cancel_safety::uncancelled;
 use crate::status;
 use crate::time::entry_times::EntryMoment;
 use crate::types::{CommandBatch, Types};
-
-/// If log time is this far behind the leader's stamps, the cluster was asleep; in milliseconds.
-const SLEEP_MS_MIN: u64 = REPEAT_HORIZON_MS / 2;
 
 /// Proposes `write` of a client of this node, if this node leads. Waits at most `within` for its outcome.
 pub(crate) async fn propose(core: &Core, write: Write, within: Duration) -> WriteOutcome {
@@ -166,7 +162,7 @@ fn check(core: &Core, is_essential: bool) -> ControlFlow<WriteOutcome> {
 
 /// Keeps a command out of the log while some members may not know it.
 fn check_level(core: &Core, needed: u32) -> ControlFlow<WriteOutcome> {
-    if needed == 0 {
+    if needed == level::UNSET {
         return ControlFlow::Continue(());
     }
     let why = match core.level() {
@@ -186,8 +182,6 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>)
     let mut in_flight = FuturesUnordered::new();
     // The first write of a new leader that has not compared clocks yet. Others wait in the queue.
     let mut held = None;
-    // The stamp of the last entry.
-    let mut last = Timestamp(0);
     loop {
         let has_place = in_flight.len() < core.options.limits.entries_in_flight_max;
         let first = tokio::select! {
@@ -199,15 +193,8 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>)
         };
         let Some(first) = first else { return };
         yield_to_others().await;
-        let stamped = match stamp(&core) {
-            Ok(Some(stamp)) if stamp.0.saturating_sub(last.0) > SLEEP_MS_MIN => {
-                catch_up_log_time(&core, stamp).await.map(|()| Some(stamp))
-            }
-            stamped => stamped,
-        };
-        match stamped {
+        match stamp(&core) {
             Ok(Some(stamp)) => {
-                last = stamp;
                 if let Some(entry) = gather(&core, stamp, first, &mut queue) {
                     in_flight.push(entry.propose(&core));
                 }
@@ -297,37 +284,6 @@ fn stamp(core: &Core) -> Result<Option<Timestamp>, WriteOutcome> {
         .stamps
         .stamp(leadership.term, &*core.clock, || core.log_time());
     stamp.map_err(|error| core.refused(&error.to_string()))
-}
-
-/// At level 0, moves log time to `stamp` if it is far behind, for example after all machines slept for hours.
-///
-/// Otherwise the next write is refused, because it carries the log time from before the sleep. A refused
-/// write does not move log time, so its retries would be refused too, until the leader's next sweep. From
-/// level 1 on, request time follows in small steps, and no write is refused for that.
-///
-/// # Errors
-/// When log time did not move. Then no write may follow: its entry node has to send it again.
-async fn catch_up_log_time(core: &Core, stamp: Timestamp) -> Result<(), WriteOutcome> {
-    let sleeping_level = || -> Result<Option<u32>, Error> {
-        let (log_time, level) = (core.log_time()?, core.level()?);
-        let slept = log_time.0 > 0 && stamp.0.saturating_sub(log_time.0) > SLEEP_MS_MIN;
-        Ok(Some(level).filter(|level| slept && *level < level::CLOCKS))
-    };
-    // The entry that follows fails on an unreadable state too, and reports it.
-    let Ok(Some(level)) = sleeping_level() else {
-        return Ok(());
-    };
-    let operation = time::advance(level, stamp, false);
-    match command(core, operation, stamp, stamp).await {
-        WriteOutcome::Done { .. } => Ok(()),
-        outcome => {
-            tracing::warn!(
-                ?outcome,
-                "could not advance log time after a long downtime; retrying"
-            );
-            Err(WriteOutcome::NotLeader { leader: None })
-        }
-    }
 }
 
 /// Puts the waiting writes into one entry, up to its limits.

@@ -5,8 +5,8 @@ use model::cluster::{Found, Identity, NodeInfo};
 use model::command::{Operation, Reply, RequestId};
 use model::id::UserId;
 use model::message::{self, Part, SendMessage};
+use model::registration::Register;
 use model::token::TokenHash;
-use model::user::Register;
 
 use crate::interface::{Proposal, Reading};
 
@@ -56,11 +56,7 @@ pub(crate) fn register(name: &str) -> Operation {
         token[..name.len()].copy_from_slice(name.as_bytes());
         TokenHash(token)
     };
-    Operation::Register(Register {
-        name: name.to_owned(),
-        password_hash: "none".to_owned(),
-        token,
-    })
+    Operation::Register(Register::new(name.to_owned(), "none".to_owned(), token))
 }
 
 pub(crate) fn user_of(reply: &Reply) -> UserId {

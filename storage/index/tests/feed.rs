@@ -34,7 +34,7 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
         let signal = [Signal::Watched, Signal::Skipped, Signal::Liked][rng.index(3)];
         let groups = vec![Group::new(user, 0, vec![(video, signal)])];
         let operation = match step {
-            0 => model::level::raise(model::level::VIEWS),
+            0 => model::level::raise(model::level::LATEST),
             1 => set("erasure.deadline_s", "600"),
             700 => set("feed.half_life_short_s", "60"),
             1_400 => set("feed.like_weight", "7"),

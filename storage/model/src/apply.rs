@@ -98,14 +98,14 @@ fn apply_on<'a, V: View>(
         // Not remembered: request time never decreases, so every repeat is rejected here again.
         return Ok((db, Reply::Rejected(Rejection::RequestExpired)));
     }
-    let level = totals.level;
+    level::check(totals.level)?;
     let mut transaction = Transaction::new(db, totals, stamp, actor);
     let (mut db, mut reply) = match run(&mut transaction, issued, operation) {
         Ok(reply) => (transaction.commit(events), reply),
         Err(Error::Rejected(no)) => (transaction.roll_back(), Reply::Rejected(no)),
         Err(Error::Fault(fault)) => return Err(fault),
     };
-    let text = reply.take_text(level);
+    let text = reply.take_text();
     db.put(&memory, &reply);
     reply.put_text(text);
     Ok((db, reply.into_client_reply()))
@@ -122,20 +122,17 @@ fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         return Err(Rejection::LevelTooLow { needed }.into());
     }
     let now = at.request_time;
-    // A request from far in the future would be remembered for ever, so it is rejected too. From
-    // level 1 on no entry node makes such requests.
+    // A request from far in the future would be remembered for ever, so it is rejected too.
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }
     let reply = operation.dispatch(at)?;
     crate::journal::record(at)?;
-    if at.totals.level >= level::COMMUNITY {
-        quota::follow_events(at)?;
-        // An import would overflow the queues.
-        if !matches!(reply, Reply::Imported { .. }) {
-            outbox::follow_events(at)?;
-            crate::push::follow_events(at)?;
-        }
+    quota::follow_events(at)?;
+    // An import would overflow the queues.
+    if !matches!(reply, Reply::Imported { .. }) {
+        outbox::follow_events(at)?;
+        crate::push::follow_events(at)?;
     }
     Ok(reply)
 }

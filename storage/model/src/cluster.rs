@@ -96,14 +96,6 @@ pub struct WithdrawJoinToken {
     pub token: TokenHash,
 }
 
-/// Changes one setting in [`APPLIED`](crate::setting::APPLIED). From level 5 on nodes propose
-/// [`ChangeSettings`](crate::setting::ChangeSettings) instead.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Configure {
-    pub name: String,
-    pub value: String,
-}
-
 /// The settings that commands and the leader's plan read; see [`APPLIED`](crate::setting::APPLIED).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
@@ -363,31 +355,6 @@ impl WithdrawJoinToken {
 
         at.db.delete(&key::Joining { token });
         at.db.delete(&key::Expiry { expires, token });
-        Ok(Reply::Done)
-    }
-}
-
-impl Configure {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Self { name, value } = self;
-        let new = setting::check_applied(at.totals.level, &name, &value)?;
-        let stored = at.db.read(&key::Configured { name: name.clone() })?;
-        let old = stored.map(|setting| setting.value);
-        let old = old.filter(|value| !value.is_empty());
-        if old.as_ref() == Some(&new) {
-            return Ok(Reply::Done);
-        }
-
-        let change = record::SettingChange {
-            name,
-            old,
-            new,
-            changed: at.stamp,
-            author: String::new(),
-            reason: String::new(),
-        };
-        setting::store(at, change);
-        at.emit(Event::SettingsChanged);
         Ok(Reply::Done)
     }
 }

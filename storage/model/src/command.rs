@@ -2,6 +2,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::comment::PostedComment;
+use crate::compat::Retired;
 use crate::error::Rejection;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::idempotency::IdempotencyKey;
@@ -29,14 +30,15 @@ pub struct Command {
     pub operation: Operation,
 }
 
-/// Generates [`Operation`] from rows of the form `module::Command since LEVEL`. The command is a
-/// struct with an `apply` method, and the level is a constant in [`crate::level`].
+/// Generates [`Operation`] from rows of the form `module::Command` or `module::Command since LEVEL`. The command
+/// is a struct with an `apply` method, and the level is a constant in [`crate::level`]. `[Name]` before a row
+/// reserves the tag of a retired command.
 macro_rules! commands {
-    ($($module:ident::$name:ident since $level:ident,)*) => {
+    ($($([$retired:ident])* $module:ident::$name:ident $(since $level:ident)?,)*) => {
         /// The operation that a [`Command`] performs.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         pub enum Operation {
-            $($name(crate::$module::$name),)*
+            $($($retired(Retired),)* $name(crate::$module::$name),)*
         }
 
         $(impl From<crate::$module::$name> for Operation {
@@ -53,14 +55,15 @@ macro_rules! commands {
             #[must_use]
             pub fn name(&self) -> &'static str {
                 match self {
-                    $(Self::$name(_) => stringify!($name),)*
+                    $($(Self::$retired(never) => match *never {},)* Self::$name(_) => stringify!($name),)*
                 }
             }
 
             /// Returns the feature level of this operation, ignoring any that it wraps.
             pub(crate) fn own_level(&self) -> u32 {
                 match self {
-                    $(Self::$name(_) => crate::level::$level,)*
+                    $($(Self::$name(_) => crate::level::$level,)?)*
+                    _ => crate::level::UNSET,
                 }
             }
 
@@ -76,119 +79,119 @@ macro_rules! commands {
 
 // The order of the rows is the log format: append only.
 commands! {
-    user::Register since INITIAL,
-    user::Login since INITIAL,
-    user::Logout since INITIAL,
-    video::Publish since INITIAL,
-    favorite::Like since INITIAL,
-    favorite::Unlike since INITIAL,
-    comment::AddComment since INITIAL,
-    comment::DeleteComment since INITIAL,
-    relation::Follow since INITIAL,
-    relation::Unfollow since INITIAL,
-    message::SendMessage since INITIAL,
-    sweep::RetireBlob since INITIAL,
-    sweep::Sweep since INITIAL,
-    cluster::Found since INITIAL,
-    cluster::CreateJoinToken since INITIAL,
-    cluster::AdmitNode since INITIAL,
-    cluster::RetireNode since INITIAL,
-    cluster::Configure since INITIAL,
-    level::RaiseLevel since INITIAL,
-    time::AdvanceClock since CLOCKS,
-    bucket::MarkBucket since BUCKET_MARKS,
-    bucket::ClaimBucket since BUCKET_MARKS,
-    cluster::RenewNode since RENEWALS,
-    cluster::WithdrawJoinToken since RENEWALS,
-    idempotency::Idempotent since IDEMPOTENCY_KEYS,
-    traffic::ReportTraffic since TRAFFIC,
-    setting::ChangeSettings since CLUSTER_SETTINGS,
-    import::Import since IMPORTS,
-    timeline::StartTimeline since TIMELINES,
-    backup::ReportBackup since TIMELINES,
-    user::SignUp since ACCOUNTS,
-    user::SignIn since ACCOUNTS,
-    token::EndSession since ACCOUNTS,
-    profile::EditProfile since ACCOUNTS,
-    profile::SetAvatar since ACCOUNTS,
-    account::ChangePassword since ACCOUNTS,
-    account::SetRecoveryCodes since ACCOUNTS,
-    account::SetEmail since ACCOUNTS,
-    account::VerifyEmail since ACCOUNTS,
-    account::IssueResetCode since ACCOUNTS,
-    account::ResetPassword since ACCOUNTS,
-    comment::AddReply since REPLIES,
-    video::EditVideo since VIDEO_EDITING,
-    conversation::MarkRead since UNREAD_COUNTS,
-    media::PublishVideo since RENDITIONS,
-    media::RecordCleaning since RENDITIONS,
-    media::ChooseCover since RENDITIONS,
-    job::AnnounceTranscoder since RENDITIONS,
-    job::ClaimJob since RENDITIONS,
-    job::RenewJob since RENDITIONS,
-    job::FinishJob since RENDITIONS,
-    job::SettleJobs since RENDITIONS,
-    replaced::HoldBlobs since RENDITIONS,
+    [Retired0]
+    [Retired1]
+    user::Logout,
+    [Retired3]
+    favorite::Like,
+    favorite::Unlike,
+    comment::AddComment,
+    comment::DeleteComment,
+    relation::Follow,
+    relation::Unfollow,
+    message::SendMessage,
+    sweep::RetireBlob,
+    sweep::Sweep,
+    cluster::Found,
+    cluster::CreateJoinToken,
+    cluster::AdmitNode,
+    cluster::RetireNode,
+    [Retired17]
+    level::RaiseLevel,
+    time::AdvanceClock,
+    bucket::MarkBucket,
+    compat::ClaimBucket,
+    cluster::RenewNode,
+    cluster::WithdrawJoinToken,
+    idempotency::Idempotent,
+    traffic::ReportTraffic,
+    setting::ChangeSettings,
+    import::Import,
+    timeline::StartTimeline,
+    backup::ReportBackup,
+    [Retired30]
+    user::Login,
+    token::EndSession,
+    profile::EditProfile,
+    profile::SetAvatar,
+    account::ChangePassword,
+    account::SetRecoveryCodes,
+    account::SetEmail,
+    account::VerifyEmail,
+    account::IssueResetCode,
+    account::ResetPassword,
+    comment::AddReply,
+    compat::EditTitle,
+    conversation::MarkRead,
+    [Retired44]
+    media::RecordCleaning,
+    media::ChooseCover,
+    job::AnnounceTranscoder,
+    job::ClaimJob,
+    job::RenewJob,
+    job::FinishJob,
+    job::SettleJobs,
+    replaced::HoldBlobs,
 
     // Privacy.
-    privacy::ShareVideo since COMMUNITY,
-    privacy::UpdateVideo since COMMUNITY,
-    privacy::WithLink since COMMUNITY,
-    privacy::SetPrivacy since COMMUNITY,
-    block::SetBlock since COMMUNITY,
-    block::SetMute since COMMUNITY,
-    relation::AcceptFollower since COMMUNITY,
-    relation::RemoveFollower since COMMUNITY,
+    video::Publish,
+    video::EditVideo,
+    privacy::WithLink,
+    privacy::SetPrivacy,
+    block::SetBlock,
+    block::SetMute,
+    relation::AcceptFollower,
+    relation::RemoveFollower,
 
     // Deletion.
-    deletion::DeleteVideo since COMMUNITY,
-    deletion::DeleteAccount since COMMUNITY,
-    deletion::ForceDelete since COMMUNITY,
-    purge::Purge since COMMUNITY,
+    deletion::DeleteVideo,
+    deletion::DeleteAccount,
+    deletion::ForceDelete,
+    purge::Purge,
 
     // Erasure.
-    erasure::ReportErasure since COMMUNITY,
+    erasure::ReportErasure,
 
     // Moderation.
-    moderation::FileReport since COMMUNITY,
-    moderation::Decide since COMMUNITY,
-    moderation::FileAppeal since COMMUNITY,
-    moderation::IssueServiceToken since COMMUNITY,
+    moderation::FileReport,
+    moderation::Decide,
+    moderation::FileAppeal,
+    moderation::IssueServiceToken,
 
     // Registration, quotas and webhooks.
-    registration::Join since COMMUNITY,
-    registration::IndexNames since COMMUNITY,
-    registration::CreateInvitation since COMMUNITY,
-    registration::WithdrawInvitation since COMMUNITY,
-    quota::CountVideos since COMMUNITY,
-    outbox::SetWebhook since COMMUNITY,
-    outbox::AckEvents since COMMUNITY,
+    registration::Register,
+    registration::IndexNames,
+    registration::CreateInvitation,
+    registration::WithdrawInvitation,
+    compat::CountVideos,
+    outbox::SetWebhook,
+    outbox::AckEvents,
 
     // Views and feeds.
-    viewing::RecordViews since VIEWS,
-    viewing::CountViews since VIEWS,
-    viewing::TuneFeed since VIEWS,
+    viewing::RecordViews,
+    viewing::CountViews,
+    viewing::TuneFeed,
 
     // Notifications.
-    notification::ReadNotifications since NOTIFICATIONS,
-    notification::SetNotifications since NOTIFICATIONS,
-    message::SendVideo since NOTIFICATIONS,
+    notification::ReadNotifications,
+    notification::SetNotifications,
+    message::SendVideo,
 
     // Web Push.
-    push::SubscribePush since NOTIFICATIONS,
-    push::UnsubscribePush since NOTIFICATIONS,
-    push::SettlePushes since NOTIFICATIONS,
+    push::SubscribePush,
+    push::UnsubscribePush,
+    push::SettlePushes,
 
     // Resumable uploads.
-    upload::CreateUpload since RESUMABLE_UPLOADS,
-    upload::AppendUpload since RESUMABLE_UPLOADS,
-    upload::EndUpload since RESUMABLE_UPLOADS,
-    upload::PublishUpload since RESUMABLE_UPLOADS,
+    upload::CreateUpload,
+    upload::AppendUpload,
+    upload::EndUpload,
+    upload::PublishUpload,
 
     // Automatic HTTPS.
-    acme::UpdateAcme since ACME,
+    acme::UpdateAcme,
 
-    idempotency::Fingerprinted since FINGERPRINTS,
+    idempotency::Fingerprinted since V0_10,
 }
 
 impl Operation {
@@ -211,17 +214,17 @@ impl Operation {
         match self {
             // Freeing space.
             O::DeleteVideo(_) | O::DeleteAccount(_) | O::DeleteComment(_) | O::ForceDelete(_) | O::EndUpload(_)
-            | O::Purge(_) | O::Sweep(_) | O::RetireBlob(_) | O::HoldBlobs(_) | O::MarkBucket(_) | O::ClaimBucket(_)
+            | O::Purge(_) | O::Sweep(_) | O::RetireBlob(_) | O::HoldBlobs(_) | O::MarkBucket(_)
             // Access to accounts.
-            | O::Login(_) | O::SignIn(_) | O::Logout(_) | O::EndSession(_) | O::ChangePassword(_)
+            | O::Login(_) | O::Logout(_) | O::EndSession(_) | O::ChangePassword(_)
             | O::IssueResetCode(_) | O::ResetPassword(_) | O::SetRecoveryCodes(_) | O::IssueServiceToken(_)
             // Privacy and moderation.
-            | O::UpdateVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
+            | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_)
             // Settings, certificates, clocks, membership and backups.
-            | O::Configure(_) | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_)
+            | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_)
             | O::RaiseLevel(_) | O::Found(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)
             | O::ReportBackup(_) | O::ReportErasure(_) | O::StartTimeline(_) => true,
             O::CreateInvitation(it) => it.is_operator,

@@ -11,7 +11,6 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::key::{self, Newest};
-use crate::level;
 use crate::notification;
 use crate::page::Page;
 use crate::quota;
@@ -264,10 +263,8 @@ fn post(
         reply_count: 0,
     };
     at.db.put(&comment_key(video, id), &record);
-    if at.totals.level >= level::COMMUNITY {
-        let comment = id;
-        at.db.put(&key::CommentBy { author, comment }, &video);
-    }
+    let comment = id;
+    at.db.put(&key::CommentBy { author, comment }, &video);
     at.emit(Event::CommentAdded { video, comment: id });
     at.count_video(video, |counts| up(&mut counts.comment_count))?;
     notification::commented(at, (video, id), &record, answered)?;
@@ -339,10 +336,8 @@ fn remove(
     if let Some(parent) = record.reply_to {
         at.db.delete(&reply_key(video, parent, comment));
     }
-    if at.totals.level >= level::COMMUNITY {
-        let author = record.author;
-        at.db.delete(&key::CommentBy { author, comment });
-    }
+    let author = record.author;
+    at.db.delete(&key::CommentBy { author, comment });
     at.emit(Event::CommentDeleted { video, comment });
     at.count_video(video, |counts| down(&mut counts.comment_count))
 }

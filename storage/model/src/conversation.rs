@@ -1,6 +1,6 @@
 //! A user's list of conversations, and unread counts.
 //!
-//! Messages from before [`level::UNREAD_COUNTS`] and imported messages count as read.
+//! Imported messages count as read.
 use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
@@ -8,7 +8,6 @@ use crate::error::{Fault, Rejection};
 use crate::event::Event;
 use crate::id::{MessageId, SLOT_BITS, UserId};
 use crate::key::{self, Newest};
-use crate::level;
 use crate::message::{self, ChatMessage, Part, UserPair};
 use crate::page::Page;
 use crate::read::Read;
@@ -178,9 +177,6 @@ pub(crate) fn count_unread(
     peer: UserId,
     number: u64,
 ) -> Result<(), Fault> {
-    if at.totals.level < level::UNREAD_COUNTS {
-        return Ok(());
-    }
     let key = key::UnreadFrom { user, peer };
     let unread = match at.db.read(&key)? {
         // The count must include every message after the mark, even an imported one.

@@ -40,7 +40,7 @@ pub enum ForceDelete {
 
 /// Returns the key that bars `name`, and names that look alike, after its account was deleted.
 pub(crate) fn barred_name(name: &str) -> key::BarredName {
-    let digest = Sha256::digest(user::fold_spaced_name(name));
+    let digest = Sha256::digest(user::canonical_name(name));
     let bytes = digest.iter().take(8);
     let hash = bytes.fold(0, |hash, byte| hash << 8 | u64::from(*byte));
     key::BarredName { hash }
@@ -94,12 +94,8 @@ pub(crate) fn delete_account(
         ..Recovery::default()
     };
     account::store(at, user, &recovery)?;
-    for folded in user::stored_forms(&record.name, at.totals.level) {
-        let by_name = key::UserByName { folded };
-        if at.db.read(&by_name)? == Some(user) {
-            at.db.delete(&by_name);
-        }
-    }
+    let folded = user::canonical_name(&record.name);
+    at.db.delete(&key::UserByName { folded });
     at.db.put(&barred_name(&record.name), &());
     let standing = Standing {
         state: UserState::Deleted,

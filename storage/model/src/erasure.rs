@@ -41,7 +41,7 @@ pub enum Place {
 /// How far erasure has progressed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureProgress {
-    /// When the cluster reached [`crate::level::COMMUNITY`] or was restored. Older data counts as deleted then.
+    /// When the cluster was created or restored. Older data counts as deleted then.
     pub since: Timestamp,
     /// A place contains nothing that was removed from the state before this time.
     pub clean_before: BTreeMap<Place, Timestamp>,
@@ -63,7 +63,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Returns the schedule; `None` before [`crate::level::COMMUNITY`].
+    /// Returns the schedule; `None` while the feature level is [`crate::level::UNSET`].
     ///
     /// # Errors
     /// [`Fault`] if the state cannot be read.

@@ -10,7 +10,6 @@ use crate::error::Fault;
 use crate::event::Event;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
-use crate::level;
 use crate::notification;
 use crate::page::Page;
 use crate::read::Read;
@@ -58,7 +57,7 @@ pub fn liked_by(
 }
 
 /// Returns the sequence number that positions the like in the user's list, even if it was removed.
-/// `None` if it never existed, or was removed before [`level::LIST_PLACES`].
+/// `None` if it never existed.
 ///
 /// # Errors
 /// [`Fault`] when the state cannot be read.
@@ -106,9 +105,7 @@ impl Unlike {
             at.visible_video(user, video, Context::Direct)?;
             return Ok(Reply::Done);
         };
-        if at.totals.level >= level::LIST_PLACES {
-            at.db.put(&key::FavoriteEnded { video, user }, &sequence);
-        }
+        at.db.put(&key::FavoriteEnded { video, user }, &sequence);
         Ok(Reply::Done)
     }
 }

@@ -13,8 +13,6 @@ use serde::{Deserialize, Serialize};
 use crate::command::{Operation, Reply};
 use crate::error::Rejection;
 use crate::key;
-use crate::media::PublishVideo;
-use crate::privacy::ShareVideo;
 use crate::profile::SetAvatar;
 use crate::read::Read;
 use crate::slot;
@@ -76,7 +74,7 @@ impl Fingerprinted {
 
         let reply = operation.dispatch(at)?;
         let mut first = KeyedReply { fingerprint, reply };
-        let text = first.reply.take_text(at.totals.level);
+        let text = first.reply.take_text();
         at.db.put(&used, &first);
         first.reply.put_text(text);
         Ok(Reply::Keyed {
@@ -98,9 +96,8 @@ impl Reply {
 
     /// Takes the text of a comment out of a reply that is about to be stored, so that the text is gone once
     /// the comment is deleted. A repeated request contains it again: see [`Reply::with_text_of`].
-    pub(crate) fn take_text(&mut self, level: u32) -> Option<String> {
-        let text = self.text().filter(|_| level >= crate::level::COMMUNITY);
-        text.map(std::mem::take)
+    pub(crate) fn take_text(&mut self) -> Option<String> {
+        self.text().map(std::mem::take)
     }
 
     /// Undoes [`Reply::take_text`].
@@ -145,16 +142,12 @@ impl Reply {
 pub fn fingerprint(operation: &Operation) -> u64 {
     let sent = match operation {
         // The entry node makes up the names of the files, and the cover.
-        Operation::Publish(it)
-        | Operation::PublishVideo(PublishVideo { publish: it, .. })
-        | Operation::ShareVideo(ShareVideo {
-            video: PublishVideo { publish: it, .. },
-            ..
-        }) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
+        Operation::Publish(it) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
         Operation::CreateUpload(it) => postcard::to_stdvec(&(it.length, &it.metadata)),
         Operation::SetAvatar(SetAvatar { image: Some(it) }) => postcard::to_stdvec(&it.sha256),
-        Operation::UpdateVideo(it) => postcard::to_stdvec(&(
-            &it.edit,
+        Operation::EditVideo(it) => postcard::to_stdvec(&(
+            it.video,
+            &it.title,
             it.sharing.audience,
             it.sharing.comments_off,
             it.labels,

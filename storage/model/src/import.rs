@@ -13,7 +13,7 @@
 //! The rules for ordinary writes apply. Only the actor and the timestamp come from the record.
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Operation, Reply};
+use crate::command::Reply;
 use crate::comment::AddComment;
 use crate::error::{Error, Fault, Rejection};
 use crate::favorite::{self, Like};
@@ -162,24 +162,32 @@ fn take(
         OldRecord::User(it) => add_user(at, it, stamp),
         OldRecord::Video(it) => {
             let key = OldNoun::Video.key(it.old);
-            let publish = Operation::Publish(Publish {
+            let publish = Publish {
                 title: it.title,
                 video: it.video,
                 cover: it.cover,
-            });
-            create(at, &key, it.author, it.published.min(stamp), publish)
+                ..Publish::default()
+            };
+            create(at, &key, it.author, it.published.min(stamp), |at| {
+                let (video, published) = publish.insert(at, None)?;
+                Ok(Reply::Published { video, published })
+            })
         }
         OldRecord::Comment(it) => {
             let key = OldNoun::Comment.key(it.old);
             let (video, text) = (video_of(at, it.video)?, it.text);
-            let comment = Operation::AddComment(AddComment { video, text });
-            create(at, &key, it.author, it.created.min(stamp), comment)
+            let comment = AddComment { video, text };
+            create(at, &key, it.author, it.created.min(stamp), |at| {
+                comment.apply(at)
+            })
         }
         OldRecord::Message(it) => {
             let key = OldNoun::Message.key(it.old);
             let (to, text) = (user_of(at, it.to)?, it.text);
-            let message = Operation::SendMessage(SendMessage { to, text });
-            create(at, &key, it.from, it.created.min(stamp), message)
+            let message = SendMessage { to, text };
+            create(at, &key, it.from, it.created.min(stamp), |at| {
+                message.apply(at)
+            })
         }
         OldRecord::Like { user, video } => {
             let (user, video) = (user_of(at, user)?, video_of(at, video)?);
@@ -212,25 +220,25 @@ fn add_user(
         return Ok(ImportResult::Known);
     }
     let registered = user.registered.min(stamp);
-    let new = user::import(at, user.name, user.password_hash, registered)?;
+    let new = user::create(at, user.name, user.password_hash, registered)?;
     at.db.put(&key, &new.0);
     Ok(ImportResult::Taken)
 }
 
 /// Creates an object as if the user with the old id `by` did so at `time`, unless `key` exists.
-fn create(
-    at: &mut Transaction<'_, impl View>,
+fn create<V: View>(
+    at: &mut Transaction<'_, V>,
     key: &key::Imported,
     by: u64,
     time: Timestamp,
-    operation: Operation,
+    rule: impl FnOnce(&mut Transaction<'_, V>) -> RuleResult,
 ) -> Result<ImportResult, Error> {
     if at.db.has(key)? {
         return Ok(ImportResult::Known);
     }
     let user = user_of(at, by)?;
     at.act_as(user, time);
-    let (id, created) = match operation.dispatch(at)? {
+    let (id, created) = match rule(at)? {
         Reply::Published { video, published } => (video.0, published),
         Reply::Commented { comment } => (comment.id.0, comment.created),
         Reply::Sent { message, created } => (message.0, created),

@@ -10,7 +10,6 @@ use crate::error::{Error, Fault};
 use crate::event::Event;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::key::{self, Newest};
-use crate::level::{self, RaiseLevel};
 use crate::overlay::{Changes, Overlay};
 use crate::read::Read;
 use crate::time::Timestamp;
@@ -67,7 +66,7 @@ pub fn contains(view: &impl View, entry: &JournalEntry) -> Result<bool, Fault> {
 }
 
 /// Returns the changes that apply `entries` to a restored state. Objects that it lacks are skipped. This is not
-/// a log command: it runs before the first node of the new cluster starts, and raises the feature level if needed.
+/// a log command: it runs before the first node of the new cluster starts.
 ///
 /// # Errors
 /// [`Fault`] if the state cannot be read.
@@ -75,15 +74,12 @@ pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fau
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     let stamp = totals.stamped;
     let mut at = Transaction::new(Overlay::new(view), totals, stamp, None);
-    let to = level::COMMUNITY;
-    let repeated = RaiseLevel { to }.apply(&mut at).and_then(|_| {
-        entries.iter().try_for_each(|entry| {
-            entry.change.apply(&mut at)?;
-            record(&mut at)?;
-            quota::follow_events(&mut at)?;
-            at.events.clear();
-            Ok(())
-        })
+    let repeated = entries.iter().try_for_each(|entry| {
+        entry.change.apply(&mut at)?;
+        record(&mut at)?;
+        quota::follow_events(&mut at)?;
+        at.events.clear();
+        Ok(())
     });
     match repeated {
         Ok(()) => Ok(at.commit(&mut Vec::new()).into_changes()),
@@ -94,9 +90,6 @@ pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fau
 
 /// Appends the entries for the events of the running command.
 pub(crate) fn record(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
-    if at.totals.level < level::COMMUNITY {
-        return Ok(());
-    }
     let mut changes = Vec::new();
     for event in &at.events {
         changes.extend(Change::of(&at.db, event)?);
@@ -179,7 +172,7 @@ impl Change {
             Self::HistoryCleared { user } => {
                 let record = at.db.read(&key::UserById { user })?;
                 let is_live = record.is_some_and(|it| it.standing.state != UserState::Deleted);
-                if is_live && at.totals.level >= level::VIEWS {
+                if is_live {
                     crate::viewing::clear(at, user)?;
                 }
             }

@@ -262,11 +262,11 @@ keys! {
     0x16 Expiry { expires: Timestamp, token: TokenHash } => Expiring;
     /// The reply to a write with a client's own key; swept together with its `Request`.
     0x17 UsedKey { user: UserId, key: IdempotencyKey } => KeyedReply;
-    /// When and by which client a session was created; absent for sessions from before level 7.
+    /// When and by which client a session was created.
     0x18 SessionStart { token: TokenHash } => SessionOrigin;
     /// A user's recovery codes, reset codes and email address; absent: none.
     0x19 RecoveryOf { user: UserId } => Recovery;
-    /// A user's avatar; before level 8, also the earlier ones.
+    /// A user's avatar.
     0x1a AvatarOf { user: UserId, tag: u64 } => BlobRef;
     /// A blob that is an avatar.
     0x1b UsedAvatar { key: String } => AvatarId;
@@ -340,7 +340,7 @@ keys! {
     // Deletion.
     /// An unfinished purge.
     0x70 QueuedPurge { part: Part, owner: UserId, video: VideoId } => Pending;
-    /// A user's comments and replies, oldest first; from level 9 on.
+    /// A user's comments and replies, oldest first.
     0x71 CommentBy { author: UserId, comment: CommentId } => VideoId;
     /// The name of a deleted account: the first 8 bytes of the SHA-256 of its folded form.
     0x72 BarredName { hash: u64 } => ();
@@ -396,7 +396,7 @@ keys! {
     0x93 SizeOf { user: UserId, video: VideoId } => u64;
     /// The total size of a user's uploaded files; absent: zero.
     0x94 StoredBy { user: UserId } => u64;
-    /// The videos up to this one have their `SizeOf` keys.
+    /// A cursor that only release 0.9.0 reads.
     0x95 VideosCounted {} => VideoId;
     /// What a user did on the last day with an action that has a quota.
     0x96 UsedToday { user: UserId } => DailyUse;

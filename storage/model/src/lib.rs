@@ -16,6 +16,7 @@ pub mod bucket;
 pub mod cluster;
 pub mod command;
 pub mod comment;
+pub mod compat;
 pub mod conversation;
 pub mod deletion;
 pub mod erasure;

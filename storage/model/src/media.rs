@@ -1,7 +1,6 @@
 //! What is known about a video's files: dimensions, processing status and renditions.
 //!
-//! A video from before [`crate::level::RENDITIONS`], or an imported one, has no [`Media`] until its
-//! file has been cleaned of private metadata ([`RecordCleaning`]).
+//! An imported video has no [`Media`] until its file has been cleaned of private metadata ([`RecordCleaning`]).
 use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
@@ -10,19 +9,18 @@ use crate::event::Event;
 use crate::id::VideoId;
 use crate::job::{self, JobId, Task};
 use crate::outbox::{self, Hook};
-use crate::privacy::Sharing;
 use crate::read::Read;
 use crate::transaction::{RuleResult, Transaction};
-use crate::video::{self, BlobRef, Publish};
+use crate::video::{self, BlobRef};
 use crate::view::View;
-use crate::visibility::{Labels, VideoState};
+use crate::visibility::VideoState;
 use crate::{bucket, key, moderation, record, replaced};
 
 /// The number of hash bytes in a file's [`tag`].
 pub const TAG_BYTES: usize = 6;
 
 /// The properties of an uploaded file. Width and height are in pixels as displayed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Properties {
     pub width: u32,
     pub height: u32,
@@ -31,8 +29,9 @@ pub struct Properties {
 }
 
 /// Which renditions an uploaded file needs. The order of variants is a stored format: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Need {
+    #[default]
     Nothing,
     /// It plays everywhere, but is too large for slow connections.
     Smaller,
@@ -65,15 +64,6 @@ pub struct Media {
     pub status: Status,
     /// The largest first.
     pub renditions: Vec<Rendition>,
-}
-
-/// Publishes a cleaned file, and queues the jobs that it needs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PublishVideo {
-    pub publish: Publish,
-    pub properties: Properties,
-    /// The cover is a placeholder, which a job should replace.
-    pub needs_cover: bool,
 }
 
 /// Records that the file of a video without [`Media`] is clean, and queues the jobs that it needs.
@@ -165,50 +155,6 @@ pub(crate) fn replace(
     Ok(())
 }
 
-impl PublishVideo {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.publish(at, Sharing::default(), Labels::default())
-    }
-
-    pub(crate) fn publish(
-        self,
-        at: &mut Transaction<'_, impl View>,
-        sharing: Sharing,
-        labels: Labels,
-    ) -> RuleResult {
-        let author = at.actor()?;
-        let (status, task) = match self.properties.need {
-            Need::Nothing => (Status::Ready, None),
-            Need::Playable if job::has_transcoder(&at.db, at.request_time)? => {
-                (Status::Processing, Some(Task::Transcode))
-            }
-            Need::Playable | Need::Smaller => (Status::Ready, Some(Task::Backfill)),
-        };
-        let media = Media {
-            original: self.properties,
-            status,
-            renditions: Vec::new(),
-        };
-
-        let (video, published) = self.publish.insert(at, Some(media), sharing, labels)?;
-        for task in task
-            .into_iter()
-            .chain(self.needs_cover.then_some(Task::Cover))
-        {
-            job::enqueue(
-                at,
-                JobId {
-                    task,
-                    author,
-                    video,
-                },
-                None,
-            );
-        }
-        Ok(Reply::Published { video, published })
-    }
-}
-
 impl RecordCleaning {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self {
@@ -239,7 +185,7 @@ impl RecordCleaning {
                 .transpose()?
                 .is_some();
 
-        // Earlier builds gave such files a poster, or a cover with wrong colours.
+        // The import could not decode such a file, so its cover may be a placeholder.
         if properties.need == Need::Playable && !is_cover_chosen {
             job::enqueue(at, id(Task::Cover), None);
         }

@@ -27,7 +27,7 @@ use crate::transaction::Transaction;
 use crate::video::BlobRef;
 use crate::view::View;
 use crate::visibility::{self, Role, VideoState};
-use crate::{erasure, level, record, video};
+use crate::{erasure, record, video};
 
 /// The most cases whose copied text one sweep visits.
 const SWEPT_CASES_MAX: usize = 1000;
@@ -141,7 +141,7 @@ pub(crate) fn review_again(
 }
 
 fn is_reviewed(at: &Transaction<'_, impl View>, author: UserId) -> Result<bool, Fault> {
-    if at.totals.level < level::COMMUNITY || at.is_import() {
+    if at.is_import() {
         return Ok(false);
     }
     let is_selected = match setting::applied::<String>(&at.db, &REVIEW)?.as_str() {

@@ -4,8 +4,7 @@
 //! begins a new one. A record contains only ids. The [queries](list) hide what has been deleted, undone, blocked or
 //! muted since, so those commands need not find it.
 //!
-//! The rules of other entities call the functions in this file, which do nothing before
-//! [`level::NOTIFICATIONS`] and during an import.
+//! The rules of other entities call the functions in this file, which do nothing during an import.
 mod query;
 
 use std::collections::BTreeMap;
@@ -24,7 +23,7 @@ use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction, up};
 use crate::view::View;
 use crate::visibility::{self, Context, UserState};
-use crate::{block, level, record, text, user};
+use crate::{block, record, text, user};
 
 /// Maximum number of notifications of one user. One more removes old ones, down to [`KEPT`].
 pub const STORED_MAX: u64 = 128;
@@ -156,7 +155,7 @@ pub(crate) fn liked(
     video: VideoId,
     author: UserId,
 ) -> Result<(), Fault> {
-    if !is_enabled(at) {
+    if at.is_import() {
         return Ok(());
     }
     let topic = Kind::Like.about(Some(video), 0);
@@ -185,7 +184,7 @@ pub(crate) fn followed(
         Kind::Follow => Read::has(view, &key::FollowEnded { follower, followee }),
         _ => knows(view, followee, topic, follower),
     };
-    if !is_enabled(at) || is_repeated(&at.db)? {
+    if at.is_import() || is_repeated(&at.db)? {
         return Ok(());
     }
     add(at, followee, topic, Some((follower, None)))
@@ -199,7 +198,7 @@ pub(crate) fn commented(
     comment: &record::Comment,
     answered: &[UserId],
 ) -> Result<(), Fault> {
-    if !is_enabled(at) {
+    if at.is_import() {
         return Ok(());
     }
     let parent = comment.reply_to.map_or(0, |it| it.0);
@@ -226,7 +225,7 @@ pub(crate) fn shown(
     record: &record::Video,
 ) -> Result<(), Fault> {
     let status = record.media.as_ref().map(|it| &it.status);
-    if !is_enabled(at) || status.is_some_and(|it| *it != Status::Ready) {
+    if at.is_import() || status.is_some_and(|it| *it != Status::Ready) {
         return Ok(());
     }
     let topic = Kind::Mention.about(Some(video), 0);
@@ -245,7 +244,7 @@ pub(crate) fn add(
     topic: Topic,
     actor: Option<(UserId, Option<CommentId>)>,
 ) -> Result<(), Fault> {
-    if !is_enabled(at) || visibility::standing(&at.db, user)?.state == UserState::Deleted {
+    if at.is_import() || visibility::standing(&at.db, user)?.state == UserState::Deleted {
         return Ok(());
     }
     let group = at.db.read(&topic.key(user))?;
@@ -315,10 +314,6 @@ pub(crate) fn forget_user(at: &mut Transaction<'_, impl View>, user: UserId) -> 
         at.db.delete(&key);
     }
     Ok(())
-}
-
-fn is_enabled(at: &Transaction<'_, impl View>) -> bool {
-    at.totals.level >= level::NOTIFICATIONS && !at.is_import()
 }
 
 /// Returns whether a stored notification of `user` names `actor` for `topic`.

@@ -3,12 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Operation, Reply};
-use crate::media::PublishVideo;
 use crate::transaction::{RuleResult, Transaction};
 use crate::user;
-use crate::video::{self, EditVideo};
 use crate::view::View;
-use crate::visibility::{self, Access, Audience, Labels, MessagesFrom};
+use crate::visibility::{self, Access, Audience, MessagesFrom};
 
 /// What an author chooses about a video. `None` means unchanged, or the default for a new video.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,23 +15,6 @@ pub struct Sharing {
     pub comments_off: Option<bool>,
     /// A random number from the entry node. It becomes the [`Access::link`] if the video becomes unlisted.
     pub link: u64,
-}
-
-/// A [`PublishVideo`] with the author's choices.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShareVideo {
-    pub video: PublishVideo,
-    pub sharing: Sharing,
-    pub labels: Labels,
-}
-
-/// An [`EditVideo`] that also changes the author's choices.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UpdateVideo {
-    pub edit: EditVideo,
-    pub sharing: Sharing,
-    /// Labels to add. Only a moderator can remove one.
-    pub labels: Labels,
 }
 
 /// Runs `operation` for a viewer who came by the link of an unlisted video.
@@ -68,25 +49,6 @@ impl Sharing {
             comments_off: self.comments_off.unwrap_or(old.comments_off),
             ..old
         }
-    }
-}
-
-impl ShareVideo {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.video.publish(at, self.sharing, self.labels)
-    }
-}
-
-impl UpdateVideo {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let id = self.edit.video;
-        self.edit.apply(at)?;
-        let mut record = video::own(at, id)?;
-        let mut access = self.sharing.applied_to(record.access);
-        access.labels.is_sensitive |= self.labels.is_sensitive;
-        access.labels.is_ai_generated |= self.labels.is_ai_generated;
-        video::set_access(at, id, &mut record, access)?;
-        Ok(Reply::Done)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Editing a user's public profile: display name, bio and avatar.
 //!
-//! A replaced avatar is no longer served. From level 8 on, its blob is swept once no backup
+//! A replaced avatar is no longer served. Its blob is swept once no backup
 //! references it: see [`crate::replaced`].
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,6 @@ use crate::error::{Error, Fault};
 use crate::event::Event;
 use crate::id::UserId;
 use crate::key;
-use crate::level;
 use crate::outbox::{self, Hook};
 use crate::read::Read;
 use crate::record;
@@ -19,9 +18,6 @@ use crate::transaction::{RuleResult, Transaction};
 use crate::video::BlobRef;
 use crate::view::View;
 use crate::visibility;
-
-/// The most avatars that one command releases.
-const RELEASED_MAX: usize = 100;
 
 /// Identifies an avatar by its user and content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,22 +88,20 @@ impl SetAvatar {
             let used = key::UsedAvatar { key: image.key };
             at.db.put(&used, &AvatarId { user, tag });
         }
-        if at.totals.level >= level::RENDITIONS {
-            release_avatars(at, user, record.avatar)?;
-        }
+        release_avatars(at, user, record.avatar)?;
         at.db.put(&key::UserById { user }, &record);
         at.emit(Event::ProfileEdited { user });
         Ok(Reply::Done)
     }
 }
 
-/// Marks the user's avatars other than `current` as replaced. Only level 7 left more than one.
+/// Marks the user's avatars other than `current` as replaced.
 pub(crate) fn release_avatars(
     at: &mut Transaction<'_, impl View>,
     user: UserId,
     current: Option<u64>,
 ) -> Result<(), Fault> {
-    let avatars = at.db.list::<key::AvatarOf>(user, None).take(RELEASED_MAX);
+    let avatars = at.db.list::<key::AvatarOf>(user, None);
     for (key, image) in avatars.collect::<Result<Vec<_>, _>>()? {
         if Some(key.tag) != current {
             outbox::push(at, Hook::Cdn, outbox::Subject::AvatarRemoved(user))?;

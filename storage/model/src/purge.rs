@@ -29,13 +29,12 @@ pub enum Part {
     Video,
     /// Removes a user's profile, likes, follows and message texts, and deletes the user's videos.
     Account,
-    /// Removes a user's comments. Waits for [`Part::CommentIndex`].
+    /// Removes a user's comments.
     Comments,
     /// Follows [`Part::Account`], and scans the kinds of keys that cannot be found by user. One scan serves
     /// many accounts.
     References,
-    /// Removes nothing: adds the comments from before [`crate::level::COMMUNITY`] to the index by author.
-    CommentIndex,
+    // The tag 4 is retired.
 }
 
 /// Identifies a purge. `owner` and `video` are zero where they do not apply.
@@ -77,13 +76,7 @@ pub struct Purge {
 }
 
 impl Part {
-    pub const ALL: [Self; 5] = [
-        Self::Video,
-        Self::Account,
-        Self::Comments,
-        Self::References,
-        Self::CommentIndex,
-    ];
+    pub const ALL: [Self; 4] = [Self::Video, Self::Account, Self::Comments, Self::References];
 
     /// Returns the name that operators see.
     #[must_use]
@@ -93,14 +86,11 @@ impl Part {
             Self::Account => "account",
             Self::Comments => "comments",
             Self::References => "references",
-            Self::CommentIndex => "comment-index",
         }
     }
 }
 
 impl PurgeId {
-    pub const COMMENT_INDEX: Self = Self::of_user(Part::CommentIndex, UserId(0));
-
     #[must_use]
     pub const fn of_user(part: Part, owner: UserId) -> Self {
         let video = VideoId(0);
@@ -132,10 +122,11 @@ pub fn list(
     })
 }
 
-/// Returns all unfinished purges, except the indexing of comments.
+/// Returns all unfinished purges.
 pub fn pending(view: &impl View) -> impl Iterator<Item = Result<(PurgeId, Pending), Fault>> {
-    let parts = Part::ALL.into_iter().filter(|it| *it != Part::CommentIndex);
-    parts.flat_map(|part| list(view, part, UserId(0)))
+    Part::ALL
+        .into_iter()
+        .flat_map(|part| list(view, part, UserId(0)))
 }
 
 /// Returns the log time of the oldest deletion whose purge is unfinished, including those that wait for a legal
@@ -160,14 +151,6 @@ pub fn hold(view: &impl View, id: PurgeId, pending: &Pending) -> Result<Option<U
     first_held(view, users)
 }
 
-/// Returns whether [`key::CommentBy`] is complete, provided that the cluster has its feature level.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
-pub fn are_comments_indexed(view: &impl View) -> Result<bool, Fault> {
-    Ok(!view.has(&PurgeId::COMMENT_INDEX.key())?)
-}
-
 /// Returns a purge that does not have to wait. The search begins at the owner `from`, and wraps around.
 ///
 /// # Errors
@@ -178,7 +161,7 @@ pub fn next(view: &impl View, part: Part, from: UserId) -> Result<Option<PurgeId
         .flat_map(|from| list(view, part, from))
     {
         let (id, pending) = entry?;
-        if is_ready(view, id, &pending)? && !awaits_moderator(view, id, &pending)? {
+        if hold(view, id, &pending)?.is_none() && !awaits_moderator(view, id, &pending)? {
             return Ok(Some(id));
         }
     }
@@ -192,11 +175,6 @@ fn awaits_moderator(view: &impl View, id: PurgeId, pending: &Pending) -> Result<
     Ok(id.part == Part::Video
         && view.has(&Subject::Video(id.video).open_case())?
         && waited_ms < erasure::deadline_ms(view)? / 10)
-}
-
-fn is_ready(view: &impl View, id: PurgeId, pending: &Pending) -> Result<bool, Fault> {
-    let has_index = id.part != Part::Comments || are_comments_indexed(view)?;
-    Ok(has_index && hold(view, id, pending)?.is_none())
 }
 
 fn first_held(
@@ -226,7 +204,7 @@ pub(crate) fn enqueue(at: &mut Transaction<'_, impl View>, id: PurgeId) -> Resul
 impl Purge {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let pending = at.db.read(&self.id.key())?.ok_or(Rejection::JobTaken)?;
-        if !is_ready(&at.db, self.id, &pending)? {
+        if hold(&at.db, self.id, &pending)?.is_some() {
             return Err(Rejection::JobTaken.into());
         }
 

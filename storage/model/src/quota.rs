@@ -4,24 +4,20 @@
 //! quotas writes nothing for them. Imports are exempt from all quotas.
 use serde::{Deserialize, Serialize};
 
-use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::{UserId, VideoId};
 use crate::read::Read;
 use crate::setting::SettingSpec;
 use crate::time::Timestamp;
-use crate::transaction::{RuleResult, Transaction};
+use crate::transaction::Transaction;
 use crate::view::View;
 use crate::visibility::VideoState;
-use crate::{key, level, record, site, slot, text, upload, video};
+use crate::{key, record, site, slot, text, upload, video};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// How many different comment texts of a user are remembered.
 const TEXTS_MAX: usize = 64;
-/// Maximum number of videos that one [`CountVideos`] reads.
-const COUNTED_MAX: usize = 1_000;
-const ALL_COUNTED: VideoId = VideoId(u64::MAX);
 
 /// An action with a daily quota. The order of variants is a stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,10 +38,6 @@ pub struct DailyUse {
     pub texts: Vec<(u64, u64)>,
 }
 
-/// Counts the next videos from before [`level::COMMUNITY`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CountVideos {}
-
 impl Daily {
     pub(crate) fn noun(self) -> &'static str {
         match self {
@@ -62,16 +54,6 @@ impl Daily {
             Self::Conversations => site::CONVERSATIONS,
         }
     }
-}
-
-/// Returns the video after which videos may be uncounted, because they predate the level; `None` if all are
-/// counted.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
-pub fn counted_until(view: &impl View) -> Result<Option<VideoId>, Fault> {
-    let last = view.read(&key::VideosCounted {})?.unwrap_or(VideoId(0));
-    Ok(Some(last).filter(|last| *last != ALL_COUNTED))
 }
 
 /// Returns the total size of the files that `user` has uploaded and not deleted.
@@ -131,7 +113,7 @@ pub(crate) fn spend_upload(
     user: UserId,
     bytes: u64,
 ) -> Result<(), Error> {
-    if applies(at) {
+    if !at.is_import() {
         check_upload(&at.db, user, bytes, at.now)?;
     }
     spend(at, user, Daily::Uploads)
@@ -144,7 +126,7 @@ pub(crate) fn spend_comment(
     comment: &str,
 ) -> Result<(), Error> {
     spend(at, user, Daily::Comments)?;
-    if applies(at)
+    if !at.is_import()
         && let Some(limit) = site::limit(&at.db, &site::IDENTICAL_COMMENTS)?
     {
         let plain: String = text::visible_part(comment).split_whitespace().collect();
@@ -171,7 +153,7 @@ pub(crate) fn spend(
     user: UserId,
     quota: Daily,
 ) -> Result<(), Error> {
-    if applies(at)
+    if !at.is_import()
         && let Some(used) = use_once(&at.db, user, quota, at.now)?
     {
         at.db.put(&key::UsedToday { user }, &used);
@@ -201,22 +183,6 @@ pub(crate) fn forget_user(at: &mut Transaction<'_, impl View>, user: UserId) -> 
     Ok(())
 }
 
-impl CountVideos {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Some(after) = counted_until(&at.db)? else {
-            return Ok(Reply::Done);
-        };
-        let videos = video::records(&at.db, after).take(COUNTED_MAX);
-        let videos = videos.collect::<Result<Vec<_>, _>>()?;
-        for (video, record) in &videos {
-            count(at, *video, record)?;
-        }
-        let last = videos.get(COUNTED_MAX - 1).map_or(ALL_COUNTED, |it| it.0);
-        at.db.put(&key::VideosCounted {}, &last);
-        Ok(Reply::Done)
-    }
-}
-
 /// Returns the bytes that count against the author's quota; `None` for a deleted video.
 pub(crate) fn counted_size(video: &record::Video) -> Option<u64> {
     (video.access.state != VideoState::Deleted).then_some(video.video.bytes)
@@ -244,10 +210,6 @@ fn count(
         bytes => at.db.put(&key::StoredBy { user }, &bytes),
     }
     Ok(())
-}
-
-fn applies(at: &Transaction<'_, impl View>) -> bool {
-    at.totals.level >= level::COMMUNITY && !at.is_import()
 }
 
 /// Returns the user's record after one more action; `None` if the quota is not set.

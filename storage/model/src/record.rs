@@ -203,30 +203,16 @@ pub struct Totals {
     pub request_time: Timestamp,
 }
 
-/// Builds before levels know only version 1, so it is written while the level is 0. It lacks the
-/// last three fields. Each of them is one zero byte when its value is zero.
+/// Release 0.9.0 writes version 1 for the first entries of a log, until the level is set. It lacks the last three
+/// fields.
 impl Record for Totals {
     const VERSION: u8 = 2;
-
-    fn encode(&self) -> Vec<u8> {
-        let is_old = self.level == 0;
-        let version = if is_old { 1 } else { Self::VERSION };
-        let mut totals = self.clone();
-        if is_old {
-            (totals.stamped, totals.request_time) = Default::default();
-        }
-        let mut bytes = encode_as(version, &totals);
-        if is_old {
-            bytes.truncate(bytes.len() - TOTALS_ADDED);
-        }
-        bytes
-    }
 
     fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
         if version != 1 {
             return Err(unknown_version(version, Self::VERSION));
         }
-        let body = [body, &[0; TOTALS_ADDED]].concat();
+        let body = [body, &[0; 3]].concat();
         let totals: Self = read_body(&body)?;
         Ok(Self {
             stamped: totals.clock,
@@ -235,9 +221,6 @@ impl Record for Totals {
         })
     }
 }
-
-/// How many fields version 2 of [`Totals`] added at the end.
-const TOTALS_ADDED: usize = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {

@@ -5,7 +5,7 @@
 //! released, so the look-alikes of a deleted account's name stay unavailable.
 use serde::{Deserialize, Serialize};
 
-use crate::account::CodeHash;
+use crate::account::{self, CodeHash, Recovery};
 use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{SLOT_BITS, UserId};
@@ -13,12 +13,13 @@ use crate::key::{self, Key as _};
 use crate::moderation::action::Measure;
 use crate::moderation::{Decide, Subject};
 use crate::read::Read;
+use crate::site;
 use crate::time::Timestamp;
+use crate::token::TokenHash;
 use crate::transaction::{RuleResult, Transaction};
-use crate::user::{self, SignUp};
+use crate::user::{self, Login};
 use crate::view::View;
 use crate::visibility::Role;
-use crate::{level, site};
 
 /// Maximum number of valid invitations. It bounds the work of creating and listing them.
 pub const INVITATIONS_MAX: usize = 1_000;
@@ -37,13 +38,18 @@ pub struct Invitation {
     pub note: String,
 }
 
-/// A [`SignUp`] with an invitation and a check for look-alike names.
+/// Creates an account with its first session. The name is already trimmed and checked for length.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Join {
-    pub sign_up: SignUp,
+pub struct Register {
+    pub name: String,
+    /// A PHC string (argon2id), which the entry node made.
+    pub password_hash: String,
+    pub token: TokenHash,
+    pub user_agent: String,
+    pub recovery_codes: Vec<CodeHash>,
     /// Ignored unless registration is by invitation.
     pub invitation: Option<CodeHash>,
-    pub name: NameForms,
+    pub forms: NameForms,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,8 +147,8 @@ pub fn invitations(view: &impl View, now: Timestamp) -> Result<Vec<Invitation>, 
     Ok(all)
 }
 
-/// Returns up to `limit` users whose forms may be missing, oldest first: those who were imported, or registered
-/// without [`Join`]. The name of a deleted user is empty.
+/// Returns up to `limit` users whose forms may be missing, oldest first: those who were imported.
+/// The name of a deleted user is empty.
 ///
 /// # Errors
 /// [`Fault`] if the state cannot be read.
@@ -153,20 +159,46 @@ pub fn unindexed_names(view: &impl View, limit: usize) -> Result<Vec<(UserId, St
     names.collect()
 }
 
-impl Join {
+impl Register {
+    /// Returns a registration without an invitation, recovery codes or a check for look-alike names.
+    #[must_use]
+    pub fn new(name: String, password_hash: String, token: TokenHash) -> Self {
+        Self {
+            name,
+            password_hash,
+            token,
+            user_agent: String::new(),
+            recovery_codes: Vec::new(),
+            invitation: None,
+            forms: NameForms::default(),
+        }
+    }
+
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         let invitation = check_admission(&at.db, self.invitation, at.now)?;
         // A name that is taken gets the more specific rejection.
-        if user::named(&at.db, &self.sign_up.register.name)?.is_none() {
-            check_name(&at.db, &self.name)?;
+        if user::named(&at.db, &self.name)?.is_none() {
+            check_name(&at.db, &self.forms)?;
         }
         let is_index_complete = indexed(&at.db)? == at.totals.users;
-        let is_first_admin = at.totals.users == 0
-            && at.totals.level >= level::FIRST_ADMIN
-            && invitation.as_ref().is_some_and(|it| it.note == FIRST_ADMIN);
+        let is_first_admin =
+            at.totals.users == 0 && invitation.as_ref().is_some_and(|it| it.note == FIRST_ADMIN);
 
-        let reply = self.sign_up.create(at)?;
-        if is_first_admin && let Reply::Registered { user } = reply {
+        let user = user::create(at, self.name, self.password_hash.clone(), at.stamp)?;
+        let login = Login {
+            user,
+            verified_hash: self.password_hash,
+            rehashed: None,
+            token: self.token,
+            user_agent: self.user_agent,
+        };
+        login.apply(at)?;
+        let recovery = Recovery {
+            codes: self.recovery_codes,
+            ..Recovery::default()
+        };
+        account::store(at, user, &recovery)?;
+        if is_first_admin {
             let promote = Decide {
                 subject: Some(Subject::User(user)),
                 appeal: None,
@@ -184,13 +216,13 @@ impl Join {
                 _ => at.db.put(&key, &invitation),
             }
         }
-        for form in self.name.own {
+        for form in self.forms.own {
             at.db.put(&key::NameForm { form }, &());
         }
         if is_index_complete {
             at.db.put(&key::NamesIndexed {}, &at.totals.users);
         }
-        Ok(reply)
+        Ok(Reply::Registered { user })
     }
 }
 

@@ -10,7 +10,6 @@ use crate::error::{Fault, Rejection};
 use crate::event::Event;
 use crate::id::UserId;
 use crate::key::{self, Newest};
-use crate::level;
 use crate::notification::{self, Kind};
 use crate::page::Page;
 use crate::read::Read;
@@ -111,7 +110,7 @@ pub fn requests(
 }
 
 /// Returns the sequence number that positions a follow in both users' lists, even if the follow has
-/// ended. `None` if it never existed, or ended before [`level::LIST_PLACES`].
+/// ended. `None` if it never existed.
 ///
 /// # Errors
 /// [`Fault`] when the state cannot be read.
@@ -245,9 +244,7 @@ pub(crate) fn end_follow(
     at.db.delete(&key::Following { user, sequence });
     let user = followee;
     at.db.delete(&key::Follower { user, sequence });
-    if at.totals.level >= level::LIST_PLACES {
-        at.db.put(&key::FollowEnded { follower, followee }, &number);
-    }
+    at.db.put(&key::FollowEnded { follower, followee }, &number);
     if let Some(back) = back {
         let sequence = Newest(number.max(back));
         for user in [follower, followee] {

@@ -17,10 +17,6 @@ use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
-/// Stands for the backups that earlier builds made, whose locations the state does not know. An
-/// upgraded cluster keeps this hold until an operator removes it.
-pub const BEFORE_UPGRADE: &str = "before-upgrade";
-
 /// The time of the oldest backup in each location. A directory is listed with the node that sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holds(pub BTreeMap<(String, Option<NodeId>), Timestamp>);

@@ -101,7 +101,7 @@ pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
 
 /// The settings that commands or the leader's plan read from the state. They are the same on every
 /// node. Their ranges and defaults affect how the log is applied, so a new row or a changed range
-/// needs a feature level. Append new rows, and extend `applied_at`.
+/// needs a feature level.
 pub static APPLIED: [SettingSpec; 5] = [
     CHAT_FRIENDS_ONLY,
     VOTERS,
@@ -109,14 +109,6 @@ pub static APPLIED: [SettingSpec; 5] = [
     crate::erasure::DEADLINE,
     crate::moderation::REVIEW,
 ];
-
-/// Returns the rows of [`APPLIED`] that all builds of a feature level know. They store other values unchecked.
-fn applied_at(level: u32) -> &'static [SettingSpec] {
-    match level {
-        crate::level::COMMUNITY.. => &APPLIED,
-        _ => &APPLIED[..3],
-    }
-}
 
 impl SettingKind {
     /// Returns the standard spelling of a value; `None` if it is not allowed.
@@ -258,7 +250,7 @@ pub fn latest_that(
     Ok(None)
 }
 
-/// Reads one of the settings in [`APPLIED`]. An invalid value, stored before its level, counts as the default.
+/// Reads one of the settings in [`APPLIED`].
 pub(crate) fn applied<T: FromStr>(view: &impl View, spec: &SettingSpec) -> Result<T, Fault> {
     let name = spec.name.to_owned();
     let stored = view.read(&key::Configured { name })?;
@@ -268,19 +260,9 @@ pub(crate) fn applied<T: FromStr>(view: &impl View, spec: &SettingSpec) -> Resul
     value.parse().map_err(fault)
 }
 
-/// Validates a value for a setting in [`APPLIED`], and returns its canonical form. The texts of
-/// rejections are stored in replies: never change them.
-pub(crate) fn check_applied(level: u32, name: &str, value: &str) -> Result<String, Rejection> {
-    let refuse = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
-    let spec = applied_at(level).iter().find(|spec| spec.name == name);
-    let kind = spec.ok_or_else(|| refuse("is no setting"))?.kind;
-    let checked = kind.check(value);
-    checked.ok_or_else(|| refuse(&format!("is {}", kind.range())))
-}
-
 /// Stores a changed value. The record is kept even after a reset to the default, to preserve its
 /// revision.
-pub(crate) fn store(at: &mut Transaction<'_, impl View>, change: record::SettingChange) {
+fn store(at: &mut Transaction<'_, impl View>, change: record::SettingChange) {
     at.totals.revision += 1;
     let revision = at.totals.revision;
     let name = change.name.clone();
@@ -294,6 +276,17 @@ pub(crate) fn store(at: &mut Transaction<'_, impl View>, change: record::Setting
 }
 
 impl ChangeSettings {
+    /// Returns a change of one setting, without an author or a reason.
+    #[must_use]
+    pub fn one(name: &str, value: &str, seen: u64) -> Self {
+        let (name, value) = (name.to_owned(), value.to_owned());
+        Self {
+            edits: vec![SettingEdit { name, value, seen }],
+            author: String::new(),
+            reason: String::new(),
+        }
+    }
+
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
         // Author and reason are stored with each edit.
         let with_each = self.author.len() + self.reason.len();
@@ -305,7 +298,7 @@ impl ChangeSettings {
 
         let before = at.totals.revision;
         for SettingEdit { name, value, seen } in self.edits {
-            let new = check(at.totals.level, &name, &value)?;
+            let new = check(&name, &value)?;
             let stored = at.db.read(&key::Configured { name: name.clone() })?;
             let latest = stored.as_ref().map_or(0, |setting| setting.revision);
             if latest != seen {
@@ -334,23 +327,25 @@ impl ChangeSettings {
     }
 }
 
-/// Checks an edit as far as all replicas must agree on it.
-fn check(level: u32, name: &str, value: &str) -> Result<String, Rejection> {
+/// Checks an edit as far as all replicas must agree on it, and returns the canonical value. The texts of
+/// rejections are stored in replies: never change them.
+fn check(name: &str, value: &str) -> Result<String, Rejection> {
     let refuse = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
     if value.len() > VALUE_BYTES_MAX {
         return Err(refuse("is too long"));
     }
     let (setting, node) = split_node(name);
-    if !applied_at(level).iter().any(|spec| spec.name == setting) {
+    let Some(spec) = APPLIED.iter().find(|spec| spec.name == setting) else {
         return Ok(value.to_owned());
-    }
+    };
     if node.is_some() {
         return Err(refuse("cannot differ on one node: commands read it"));
     }
     if value.is_empty() {
         return Ok(String::new());
     }
-    check_applied(level, name, value)
+    let checked = spec.kind.check(value);
+    checked.ok_or_else(|| refuse(&format!("is {}", spec.kind.range())))
 }
 
 #[cfg(test)]

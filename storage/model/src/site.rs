@@ -1,13 +1,12 @@
 //! The cluster settings of a community: registration, names, quotas and the site's own texts.
 //!
-//! They are read from the state and take effect at [`level::COMMUNITY`]. Earlier builds store any value
-//! under these names, so a change is validated only by the proposing node, and an invalid stored value
+//! They are read from the state. A change is validated only by the proposing node, and an invalid stored value
 //! counts as the default. Commands read some of them: changing a range or a default needs a feature level.
 use crate::error::Fault;
+use crate::key;
 use crate::read::Read;
 use crate::setting::{SettingKind, SettingSpec};
 use crate::view::View;
-use crate::{key, level};
 
 pub const REGISTRATION: SettingSpec = SettingSpec {
     name: "registration",
@@ -98,10 +97,8 @@ pub static SETTINGS: [SettingSpec; 12] = [
 pub fn value(view: &impl View, spec: &SettingSpec) -> Result<Option<String>, Fault> {
     let name = spec.name.to_owned();
     let stored = view.read(&key::Configured { name })?;
-    match stored.and_then(|setting| spec.kind.check(&setting.value)) {
-        Some(value) if level::of(view)? >= level::COMMUNITY => Ok(Some(value)),
-        _ => Ok(spec.default.map(str::to_owned)),
-    }
+    let valid = stored.and_then(|setting| spec.kind.check(&setting.value));
+    Ok(valid.or_else(|| spec.default.map(str::to_owned)))
 }
 
 /// Returns the limit that one of the `quota.` settings sets; `None` if there is none.

@@ -7,7 +7,7 @@
 //! - *Request time* gains at most a minute per command. By it, repeats of a request are recognised
 //!   for an hour. So no wrong clock makes a new request look old.
 //!
-//! Example, from level 1 on:
+//! Example:
 //!
 //! ```text
 //! command                           its stamp    log time     request time
@@ -22,13 +22,11 @@
 //! ```
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Operation, Reply};
+use crate::command::Reply;
 use crate::error::{Fault, Rejection};
 use crate::key;
-use crate::level::CLOCKS;
 use crate::read::Read;
 use crate::record::Totals;
-use crate::sweep::Sweep;
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 
@@ -81,18 +79,6 @@ pub fn request_time(view: &impl View) -> Result<Timestamp, Fault> {
 /// [`Fault`] when the state cannot be read.
 pub fn last_stamp(view: &impl View) -> Result<Timestamp, Fault> {
     Ok(totals(view)?.stamped)
-}
-
-/// Returns the command that moves log time to `to` at the feature level `level`.
-///
-/// Builds before levels do not know [`AdvanceClock`]. At level 0 the command is therefore a sweep
-/// of nothing, which the leader stamps with `to`: the stamp moves log time.
-#[must_use]
-pub fn advance(level: u32, to: Timestamp, is_ordered: bool) -> Operation {
-    if level < CLOCKS {
-        return Operation::Sweep(Sweep { limit: 0 });
-    }
-    Operation::AdvanceClock(AdvanceClock { to, is_ordered })
 }
 
 fn totals(view: &impl View) -> Result<Totals, Fault> {

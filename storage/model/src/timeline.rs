@@ -80,11 +80,6 @@ pub struct StartTimeline {
     pub supersedes: (u32, u64),
 }
 
-impl TimelineId {
-    /// Stands for backups that were made before [`crate::level::TIMELINES`].
-    pub const LEGACY: Self = Self { number: 0, tag: 0 };
-}
-
 impl Default for Timeline {
     /// Returns the first timeline of every cluster.
     fn default() -> Self {

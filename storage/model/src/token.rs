@@ -45,7 +45,7 @@ pub struct EndSession {
 pub struct SessionItem {
     pub id: SessionId,
     pub expires: Timestamp,
-    /// `None` for a session from before [`crate::level::ACCOUNTS`].
+    /// `None` if no login created the session.
     pub origin: Option<SessionOrigin>,
 }
 

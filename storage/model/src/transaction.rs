@@ -44,7 +44,7 @@ impl<'a, V: View> Transaction<'a, V> {
         actor: Option<TokenHash>,
     ) -> Self {
         let now = stamp.max(totals.clock);
-        let request_time = if totals.level < level::CLOCKS {
+        let request_time = if totals.level == level::UNSET {
             now
         } else {
             next_request_time(&totals, stamp)

@@ -9,10 +9,10 @@ use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::overlay::Overlay;
-use crate::privacy::ShareVideo;
 use crate::read::Read;
 use crate::time::Timestamp;
 use crate::transaction::{RuleResult, Transaction};
+use crate::video::Publish;
 use crate::view::View;
 use crate::{key, quota};
 
@@ -80,7 +80,7 @@ pub struct EndUpload {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublishUpload {
     pub upload: u64,
-    pub video: ShareVideo,
+    pub video: Publish,
 }
 
 impl Upload {

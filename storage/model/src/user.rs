@@ -3,7 +3,6 @@ use caseless::default_case_fold_str;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
-use crate::account::{self, CodeHash, Recovery};
 use crate::block::Barrier;
 use crate::cluster;
 use crate::command::Reply;
@@ -12,12 +11,10 @@ use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::UserId;
 use crate::key;
-use crate::level;
 use crate::marks;
 use crate::page::Page;
 use crate::read::{MultiGet, Read};
 use crate::record;
-use crate::registration;
 use crate::slot;
 use crate::text;
 use crate::time::Timestamp;
@@ -25,15 +22,6 @@ use crate::token::{self, TokenHash};
 use crate::transaction::{RuleResult, Transaction};
 use crate::view::View;
 use crate::visibility::{self, Standing, Viewpoint};
-
-/// A new account with its first token. The name is already trimmed and checked for length.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Register {
-    pub name: String,
-    /// A PHC string (argon2id), which the entry node made.
-    pub password_hash: String,
-    pub token: TokenHash,
-}
 
 /// Adds a token for `user`. The entry node has checked the password against `verified_hash`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,20 +33,7 @@ pub struct Login {
     /// A hash with the current parameters, which replaces the stored one.
     pub rehashed: Option<String>,
     pub token: TokenHash,
-}
-
-/// A [`Register`] that also stores recovery codes and the origin of the session.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SignUp {
-    pub register: Register,
-    pub user_agent: String,
-    pub recovery_codes: Vec<CodeHash>,
-}
-
-/// A [`Login`] that also stores the origin of the session.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SignIn {
-    pub login: Login,
+    /// The client's `User-Agent` header, truncated by the entry node; may be empty.
     pub user_agent: String,
 }
 
@@ -130,18 +105,11 @@ pub fn fold_name(name: &str) -> String {
     default_case_fold_str(&composed).nfkc().collect()
 }
 
-/// Returns the form under which names are unique from [`level::VISIBLE_NAMES`] on: as [`fold_name`],
-/// but without characters that cannot be seen. It must never change either.
+/// Returns the form under which names are unique: [`fold_name`] of the visible characters, with one space for each
+/// run of white space. It must never change either.
 #[must_use]
-pub fn fold_visible_name(name: &str) -> String {
-    fold_name(&text::visible_part(name))
-}
-
-/// Returns the form under which names are unique from [`level::SINGLE_SPACES`] on: as
-/// [`fold_visible_name`], with one space for each run of white space. It must never change either.
-#[must_use]
-pub fn fold_spaced_name(name: &str) -> String {
-    let folded = fold_visible_name(name);
+pub fn canonical_name(name: &str) -> String {
+    let folded = fold_name(&text::visible_part(name));
     folded.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -276,7 +244,7 @@ pub(crate) fn set_standing(
 /// # Errors
 /// [`Fault`] when this machine could not read its state.
 pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fault> {
-    let Some(id) = user_named(view, name, level::LATEST)? else {
+    let Some(id) = named(view, name)? else {
         return Ok(None);
     };
     let account = view.read(&key::AccountOf { user: id })?.ok_or_else(|| {
@@ -295,21 +263,22 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
 /// # Errors
 /// [`Fault`] if the state cannot be read.
 pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
-    user_named(view, name, level::LATEST)
+    let folded = canonical_name(name);
+    view.read(&key::UserByName { folded })
 }
 
-/// Adds an account of another system, without a session.
-pub(crate) fn import(
+/// Adds an account without a session.
+pub(crate) fn create(
     at: &mut Transaction<'_, impl View>,
     name: String,
     password_hash: String,
     registered: Timestamp,
 ) -> Result<UserId, Error> {
-    if is_taken(at, &name)? {
+    if named(&at.db, &name)?.is_some() || at.db.has(&deletion::barred_name(&name))? {
         return Err(Rejection::NameTaken.into());
     }
 
-    let folded = fold_at(at.totals.level, &name);
+    let folded = canonical_name(&name);
     let slot = slot::of_name(&folded);
     let user = UserId(at.next_id(|totals| &mut totals.users, slot)?);
     at.db.put(&key::UserByName { folded }, &user);
@@ -324,40 +293,6 @@ pub(crate) fn import(
     at.db.put(&key::AccountOf { user }, &account);
     at.emit(Event::UserRegistered { user });
     Ok(user)
-}
-
-impl Register {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        registration::check_admission(&at.db, None, at.now)?;
-        self.create(at)
-    }
-
-    fn create(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let folded = fold_at(at.totals.level, &self.name);
-        let slot = slot::of_name(&folded);
-        let by_name = key::UserByName { folded };
-        if is_taken(at, &self.name)? {
-            return Err(Rejection::NameTaken.into());
-        }
-        token::check_unused(at, self.token)?;
-        let lifetime_days = cluster::token_lifetime_days(&at.db)?;
-
-        let user = UserId(at.next_id(|totals| &mut totals.users, slot)?);
-        let tokens = token::grant(at, user, self.token, 0, lifetime_days)?;
-        at.db.put(&by_name, &user);
-        let registered = at.stamp;
-        at.db.put(
-            &key::UserById { user },
-            &record::User::new(self.name, registered),
-        );
-        let account = record::Account {
-            password_hash: self.password_hash,
-            tokens,
-        };
-        at.db.put(&key::AccountOf { user }, &account);
-        at.emit(Event::UserRegistered { user });
-        Ok(Reply::Registered { user })
-    }
 }
 
 impl Login {
@@ -380,6 +315,11 @@ impl Login {
                 tokens,
             },
         );
+        let origin = record::SessionOrigin {
+            created: at.stamp,
+            user_agent: self.user_agent,
+        };
+        at.db.put(&key::SessionStart { token: self.token }, &origin);
         Ok(Reply::LoggedIn { user })
     }
 }
@@ -390,77 +330,4 @@ impl Logout {
         token::end_sessions(at, user, |other| self.everywhere || other == token)?;
         Ok(Reply::Done)
     }
-}
-
-impl SignUp {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        registration::check_admission(&at.db, None, at.now)?;
-        self.create(at)
-    }
-
-    pub(crate) fn create(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let token = self.register.token;
-        let reply = self.register.create(at)?;
-        record_origin(at, token, self.user_agent);
-        if let Reply::Registered { user } = reply {
-            let recovery = Recovery {
-                codes: self.recovery_codes,
-                ..Recovery::default()
-            };
-            account::store(at, user, &recovery)?;
-        }
-        Ok(reply)
-    }
-}
-
-impl SignIn {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let token = self.login.token;
-        let reply = self.login.apply(at)?;
-        record_origin(at, token, self.user_agent);
-        Ok(reply)
-    }
-}
-
-fn record_origin(at: &mut Transaction<'_, impl View>, token: TokenHash, user_agent: String) {
-    let origin = record::SessionOrigin {
-        created: at.stamp,
-        user_agent,
-    };
-    at.db.put(&key::SessionStart { token }, &origin);
-}
-
-/// Returns the form under which a new name is stored at a feature level.
-fn fold_at(level: u32, name: &str) -> String {
-    match level {
-        level::SINGLE_SPACES.. => fold_spaced_name(name),
-        level::VISIBLE_NAMES.. => fold_visible_name(name),
-        _ => fold_name(name),
-    }
-}
-
-/// Returns the distinct forms under which `name` may have been stored up to a feature level, oldest first.
-pub(crate) fn stored_forms(name: &str, level: u32) -> Vec<String> {
-    let levels = [0, level::VISIBLE_NAMES, level::SINGLE_SPACES].into_iter();
-    let levels = levels.filter(|first| *first <= level);
-    let mut forms: Vec<String> = levels.map(|level| fold_at(level, name)).collect();
-    forms.dedup();
-    forms
-}
-
-/// Returns whether an account has this name, or had it until it was deleted.
-fn is_taken(at: &Transaction<'_, impl View>, name: &str) -> Result<bool, Fault> {
-    let level = at.totals.level;
-    Ok(user_named(&at.db, name, level)?.is_some()
-        || (level >= level::COMMUNITY && at.db.has(&deletion::barred_name(name))?))
-}
-
-/// Finds a user by a name in any spelling that looks alike at a feature level.
-fn user_named(view: &impl View, name: &str, level: u32) -> Result<Option<UserId>, Fault> {
-    for folded in stored_forms(name, level) {
-        if let Some(user) = view.read(&key::UserByName { folded })? {
-            return Ok(Some(user));
-        }
-    }
-    Ok(None)
 }

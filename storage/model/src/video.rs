@@ -8,9 +8,10 @@ use crate::command::Reply;
 use crate::error::{Error, Fault, Rejection};
 use crate::event::Event;
 use crate::id::{UserId, VideoId};
+use crate::job::{self, JobId, Task};
 use crate::key::{self, Key as _, Newest};
 use crate::marks;
-use crate::media::{self, Media, Status};
+use crate::media::{self, Media, Need, Properties, Status};
 use crate::moderation;
 use crate::notification;
 use crate::page::Page;
@@ -36,12 +37,17 @@ pub struct BlobRef {
     pub content_type: String,
 }
 
-/// The actor publishes a video. The title is already trimmed and checked.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The actor publishes a cleaned file, and queues the jobs that it needs. The title is already trimmed and checked.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publish {
     pub title: String,
     pub video: BlobRef,
     pub cover: BlobRef,
+    pub properties: Properties,
+    /// The cover is a placeholder, which a job should replace.
+    pub needs_cover: bool,
+    pub sharing: Sharing,
+    pub labels: Labels,
 }
 
 /// The author edits a video. `None` leaves a field unchanged. The title is already validated.
@@ -49,6 +55,9 @@ pub struct Publish {
 pub struct EditVideo {
     pub video: VideoId,
     pub title: Option<String>,
+    pub sharing: Sharing,
+    /// Labels to add. Only a moderator can remove one.
+    pub labels: Labels,
 }
 
 /// A video as one viewer sees it.
@@ -291,17 +300,40 @@ fn set_published(
 
 impl Publish {
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (video, published) = self.insert(at, None, Sharing::default(), Labels::default())?;
+        let author = at.actor()?;
+        let (status, task) = match self.properties.need {
+            Need::Nothing => (Status::Ready, None),
+            Need::Playable if job::has_transcoder(&at.db, at.request_time)? => {
+                (Status::Processing, Some(Task::Transcode))
+            }
+            Need::Playable | Need::Smaller => (Status::Ready, Some(Task::Backfill)),
+        };
+        let media = Media {
+            original: self.properties,
+            status,
+            renditions: Vec::new(),
+        };
+        let tasks = [task, self.needs_cover.then_some(Task::Cover)];
+        let (video, published) = self.insert(at, Some(media))?;
+        for task in tasks.into_iter().flatten() {
+            job::enqueue(
+                at,
+                JobId {
+                    task,
+                    author,
+                    video,
+                },
+                None,
+            );
+        }
         Ok(Reply::Published { video, published })
     }
 
-    /// Stores the video. Returns its id and publish time.
+    /// Stores the video; an imported one has no `media` yet. Returns its id and publish time.
     pub(crate) fn insert(
         self,
         at: &mut Transaction<'_, impl View>,
         media: Option<Media>,
-        sharing: Sharing,
-        labels: Labels,
     ) -> Result<(VideoId, Timestamp), Error> {
         let author = at.active_actor()?;
         for blob in [&self.video, &self.cover] {
@@ -309,10 +341,10 @@ impl Publish {
         }
         quota::spend_upload(at, author, self.video.bytes)?;
         let standing = visibility::standing(&at.db, author)?;
-        let access = sharing.applied_to(Access {
+        let access = self.sharing.applied_to(Access {
             audience: standing.privacy.default_audience,
             state: moderation::admit(at, author, &self.video)?,
-            labels,
+            labels: self.labels,
             ..Access::default()
         });
 
@@ -349,8 +381,24 @@ impl Publish {
 }
 
 impl EditVideo {
+    /// Returns an edit of only the title.
+    #[must_use]
+    pub fn title(video: VideoId, title: Option<String>) -> Self {
+        Self {
+            video,
+            title,
+            sharing: Sharing::default(),
+            labels: Labels::default(),
+        }
+    }
+
     pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Self { video, title } = self;
+        let Self {
+            video,
+            title,
+            sharing,
+            labels,
+        } = self;
         at.active_actor()?;
         let mut record = own(at, video)?;
 
@@ -363,6 +411,10 @@ impl EditVideo {
                 moderation::review_again(at, video, &mut record)?;
             }
         }
+        let mut access = sharing.applied_to(record.access);
+        access.labels.is_sensitive |= labels.is_sensitive;
+        access.labels.is_ai_generated |= labels.is_ai_generated;
+        set_access(at, video, &mut record, access)?;
         Ok(Reply::Done)
     }
 }

@@ -249,11 +249,11 @@ impl Served {
         for number in 0..scale.users {
             let secret: [u8; 32] = Sha256::digest(format!("user {number}")).into();
             let token = TokenHash(Sha256::digest(secret).into());
-            let register = model::user::Register {
-                name: format!("user number {number}"),
-                password_hash: "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$aGFzaA".to_owned(),
+            let register = model::registration::Register::new(
+                format!("user number {number}"),
+                "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$aGFzaA".to_owned(),
                 token,
-            };
+            );
             match self.write(None, Operation::Register(register)) {
                 Reply::Registered { user } => self.users.push((user, token)),
                 other => panic!("registering gave {other:?}"),
@@ -398,6 +398,7 @@ fn publish(number: usize) -> Operation {
         title: format!("this is what video number {number} is called"),
         video: blob("video", "video/mp4"),
         cover: blob("cover", "image/jpeg"),
+        ..Publish::default()
     })
 }
 

@@ -335,10 +335,10 @@ impl Boot {
         ];
         jobs.extend(media.all(1));
         jobs.extend(jobs::views::jobs(tuner.views(), Duration::from_millis(250)));
-        let backfill = jobs::backfill::Backfill {
+        let name_index = jobs::name_index::NameIndexer {
             replica: replica.clone(),
         };
-        jobs.push(Box::new(backfill));
+        jobs.push(Box::new(name_index));
         let runner = Runner::new(replica.clone(), self.clock.clone());
         runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
     }

@@ -2,7 +2,7 @@
 //! frequency. Limits are small, so that rare code paths run often.
 use harness::rng::Rng;
 use model::id::NodeId;
-use model::level::LATEST;
+use model::level::{LATEST, OLDEST};
 use raft::options::{Blocking, Limits, Options, Timing};
 use std::time::Duration;
 
@@ -80,7 +80,7 @@ pub(crate) struct Shape {
     /// If true, members come and go in this run; otherwise nodes may lose their disks. Never both,
     /// because a membership change may depend on the lost disk.
     pub(crate) is_resized: bool,
-    /// Number of nodes that begin with a build without feature levels. Their next start upgrades
+    /// Number of nodes that begin with the previous release. Their next start upgrades
     /// them.
     pub(crate) older: u64,
     /// The membership plan chooses the voters.
@@ -150,7 +150,7 @@ impl Shape {
     /// Returns the highest feature level that a node's build knows in its `life`-th process.
     pub(crate) fn level(&self, node: u64, life: u64) -> u32 {
         if node <= self.older && life == 1 {
-            0
+            OLDEST
         } else {
             LATEST
         }
@@ -184,7 +184,6 @@ impl Shape {
             limits: api::RateLimits {
                 register_per_address: free,
                 login_per_address: free,
-                login_per_name: None,
                 upload_per_address: free,
                 upload_per_user: free,
                 write_per_address: free,

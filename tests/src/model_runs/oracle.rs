@@ -3,6 +3,7 @@
 mod accounts;
 mod cluster;
 mod deletion;
+mod import;
 mod media;
 mod moderation;
 mod privacy;
@@ -18,12 +19,11 @@ use model::command::{Command, Operation, Reply, RequestId};
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
-use model::media::PublishVideo;
-use model::privacy::{ShareVideo, Sharing};
+use model::registration::Register;
 use model::slot;
 use model::time::Timestamp;
 use model::token::TokenHash;
-use model::user::{Login, Register, fold_name};
+use model::user::{Login, fold_name};
 use model::verify::Report;
 use model::visibility::{Access, Standing};
 
@@ -121,6 +121,10 @@ pub(super) struct Oracle {
     pub(super) ties: privacy::Ties,
     /// The link of the running command.
     link: Option<u64>,
+    /// Whether the running command is an import, which is exempt from quotas and review.
+    is_import: bool,
+    /// The only user who is ever imported.
+    imported: Option<UserId>,
     pub(super) purges: BTreeSet<model::purge::PurgeId>,
     pub(super) site: site::Site,
     used: BTreeSet<String>,
@@ -216,7 +220,6 @@ impl Oracle {
         self.site.now = now;
         let actor = self.actor(command.actor, now);
         match &command.operation {
-            Operation::Register(it) => self.admission(None).and_then(|_| self.register(it, now)),
             Operation::Login(it) => self.login(it, now),
             Operation::Logout(it) => {
                 let user = actor?;
@@ -226,7 +229,6 @@ impl Oracle {
                 });
                 Ok(Reply::Done)
             }
-            Operation::Publish(it) => self.publish(actor?, it, stamp),
             Operation::Like(it) => self.like(actor?, it.video, true),
             Operation::Unlike(it) => self.like(actor?, it.video, false),
             Operation::AddComment(it) => {
@@ -234,7 +236,6 @@ impl Oracle {
                 Ok(Reply::Commented { comment })
             }
             Operation::AddReply(it) => self.add_reply(actor?, it, stamp),
-            Operation::EditVideo(it) => self.edit_video(actor?, it),
             Operation::MarkRead(it) => self.mark_read(actor?, it),
             Operation::DeleteComment(it) => self.delete_comment(actor?, it),
             Operation::Follow(it) => self.follow(actor?, it.user),
@@ -249,6 +250,7 @@ impl Oracle {
             Operation::ReadNotifications(_) | Operation::SetNotifications(_) => {
                 actor.map(|_| Reply::Done)
             }
+            Operation::Import(it) => Ok(self.import(it, stamp)),
             Operation::RetireBlob(it) => Ok(self.retire(&it.key)),
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
             Operation::Idempotent(it)
@@ -256,7 +258,7 @@ impl Oracle {
                 self.act_once(command, it, actor?, now, request_time)
             }
             other => self
-                .act_on_media(other, &actor, (stamp, now, request_time))
+                .act_on_media(other, &actor, (now, request_time))
                 .or_else(|| push::act(other, &actor))
                 .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))
@@ -310,29 +312,40 @@ impl Oracle {
         Ok(())
     }
 
-    fn grant(&mut self, user: UserId, token: TokenHash, now: u64) {
+    fn grant(&mut self, user: UserId, token: TokenHash, agent: &str, now: u64) {
         let days = self.settings.get("token.lifetime_days");
         let days = days.map_or(90, |days| days.parse().unwrap_or(0));
-        self.agents.remove(&token);
+        self.agents.insert(token, agent.to_owned());
         self.sessions.insert(token, (user, now + days * DAY_MS));
     }
 
-    fn register(&mut self, it: &Register, now: u64) -> Expected {
-        let folded = fold_name(&it.name);
+    fn add_user(
+        &mut self,
+        name: &str,
+        password: &str,
+        token: Option<TokenHash>,
+    ) -> Result<UserId, Rejection> {
+        let folded = fold_name(name);
         let is_taken = |user: &User| fold_name(&user.name) == folded;
         if self.users.iter().any(is_taken) {
             return Err(Rejection::NameTaken);
         }
-        self.is_token_free(it.token)?;
+        token.map_or(Ok(()), |token| self.is_token_free(token))?;
         let id = UserId(numbered(self.users.len() + 1, slot::of_name(&folded)));
         self.users.push(User {
             id,
-            name: it.name.clone(),
-            password: it.password_hash.clone(),
+            name: name.to_owned(),
+            password: password.to_owned(),
             account: accounts::Account::default(),
             standing: Standing::default(),
         });
-        self.grant(id, it.token, now);
+        Ok(id)
+    }
+
+    fn register(&mut self, it: &Register, now: u64) -> Expected {
+        let id = self.add_user(&it.name, &it.password_hash, Some(it.token))?;
+        self.user(id)?.account.codes.clone_from(&it.recovery_codes);
+        self.grant(id, it.token, &it.user_agent, now);
         Ok(Reply::Registered { user: id })
     }
 
@@ -347,7 +360,7 @@ impl Oracle {
         if let Some(new) = &it.rehashed {
             self.users[place].password.clone_from(new);
         }
-        self.grant(it.user, it.token, now);
+        self.grant(it.user, it.token, &it.user_agent, now);
         Ok(Reply::LoggedIn { user: it.user })
     }
 
@@ -381,7 +394,7 @@ impl Oracle {
         }
     }
 
-    /// The time that an entry node gives a request, from level 1 on.
+    /// The time that an entry node gives a request; `None` in a new cluster.
     pub(super) fn request_time(&self) -> Option<u64> {
         (self.level > 0).then_some(self.request_time)
     }
@@ -415,26 +428,15 @@ impl Oracle {
 /// Has the client sent the same? Each upload of a video gets new names and a new cover.
 fn is_same(one: &Operation, other: &Operation) -> bool {
     let upload = |operation: &Operation| match operation {
-        Operation::Publish(it)
-        | Operation::PublishVideo(PublishVideo { publish: it, .. })
-        | Operation::ShareVideo(ShareVideo {
-            video: PublishVideo { publish: it, .. },
-            ..
-        }) => Some((it.title.clone(), it.video.sha256)),
+        Operation::Publish(it) => Some((it.title.clone(), it.video.sha256)),
         _ => None,
     };
     match (one, other) {
         _ if upload(one).is_some() => upload(one) == upload(other),
-        (Operation::UpdateVideo(one), Operation::UpdateVideo(other)) => {
-            let link = other.sharing.link;
-            (
-                &one.edit,
-                Sharing {
-                    link,
-                    ..one.sharing
-                },
-                one.labels,
-            ) == (&other.edit, other.sharing, other.labels)
+        (Operation::EditVideo(one), Operation::EditVideo(other)) => {
+            let mut one = one.clone();
+            one.sharing.link = other.sharing.link;
+            one == *other
         }
         (Operation::CreateUpload(one), Operation::CreateUpload(other)) => {
             one.length == other.length

@@ -14,8 +14,8 @@ use model::account::{
     VerifyEmail,
 };
 use model::cluster::{
-    AdmitNode, Configure, CreateJoinToken, Found, Identity, NodeInfo, RenewNode, Renewal,
-    RetireNode, WithdrawJoinToken,
+    AdmitNode, CreateJoinToken, Found, Identity, NodeInfo, RenewNode, Renewal, RetireNode,
+    WithdrawJoinToken,
 };
 use model::command::{Command, Operation, RequestId};
 use model::comment::{AddComment, AddReply, DeleteComment};
@@ -26,13 +26,14 @@ use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent, fingerprint}
 use model::level;
 use model::message::SendMessage;
 use model::profile::{EditProfile, SetAvatar};
+use model::registration::Register;
 use model::relation::{Follow, Unfollow};
 use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
 use model::token::{EndSession, TokenHash};
-use model::user::{Login, Logout, Register, SignIn, SignUp};
-use model::video::{BlobRef, EditVideo, Publish};
+use model::user::{Login, Logout};
+use model::video::{BlobRef, Publish};
 
 use super::oracle::Oracle;
 
@@ -84,41 +85,35 @@ impl Steps {
         let me = actor
             .and_then(|token| oracle.user_of(token))
             .unwrap_or(UserId(1));
-        // Below their level, new commands are only rejected, so a few are enough.
-        let is_next = |rng: &mut Rng, level, in_thousand| {
-            rng.in_thousand(if oracle.level() >= level {
-                in_thousand
-            } else {
-                5
-            })
-        };
-        let mut operation = if is_next(rng, level::COMMUNITY, 150) {
+        let mut operation = if rng.in_thousand(150) {
             self.privacy_operation(rng, oracle, me)
-        } else if is_next(rng, level::VIEWS, 40) {
+        } else if rng.in_thousand(40) {
             let video = video(rng, oracle);
             oracle.views_operation(rng, video)
-        } else if is_next(rng, level::COMMUNITY, 170) {
+        } else if rng.in_thousand(170) {
             self.moderation_operation(rng, oracle)
-        } else if is_next(rng, level::COMMUNITY, 100) {
+        } else if rng.in_thousand(100) {
             self.site_operation(rng, oracle)
-        } else if is_next(rng, level::NOTIFICATIONS, 50) {
+        } else if rng.in_thousand(50) {
             let (to, video) = (user(rng, oracle), video(rng, oracle));
             super::notifications::operation(rng, to, video)
-        } else if is_next(rng, level::NOTIFICATIONS, 40) {
+        } else if rng.in_thousand(40) {
             push::operation(rng, me)
-        } else if is_next(rng, level::RESUMABLE_UPLOADS, 100) {
+        } else if rng.in_thousand(100) {
             self.upload_operation(rng, oracle, me)
-        } else if is_next(rng, level::ACCOUNTS, 350) {
-            self.level_7_operation(rng, oracle, me)
-        } else if is_next(rng, level::RENDITIONS, 350) {
+        } else if rng.in_thousand(350) {
+            self.account_operation(rng, oracle, me)
+        } else if rng.in_thousand(350) {
             self.media_operation(rng, oracle)
         } else {
             self.operation(rng, oracle)
         };
-        if rng.in_thousand(if self.sent.is_empty() { 400 } else { 2 }) {
-            // Some histories start like a new cluster. Others upgrade with existing data.
+        if oracle.level() == level::UNSET {
+            // Some histories start at the oldest level, and upgrade with existing data.
+            operation = level::raise([level::OLDEST, level::LATEST, level::LATEST][rng.index(3)]);
+        } else if rng.in_thousand(2) {
             operation = level::raise(level::LATEST);
-        } else if oracle.level() >= level::COMMUNITY && rng.in_thousand(70) {
+        } else if rng.in_thousand(70) {
             let me = actor.and_then(|token| oracle.user_of(token));
             operation = deletion::operation(rng, oracle, me.unwrap_or(UserId(1)));
         } else if rng.in_thousand(200) {
@@ -130,9 +125,7 @@ impl Steps {
             let fingerprint = fingerprint(&write.operation);
             // Either form may repeat the other.
             operation = match self.sent.len() % 4 {
-                0 if oracle.level() >= level::FINGERPRINTS => {
-                    Fingerprinted { fingerprint, write }.into()
-                }
+                0 => Fingerprinted { fingerprint, write }.into(),
                 _ => write.into(),
             };
         }
@@ -256,7 +249,7 @@ impl Steps {
     }
 
     /// `me` is the actor. There are so few codes, addresses and images that they often match.
-    fn level_7_operation(&mut self, rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
+    fn account_operation(&mut self, rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
         let user = user(rng, oracle);
         let known = oracle.password_of(me).filter(|_| rng.in_thousand(900));
         let (verified_hash, password_hash) =
@@ -266,15 +259,15 @@ impl Steps {
         let optional = rng.in_thousand(700).then(|| text.clone());
         let address = rng.in_thousand(850).then(|| format!("{}@x", rng.below(2)));
         match rng.below(32) {
-            0 => SignUp {
-                register: self.register(rng, oracle),
+            0 => Register {
                 user_agent: text,
                 recovery_codes: vec![code],
+                ..self.register(rng, oracle)
             }
             .into(),
-            1..4 => SignIn {
-                login: self.login(rng, oracle),
+            1..4 => Login {
                 user_agent: text,
+                ..self.login(rng, oracle)
             }
             .into(),
             4 => {
@@ -329,11 +322,11 @@ impl Steps {
     }
 
     fn register(&mut self, rng: &mut Rng, oracle: &Oracle) -> Register {
-        Register {
-            name: NAMES[rng.index(NAMES.len())].to_owned(),
-            password_hash: "$0".to_owned(),
-            token: self.some_token(rng, oracle),
-        }
+        Register::new(
+            NAMES[rng.index(NAMES.len())].to_owned(),
+            "$0".to_owned(),
+            self.some_token(rng, oracle),
+        )
     }
 
     fn login(&mut self, rng: &mut Rng, oracle: &Oracle) -> Login {
@@ -348,6 +341,7 @@ impl Steps {
             },
             rehashed: rng.in_thousand(300).then(|| format!("${}", rng.below(100))),
             token: self.some_token(rng, oracle),
+            user_agent: String::new(),
         }
     }
 
@@ -364,6 +358,7 @@ impl Steps {
             title,
             video,
             cover,
+            ..Publish::default()
         }
     }
 
@@ -389,7 +384,7 @@ impl Steps {
             zone: String::new(),
         };
         match rng.below(10) {
-            6 => level::raise(u32::try_from(rng.below(u64::from(level::LATEST) + 1)).unwrap_or(1)),
+            6 => level::raise([level::OLDEST, level::LATEST][rng.index(2)]),
             8 => Operation::RenewNode(RenewNode {
                 node: NodeId(rng.below(oracle.nodes() + 2)),
                 renewal: Renewal {
@@ -442,13 +437,7 @@ impl Steps {
                     ("cluster.voters", "5"),
                     ("no.such", "1"),
                 ][rng.index(7)];
-                if rng.in_thousand(500) {
-                    return change_setting(rng, oracle, name, value);
-                }
-                Operation::Configure(Configure {
-                    name: name.to_owned(),
-                    value: value.to_owned(),
-                })
+                change_setting(rng, oracle, name, value)
             }
         }
     }
@@ -471,7 +460,7 @@ fn social_operation(rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
         }
         5 => {
             let (video, title) = (video(rng, oracle), rng.in_thousand(800).then_some(text));
-            EditVideo { video, title }.into()
+            model::compat::EditTitle { video, title }.into()
         }
         _ => {
             let peer = user(rng, oracle);

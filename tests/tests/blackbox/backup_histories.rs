@@ -270,50 +270,6 @@ async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
     plays(&node).await;
 }
 
-/// The fixture has two backups by build 3dda11e, and the log between them: one message in each part.
-#[tokio::test]
-async fn backups_from_before_timelines_are_restored() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let fixture = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/fixtures/backup-3dda11e.tar.gz"
-    );
-    assert!(
-        Command::new("tar")
-            .args(["-xzf", fixture, "-C", path(dir.path())])
-            .status()
-            .expect("tar")
-            .success()
-    );
-    let list = run(&[
-        "backup",
-        "list",
-        "--output",
-        "json",
-        "--from",
-        path(dir.path()),
-    ])
-    .await;
-    let list: Value = serde_json::from_str(&list.expect("a list")).expect("JSON");
-    let (first, new) = (
-        list[0]["name"].as_str().expect("a name"),
-        dir.path().join("new"),
-    );
-    for (flags, messages) in [
-        (&["--drill"][..], 2),
-        (&["--backup", first], 1),
-        (&["--backup", first, "--latest"], 2),
-    ] {
-        let told =
-            run(&[&restore(path(dir.path()), &new)[..], &["--dry-run"], flags].concat()).await;
-        let told = told.expect("restored");
-        assert!(
-            told.contains(&format!(" {messages} messages")),
-            "{flags:?}: {told}"
-        );
-    }
-}
-
 #[tokio::test]
 async fn files_that_are_truncated_or_gone_are_reported() {
     let mut cluster = Cluster::start(1).await;

@@ -1,11 +1,10 @@
 //! Deleting with real processes: operators' commands and backups, an upgraded cluster, and a purge under load.
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, answered, clip};
 use harness::cluster::Node;
-use harness::process::{path, run_within};
+use harness::process::path;
 use harness::wait::{self, PATIENCE};
 use model::command::{Command as LogCommand, RequestId};
 use model::id::UserId;
@@ -22,9 +21,7 @@ use tests::cluster::Cluster;
 
 use crate::accounts::call;
 use crate::backups::{run, says};
-use crate::renditions::{
-    ask, assert_nothing_is_missing, contains, download, restore, sweep, until_backlog,
-};
+use crate::renditions::{ask, assert_nothing_is_missing, restore, sweep, until_backlog};
 use crate::verify::open_state;
 
 const MARKER: &str = "zebrafinch";
@@ -42,7 +39,7 @@ pub(crate) async fn publish(client: &Client, author: &Login, title: &str) -> u64
 }
 
 /// Registers a user whose name and texts are the marker, and ben. Each has a video, and they interact in every
-/// way that level 0 offers. Returns the first user and that user's video.
+/// way that the Douyin API offers. Returns the first user and that user's video.
 async fn populate(client: &Client) -> (Login, u64) {
     let (user, ben) = (client.register(MARKER).await, client.register("ben").await);
     let own = publish(client, &user, MARKER).await;
@@ -62,13 +59,6 @@ async fn until_purged(node: &Node) {
     // This read waits until the node has applied the deletion.
     node.client().get_newest("/douyin/feed/", &[]).await;
     until_backlog(node, "the purge", |it| it["purges"] == json!([])).await;
-}
-
-pub(crate) async fn until_deletion_is_available(node: &Node) {
-    wait::until("the feature level", PATIENCE, || async {
-        (node.ask("status").ok()?["level"] == model::level::LATEST).then_some(())
-    })
-    .await;
 }
 
 /// Asserts that the state of a stopped node has only the documented remains of the marker's user.
@@ -106,7 +96,6 @@ fn assert_only_stubs_remain(data: &Path, user: UserId) {
 async fn an_operator_deletes_and_a_backup_with_stubs_is_restored() {
     let mut cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
-    until_deletion_is_available(node).await;
     let (user, video) = populate(&node.client()).await;
     let delete_video = ["video", "delete", &video.to_string()];
     assert_eq!(ask(node, &delete_video).await, Ok(json!({"id": video})));
@@ -134,54 +123,6 @@ async fn an_operator_deletes_and_a_backup_with_stubs_is_restored() {
     cluster.stop(0).await;
     restore(&cluster, path(&location)).await;
     assert_only_stubs_remain(&cluster.nodes[0].data, UserId(user.id));
-}
-
-#[tokio::test]
-#[ignore = "long: needs build 3dda11e in YIN_BEFORE_RENDITIONS"]
-async fn an_account_from_before_an_upgrade_is_exported_and_deleted_completely() {
-    let old = crate::upgrade::previous_release();
-    let mut cluster = Cluster::start_with(3, |_, node| node.program = Some(old.clone())).await;
-    let (user, _) = populate(&cluster.nodes[0].client()).await;
-    for n in 0..3 {
-        crate::upgrade::restart(&mut cluster, n, None).await;
-    }
-    let node = &cluster.nodes[0];
-    until_deletion_is_available(node).await;
-    until_purged(node).await;
-
-    let password = json!({"password": "secret-1"});
-    let export = call(node, &user.token, "POST /me/exports", password.clone(), 201).await;
-    let (zip, folder) = (
-        cluster.dir.path().join("export.zip"),
-        cluster.dir.path().join("export"),
-    );
-    std::fs::write(&zip, download(&export["url"]).await).expect("written");
-    let mut unzip = Command::new("python3");
-    unzip.args(["-m", "zipfile", "-e", path(&zip), path(&folder)]);
-    run_within(PATIENCE, unzip).await.expect("a valid archive");
-    let files = crate::backups::files_below(&folder);
-    for (name, text) in [
-        ("account.json", MARKER),
-        ("videos/", MARKER),
-        ("comments.json", MARKER),
-        ("messages/", MARKER),
-        (".mp4", "avc1"),
-    ] {
-        let mut named = files.iter().filter(|file| path(file).contains(name));
-        let has_text = named.any(|file| contains(&std::fs::read(file).expect("a file"), text));
-        assert!(has_text, "{name} in {files:?}");
-    }
-
-    call(node, &user.token, "POST /me/deletion", password, 202).await;
-    for node in &cluster.nodes {
-        call(node, &user.token, "GET /me", Value::Null, 401).await;
-        until_purged(node).await;
-    }
-    cluster.verify().await;
-    for n in 0..3 {
-        cluster.stop(n).await;
-        assert_only_stubs_remain(&cluster.nodes[n].data, UserId(user.id));
-    }
 }
 
 /// Returns the changes that add [`LIKES`] users who like `video` to the state of a stopped node.
@@ -278,7 +219,6 @@ fn report(phase: &str, mut latencies: Vec<Duration>) -> Duration {
 #[ignore = "long: purges 100,000 likes, and measures latency"]
 async fn a_video_with_100000_likes_is_deleted_under_load_and_the_purge_survives_a_leader_kill() {
     let mut cluster = Cluster::start(3).await;
-    until_deletion_is_available(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
     let author = client.register("anna").await;
     let (video, other) = (

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
 use crate::accounts::call;
-use crate::deletion::{publish, until_deletion_is_available};
+use crate::deletion::publish;
 
 const TASTES: [&str; 3] = ["#cats", "#cars", "#food"];
 
@@ -27,7 +27,6 @@ async fn taste_groups_are_found_and_a_node_from_a_snapshot_agrees() {
     let config = "[raft]\nsnapshot_entries = 20\nkeep_entries = 2\n[media]\njobs_max = 0\n";
     let mut cluster = Cluster::start_configured(3, config).await;
     let (nodes, client) = (&cluster.nodes, cluster.nodes[0].client());
-    until_deletion_is_available(&nodes[0]).await;
     // Each group has 4 fans and 14 videos. Neither authors nor publish times reveal the groups.
     let (mut fans, mut groups) = (Vec::new(), TASTES.map(|_| Vec::new()));
     for number in 0..12 {

@@ -3,14 +3,13 @@ use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
 use crate::accounts::call;
-use crate::deletion::{publish, until_deletion_is_available};
+use crate::deletion::publish;
 use crate::renditions::ask;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_moderates_before_there_is_an_admin() {
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
-    until_deletion_is_available(node).await;
     let anna = node.client().register("anna").await;
     let video = publish(&node.client(), &anna, "t").await.to_string();
     let (route, id) = (format!("GET /videos/{video}"), anna.id.to_string());

@@ -2,8 +2,8 @@
 use std::time::Instant;
 
 use harness::client::{Login, answered, clip};
-use harness::cluster::{Node, command};
-use harness::process::{path, run_within, words};
+use harness::cluster::Node;
+use harness::process::{path, words};
 use harness::tier;
 use harness::wait::{self, PATIENCE};
 use reqwest::Method;
@@ -256,64 +256,4 @@ async fn a_replaced_cover_is_swept_after_the_last_backup_that_names_it() {
     run(&backup).await.expect("a backup");
     assert_eq!(sweep(&mut cluster).await, 0);
     assert_nothing_is_missing(&cluster.nodes[0]).await;
-}
-
-#[tokio::test]
-#[ignore = "long: needs build 3dda11e in YIN_BEFORE_RENDITIONS"]
-async fn an_upgraded_cluster_cleans_its_videos_and_its_old_backup_stays_restorable() {
-    let old = crate::upgrade::previous_release();
-    let mut cluster = Cluster::start_with(1, |_, node| node.program = Some(old.clone())).await;
-    let node = &cluster.nodes[0];
-    let anna = node.client().register("anna").await;
-    let place = b"\0\0\0\x1afree+12.3456+012.3456/";
-    publish(node, &anna, [HEVC, place].concat()).await;
-    let first_url =
-        node.client().get("/douyin/feed/", &[]).await["video_list"][0]["play_url"].take();
-    assert!(contains(&download(&first_url).await, "+12.3456"));
-    let (data, location) = (node.data.clone(), cluster.dir.path().join("backups"));
-    let mut backup = command(&old);
-    backup.args(["backup", "--data", path(&data), "--to", path(&location)]);
-    run_within(PATIENCE, backup).await.expect("a backup");
-
-    cluster.stop(0).await;
-    cluster.nodes[0].program = None;
-    cluster.run(0);
-    let node = &cluster.nodes[0];
-    node.ready().await;
-    let is_done = |it: &Value| it["uncleaned_videos"] == 0 && unfinished(it) == 0;
-    until_backlog(node, "cleaning and renditions", is_done).await;
-    let video = feed(node).await.remove(0);
-    for url in [&first_url, &video["sources"][0]["url"], &video["play_url"]] {
-        assert!(!contains(&download(url).await, "+12.3456"), "{url}");
-    }
-    assert!(contains(&download(&first_url).await, "avc1"));
-    let site = node
-        .client()
-        .raw(Method::GET, "/v1/site")
-        .send()
-        .await
-        .expect("a response");
-    assert!(
-        !site
-            .text()
-            .await
-            .expect("a body")
-            .contains("max_duration_ms")
-    );
-    assert_eq!(sweep(&mut cluster).await, 2, "the file and the poster");
-    restore(&cluster, path(&location)).await;
-
-    run(&[
-        "backup",
-        "forget",
-        "--to",
-        "before-upgrade",
-        "--data",
-        path(&data),
-    ])
-    .await
-    .expect("forgotten");
-    assert_eq!(sweep(&mut cluster).await, 0);
-    assert_nothing_is_missing(&cluster.nodes[0]).await;
-    cluster.verify().await;
 }

@@ -1,4 +1,4 @@
-//! Upgrades nodes one by one under load, from older builds, and back.
+//! Upgrades from the previous release: its data directory, its backup, and a running cluster.
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,20 +10,13 @@ use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::process::{fatal, run, run_program};
 
+use crate::contract;
 use crate::load::Load;
-use crate::{contract, credentials};
 
-/// Returns the older build, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
+/// Returns release 0.9.0, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
 fn old_yin() -> PathBuf {
     let old = std::env::var_os("YIN_OLD");
     old.expect("set YIN_OLD=$(tests/scripts/old-yin.sh)").into()
-}
-
-/// Returns build 3dda11e, from which the upgrade guide starts.
-pub(crate) fn previous_release() -> PathBuf {
-    let old = std::env::var_os("YIN_BEFORE_RENDITIONS");
-    old.expect("set YIN_BEFORE_RENDITIONS=$(tests/scripts/old-yin.sh 3dda11e)")
-        .into()
 }
 
 pub(crate) async fn restart(cluster: &mut Cluster, n: usize, program: Option<PathBuf>) {
@@ -46,47 +39,9 @@ async fn level_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) {
 }
 
 #[tokio::test]
-#[ignore = "long: needs an older build in YIN_OLD"]
-async fn three_nodes_are_upgraded_one_by_one_under_load_and_one_of_them_back() {
-    let old = old_yin();
-    let mut cluster = Cluster::start_with(3, |_, node| node.program = Some(old.clone())).await;
-    let mut load = Load::begin(&cluster, "upgrade").await;
-    restart(&mut cluster, 0, None).await;
-    level_when(&cluster.nodes[0], "node 2 and 3 to be waited for", |it| {
-        it["level"] != LATEST && it["level_waits_for"] == serde_json::json!([2, 3])
-    })
-    .await;
-    restart(&mut cluster, 1, None).await;
-    // Until all nodes are upgraded, each of them can go back to the old build.
-    restart(&mut cluster, 0, Some(old.clone())).await;
-    restart(&mut cluster, 0, None).await;
-    level_when(&cluster.nodes[0], "node 3 to be waited for", |it| {
-        it["level"] != LATEST && it["level_waits_for"] == serde_json::json!([3])
-    })
-    .await;
-    restart(&mut cluster, 2, None).await;
-    for node in &cluster.nodes {
-        level_when(node, "the feature level to rise", |it| {
-            it["level"] == LATEST
-        })
-        .await;
-    }
-    // The old certificates work until each node has a new one.
-    for node in &cluster.nodes {
-        credentials::renewed(node, 1).await;
-    }
-    load.end().await;
-    for client in cluster.clients() {
-        load.check(&client).await;
-    }
-    cluster.verify().await;
-    the_way_back_is_closed(&mut cluster, old).await;
-}
-
-#[tokio::test]
-#[ignore = "long: needs build 3dda11e in YIN_BEFORE_RENDITIONS"]
+#[ignore = "long: needs release 0.9.0 in YIN_OLD"]
 async fn the_douyin_contract_holds_at_every_step_of_an_upgrade() {
-    let old = previous_release();
+    let old = old_yin();
     let mut cluster = Cluster::start_with(3, |_, node| node.program = Some(old.clone())).await;
     let mut load = Load::begin(&cluster, "upgrade").await;
     contract::check(&cluster, 0).await;
@@ -101,6 +56,8 @@ async fn the_douyin_contract_holds_at_every_step_of_an_upgrade() {
     for (run, (n, program)) in (1..).zip(steps) {
         restart(&mut cluster, n, program).await;
         contract::check(&cluster, run).await;
+        // Old and new nodes must have stored the same bytes.
+        cluster.verify().await;
     }
     for node in &cluster.nodes {
         level_when(node, "the new level", |it| it["level"] == LATEST).await;

@@ -13,7 +13,7 @@ fn fixed_seeds_break_no_law() {
     let figures = run_seeds(1, 300, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     assert!(figures.gaps().is_empty(), "{figures}");
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.
-    let operational = "MarkBucket ClaimBucket ReportTraffic Import StartTimeline ReportBackup";
+    let operational = "MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup";
     assert_eq!(figures.untested().join(" "), operational);
 }
 

@@ -38,16 +38,14 @@ impl Sweeper {
     /// [`Error`] when the bucket does not answer, or this machine cannot read its state.
     pub async fn audit(&self) -> Result<BlobAudit, Error> {
         let view = self.read(Consistency::Local).await?.view;
-        let own = self.folders(bucket::known(&view)?.is_claimed);
+
         let (mut found, mut orphaned) = (0, 0);
-        // A folder that other clusters may use has no orphans of ours, but perhaps our videos.
-        for folder in self.folders(true) {
+        for folder in self.folders() {
             let mut keys = self.blobs.list(&folder);
             while let Some((key, age_s)) = keys.try_next().await? {
                 if bucket::is_used(&view, &key)? {
                     found += 1;
-                } else if own.contains(&folder)
-                    && (self.blobs.on_disk().is_none() || super::local::is_known(&view, &key)?)
+                } else if (self.blobs.on_disk().is_none() || super::local::is_known(&view, &key)?)
                     && !self.is_needed(&view, &key, Duration::from_secs(age_s))?
                 {
                     orphaned += 1;

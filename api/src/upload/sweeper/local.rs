@@ -34,7 +34,7 @@ impl Sweeper {
             self.age_min
         };
         let view = self.read(Consistency::Linearizable).await?.view;
-        let folders = self.folders(false);
+        let folders = self.folders();
         for (key, age_s) in disk.unconfirmed().await? {
             if is_known(&view, &key)? || !folders.iter().any(|folder| key.starts_with(folder)) {
                 disk.confirm(&key).await?;

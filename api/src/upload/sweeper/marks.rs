@@ -17,7 +17,7 @@
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use model::bucket::{self, Bucket, ClaimBucket, Mark, MarkBucket};
+use model::bucket::{self, Bucket, Mark, MarkBucket};
 use model::command::Operation;
 use raft::interface::Consistency;
 
@@ -37,15 +37,11 @@ impl Sweeper {
     }
 
     /// Records an operator's word that no other cluster uses this cluster's id: marks that the log lacks are
-    /// deleted, and sweeps go on. `old_names` says the same of the blobs without a cluster's id: from now on
-    /// those are swept too.
+    /// deleted, and sweeps go on.
     ///
     /// # Errors
-    /// [`Error`] when the log or the bucket does not answer, or before feature level 1.
-    pub async fn claim(&self, old_names: bool) -> Result<(), Error> {
-        if old_names {
-            self.write(Operation::ClaimBucket(ClaimBucket {})).await?;
-        }
+    /// [`Error`] when the log or the bucket does not answer.
+    pub async fn claim(&self) -> Result<(), Error> {
         self.mark().await?;
         let (known, found) = self.marks().await?;
         self.delete_marks(&known, found).await
@@ -66,14 +62,13 @@ impl Sweeper {
     }
 
     /// Deletes this cluster's older marks. Returns whether the bucket was claimed.
-    pub(super) async fn check_marks(&self) -> Result<bool, Error> {
+    pub(super) async fn check_marks(&self) -> Result<(), Error> {
         let (known, found) = self.marks().await?;
         let own: Vec<_> = known.marks.iter().copied().map(name).collect();
         if found.iter().any(|mark| !own.contains(mark)) {
             return Err(Error::Shared);
         }
-        self.delete_marks(&known, found).await?;
-        Ok(known.is_claimed)
+        self.delete_marks(&known, found).await
     }
 
     /// The marks in the log, and the names of those in the bucket.

@@ -235,12 +235,6 @@ fn comments(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value
             "created_at": Time(comment.created),
         })
     };
-    // After an upgrade, the index is incomplete for a while. A list that began without it also ends without it.
-    if from.first() == Some(&key::CommentOn::TAG) || !model::purge::are_comments_indexed(view)? {
-        return page::<key::CommentOn, _>(view, (), from, |key, comment| {
-            Ok((comment.author == user).then(|| describe(key.video, key.comment.0, comment)))
-        });
-    }
     page::<key::CommentBy, _>(view, user, from, |key, video| {
         let comment = Newest(key.comment);
         let stored = view.read(&key::CommentOn { video, comment })?;
@@ -349,85 +343,4 @@ fn file(stem: &str, blob: BlobRef) -> (String, BlobRef) {
         format!("{stem}.{}", url::extension(&blob.content_type)),
         blob,
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use model::memory::Memory;
-    use model::purge::PurgeId;
-    use model::record::Record;
-    use model::time::Timestamp;
-
-    use super::*;
-
-    const COMMENTS: u64 = 1_200;
-
-    /// Returns a state in which users 0 and 1 have commented in turn. Without `is_indexed`, the backfill of the
-    /// index has not begun.
-    fn state(is_indexed: bool) -> SharedView {
-        let mut pairs = Vec::new();
-        for number in 0..COMMENTS {
-            let (author, video, id) = (UserId(number % 2), VideoId(number % 7), CommentId(number));
-            let comment = record::Comment {
-                author,
-                text: number.to_string(),
-                created: Timestamp(1),
-                reply_to: None,
-                reply_count: 0,
-            };
-            pairs.push((
-                key::CommentOn {
-                    video,
-                    comment: Newest(id),
-                }
-                .encode(),
-                comment.encode(),
-            ));
-            if is_indexed {
-                pairs.push((
-                    key::CommentBy {
-                        author,
-                        comment: id,
-                    }
-                    .encode(),
-                    video.encode(),
-                ));
-            }
-        }
-        if !is_indexed {
-            let PurgeId { part, owner, video } = PurgeId::COMMENT_INDEX;
-            pairs.push((key::QueuedPurge { part, owner, video }.encode(), Vec::new()));
-        }
-        let mut memory = Memory::default();
-        memory.commit(
-            pairs
-                .into_iter()
-                .map(|(key, value)| (key, Some(value)))
-                .collect(),
-        );
-        Arc::new(memory)
-    }
-
-    #[test]
-    fn all_comments_are_listed_once_before_during_and_after_the_backfill() {
-        for indexed in [[false, false], [false, true], [true, true]] {
-            let [first, later] = indexed.map(state);
-            let mut page = comments(&first, UserId(0), Vec::new()).unwrap();
-            let mut items = page.items;
-            assert!(page.next.is_some());
-            while let Some(from) = page.next {
-                page = comments(&later, UserId(0), from).unwrap();
-                items.extend(page.items);
-            }
-            let texts = items.iter().map(|item| item["text"].as_str().unwrap());
-            let mut numbers: Vec<u64> = texts.map(|text| text.parse().unwrap()).collect();
-            numbers.sort_unstable();
-            assert!(
-                numbers.into_iter().eq((0..COMMENTS).step_by(2)),
-                "{indexed:?}"
-            );
-        }
-    }
 }

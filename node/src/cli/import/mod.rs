@@ -1,9 +1,8 @@
 //! `yin import`: sends the data of another system to a running cluster, and prints a report.
 mod transfer;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use model::level;
 
 use crate::admin::protocol::StatusResponse;
 use crate::cli::client::{self, AdminArgs};
@@ -57,13 +56,8 @@ pub(crate) struct GoyinArgs {
 /// # Errors
 /// When a source cannot be read, or the node does not respond. Records imported until then are kept.
 pub(crate) async fn run(flags: &GoyinArgs) -> Result<()> {
-    let status: StatusResponse = client::get(&flags.admin.data, "/status").await?;
-    ensure!(
-        status.level >= level::IMPORTS,
-        "the cluster is at feature level {}, but imports require {}: upgrade all nodes to this build first",
-        status.level,
-        level::IMPORTS
-    );
+    // Fails early if the node is not running.
+    client::get::<StatusResponse>(&flags.admin.data, "/status").await?;
     let files = VideoFiles::open(&flags.videos)?;
     let (mysql, redis) = (flags.mysql.clone(), flags.redis.clone());
     let reading = tokio::task::spawn_blocking(move || import::read(&mysql, &redis));

@@ -65,7 +65,7 @@ struct Leaf {
 impl Job for OrderCertificate {
     fn spec(&self) -> Spec {
         let spec = Spec::every_node("order-https-certificate").every(Duration::from_secs(1));
-        spec.from_level(model::level::ACME)
+        spec
     }
 
     async fn work(&mut self) -> Result<Progress> {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use api::Https;
 use api::seam::SystemRandom;
 use jobs::Job;
-use jobs::backfill::Backfill;
 use jobs::media::MediaJobs;
+use jobs::name_index::NameIndexer;
 use jobs::purge::Purger;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
@@ -176,7 +176,7 @@ impl RunningNode {
         jobs.extend(self.bucket.reclaim_job(self.sweeper.clone(), disks));
         jobs.extend(self.scrub().jobs());
         jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
-        jobs.push(Box::new(Backfill { replica: replica() }));
+        jobs.push(Box::new(NameIndexer { replica: replica() }));
         let settings = &self.services.settings;
         jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
         jobs.push(Push::job(replica(), settings.clone()));

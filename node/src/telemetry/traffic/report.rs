@@ -9,7 +9,7 @@ use jobs::{Job, Progress, Spec};
 use model::command::{Operation, Reply};
 use model::id::NodeId;
 use model::time::Timestamp;
-use model::{level, traffic};
+use model::traffic;
 use raft::clock::Clock;
 use raft::replica::Replica;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -61,9 +61,7 @@ impl ReportTraffic {
 #[async_trait]
 impl Job for ReportTraffic {
     fn spec(&self) -> Spec {
-        Spec::every_node("report-traffic")
-            .from_level(level::TRAFFIC)
-            .first_retry(REPORT_EVERY)
+        Spec::every_node("report-traffic").first_retry(REPORT_EVERY)
     }
 
     async fn work(&mut self) -> Result<Progress> {

@@ -2,12 +2,10 @@
 //! acknowledged, and waits at the start of a term until the leases of earlier leaders have expired.
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use model::level;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep, timeout_at};
 use transport::network::PeerId;
@@ -225,24 +223,10 @@ async fn until_open(core: &Core, deadline: Instant) -> Option<u64> {
     is_open.ok()?.ok().map(|led| led.term)
 }
 
-/// May `node` hold sessions? Every member must know what a lease is. And only members may have one, because
-/// the next leader asks no other nodes.
+/// Returns whether `node` may hold sessions. Only members may, because the next leader queries no other nodes.
 fn may_hold(core: &Core, node: u64) -> bool {
-    let is_member = || {
-        let stored = core.applied.durability.membership();
-        stored.is_ok_and(|stored| stored.membership().get_node(&node).is_some())
-    };
-    is_on(core) && is_member()
-}
-
-/// Does the feature level allow leases, as far as this node has applied the log?
-pub(super) fn is_on(core: &Core) -> bool {
-    let known = &core.sessions.is_on;
-    if !known.load(Ordering::Relaxed) {
-        let is_on = core.level().is_ok_and(|it| it >= level::SESSION_LEASES);
-        known.store(is_on, Ordering::Relaxed);
-    }
-    known.load(Ordering::Relaxed)
+    let stored = core.applied.durability.membership();
+    stored.is_ok_and(|stored| stored.membership().get_node(&node).is_some())
 }
 
 /// What came of revocations.
@@ -318,10 +302,6 @@ async fn open(core: &Core, term: u64) {
     let mut yielding: FuturesUnordered<_> = yielding
         .map(|node| async move { (node, yield_at(core, node, term).await) })
         .collect();
-    let were_off = were_off(core);
-    tokio::pin!(were_off);
-    let mut is_level_known = false;
-    let mut untracked_until = Duration::ZERO;
     loop {
         let (now, opens_at) = (clock.since_boot(), opening.opens_at());
         if now >= opens_at {
@@ -329,14 +309,6 @@ async fn open(core: &Core, term: u64) {
         }
         tokio::select! {
             biased;
-            were_off = &mut were_off, if !is_level_known => {
-                is_level_known = true;
-                if were_off {
-                    // There are no leases. But reads for which nodes asked may still be under way.
-                    untracked_until = now + wait;
-                    break;
-                }
-            }
             Some((node, answer)) = yielding.next(), if !yielding.is_empty() => {
                 if let Some(answer) = answer {
                     opening.yielded(node, &answer, clock.since_boot());
@@ -348,7 +320,7 @@ async fn open(core: &Core, term: u64) {
     let mut state = core.sessions.lock();
     state.table = Some(TermTable {
         term,
-        table: LeaseTable::new(wait, untracked_until),
+        table: LeaseTable::new(wait),
     });
     drop(state);
     core.sessions.led.send_modify(|led| {
@@ -389,17 +361,4 @@ async fn yield_at(core: &Core, node: u64, term: u64) -> Option<Yielded> {
         .network
         .request(PeerId(node), service::YIELD, body, within);
     codec::decode(service::YIELD.name, &asking.await.ok()?).ok()
-}
-
-/// Does the cluster's feature level not allow leases yet? Returns false if that cannot be told.
-async fn were_off(core: &Core) -> bool {
-    let Ok(raft) = core.raft() else {
-        return false;
-    };
-    let Ok(confirmed) = read_index::confirm(&raft).await else {
-        return false;
-    };
-    // Before that, this node may not know of the latest level.
-    let deadline = Instant::now() + core.election();
-    core.applied.progress.reach(confirmed.index, deadline).await && !is_on(core)
 }

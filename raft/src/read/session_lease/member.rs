@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use model::token::TokenHash;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout_at};
-use transport::network::{Error as NetworkError, PeerId};
+use transport::network::PeerId;
 
 use super::SessionKey;
 use super::holder::ReadPermission;
@@ -20,9 +20,7 @@ use crate::codec;
 use crate::core::{Core, Leadership};
 use crate::interface::{Error, Reading};
 use crate::leader_breaker::{self, RequestOrigin};
-use crate::message::{
-    ReadIndex, Revocation, Revoked, SessionGrant, SessionResponse, Yielded, service,
-};
+use crate::message::{Revocation, Revoked, SessionResponse, Yielded, service};
 use crate::read::pacer::Pacer;
 
 /// Reads that may wait for a question; more are refused.
@@ -285,7 +283,7 @@ async fn ask(core: &Core, sessions: Vec<SessionKey>) -> Vec<Option<ReadPermissio
 
 async fn ask_leader(
     core: &Core,
-    Leadership { term, leader }: Leadership,
+    Leadership { leader, .. }: Leadership,
     sessions: &[SessionKey],
 ) -> Option<SessionResponse> {
     let (leader, within) = (leader?, core.election());
@@ -297,23 +295,6 @@ async fn ask_leader(
     let asking = core.network.request(peer, service::SESSIONS, body, within);
     match asking.await {
         Ok(answer) => codec::decode(service::SESSIONS.name, &answer).ok(),
-        // The leader's build does not know the question. Then there are no leases, and a read index is
-        // enough.
-        Err(NetworkError::Refused { .. }) if !leader::is_on(core) => {
-            let body = codec::encode(&());
-            let asking = core
-                .network
-                .request(peer, service::READ_INDEX, body, within);
-            match codec::decode(service::READ_INDEX.name, &asking.await.ok()?) {
-                Ok(ReadIndex::At(index)) => Some(SessionResponse::Given {
-                    term,
-                    index,
-                    lease: None,
-                    sessions: vec![SessionGrant::Once; sessions.len()],
-                }),
-                _ => None,
-            }
-        }
         Err(error) => {
             tracing::debug!(%error, leader, "the leader did not respond to a session lease request");
             None

@@ -93,14 +93,14 @@ pub(crate) struct Revocations {
 }
 
 impl LeaseTable {
-    /// Begins a term. `untracked_until`: until then, nodes may use what an earlier leader granted.
-    pub(crate) fn new(wait: Duration, untracked_until: Duration) -> Self {
+    /// Begins a term.
+    pub(crate) fn new(wait: Duration) -> Self {
         Self {
             wait,
             last_number: 0,
             nodes: BTreeMap::new(),
             sessions: BTreeMap::new(),
-            untracked_until,
+            untracked_until: Duration::ZERO,
             swept: None,
             barred: BTreeSet::new(),
         }
@@ -419,7 +419,7 @@ mod tests {
 
     #[test]
     fn a_client_that_moves_takes_its_session_along() {
-        let mut table = LeaseTable::new(WAIT, ms(0));
+        let mut table = LeaseTable::new(WAIT);
         let (grant, holders) = ask(&mut table, 2, ms(0));
         assert!(is_holder(grant) && holders.is_empty());
         for renewed in [500, 1_000] {
@@ -437,7 +437,7 @@ mod tests {
 
     #[test]
     fn a_silent_holder_keeps_its_session_until_its_lease_is_over() {
-        let mut table = LeaseTable::new(WAIT, ms(0));
+        let mut table = LeaseTable::new(WAIT);
         ask(&mut table, 2, ms(0));
         table.ask(2, &[], true, ms(700));
         let silent = table.write(3, &[ANN], ms(1_000));
@@ -457,7 +457,7 @@ mod tests {
 
     #[test]
     fn only_another_nodes_write_takes_a_session_back() {
-        let mut table = LeaseTable::new(WAIT, ms(0));
+        let mut table = LeaseTable::new(WAIT);
         ask(&mut table, 2, ms(0));
         assert!(table.write(2, &[ANN], ms(10)).is_empty());
         assert!(table.write(3, &[SessionKey(9)], ms(10)).is_empty());
@@ -472,7 +472,8 @@ mod tests {
 
     #[test]
     fn nodes_without_a_lease_read_once() {
-        let mut table = LeaseTable::new(WAIT, ms(100));
+        let mut table = LeaseTable::new(WAIT);
+        table.untracked_until = ms(100);
         assert_eq!(ask(&mut table, 2, ms(50)).0, SessionGrant::Once);
         assert!(is_holder(ask(&mut table, 2, ms(100)).0));
         assert_eq!(table.bar(2), ms(900));
@@ -485,7 +486,7 @@ mod tests {
 
     #[test]
     fn a_full_table_refuses_sessions_and_idle_ones_make_room() {
-        let mut table = LeaseTable::new(WAIT, ms(0));
+        let mut table = LeaseTable::new(WAIT);
         let all: Vec<SessionKey> = (0..=SESSIONS_MAX as u64).map(SessionKey).collect();
         let taken = table.ask(2, &all, true, ms(0));
         let grants = table.answer(2, &all, &taken, ms(0));

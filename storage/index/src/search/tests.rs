@@ -5,9 +5,9 @@ use model::deletion::{DeleteVideo, ForceDelete};
 use model::favorite::{Like, Unlike};
 use model::memory::Memory;
 use model::profile::EditProfile;
+use model::registration::Register;
 use model::time::Timestamp;
 use model::token::TokenHash;
-use model::user::Register;
 use model::video::{BlobRef, EditVideo, Publish};
 
 use super::*;
@@ -28,11 +28,8 @@ impl World {
         };
         world.run(None, model::level::raise(model::level::LATEST));
         for (number, name) in (0..).zip(names) {
-            let register = Register {
-                name: (*name).to_owned(),
-                password_hash: String::new(),
-                token: TokenHash([number; 32]),
-            };
+            let register =
+                Register::new((*name).to_owned(), String::new(), TokenHash([number; 32]));
             world.run(None, register);
         }
         let videos = titles.iter().map(|it| world.publish(it)).collect();
@@ -64,6 +61,7 @@ impl World {
             title: title.to_owned(),
             video,
             cover,
+            ..Publish::default()
         };
         match self.run(Some(0), publish) {
             Reply::Published { video, .. } => video,
@@ -128,7 +126,7 @@ fn results_follow_likes_edits_and_deletions() {
     check(&world, "mao", ";猫王|猫;");
 
     let (video, title) = (videos[2], Some("#狗".to_owned()));
-    world.run(Some(0), EditVideo { video, title });
+    world.run(Some(0), EditVideo::title(video, title));
     world.run(Some(0), DeleteVideo { video: videos[0] });
     let (display_name, bio) = (Some("小狗".to_owned()), None);
     world.run(Some(1), EditProfile { display_name, bio });
@@ -143,7 +141,7 @@ fn the_oldest_videos_make_room() {
     let (mut world, videos) = World::new(&["a"], &["#first", "#first too"]);
     (1..CAPACITY).for_each(|_| _ = world.publish("x"));
     let (video, title) = (videos[0], Some("#first again".to_owned()));
-    world.run(Some(0), EditVideo { video, title });
+    world.run(Some(0), EditVideo::title(video, title));
     assert_eq!(world.find("first"), ["#first too", "", "first 1"]);
 }
 

@@ -63,7 +63,7 @@ impl IssueServiceToken {
         token::check_unused(at, self.token)?;
         let user = match user::named(&at.db, &self.name)? {
             Some(user) if at.db.has(&key::ServiceAccount { user })? => user,
-            _ => user::import(at, self.name, self.password_hash, at.stamp)?,
+            _ => user::create(at, self.name, self.password_hash, at.stamp)?,
         };
         let promote = Decide {
             subject: Some(Subject::User(user)),

@@ -93,18 +93,9 @@ impl<V: View> Step<'_, '_, V> {
             }
             (Part::References, 0) => self.delete_shared(|key: &key::FavoriteEnded| key.user),
             (Part::References, 1) => self.delete_shared(|key: &key::FollowEnded| key.followee),
-            (Part::References, 2..) if self.at.totals.level < crate::level::NOTIFICATIONS => {
-                return Ok(None);
-            }
             // In this order, because reading a notification moves it from the first kind to the second.
             (Part::References, 2) => self.remove_actors::<key::UnreadNotification>(),
             (Part::References, 3) => self.remove_actors::<key::ReadNotification>(),
-            (Part::CommentIndex, 0) => self.each((), |step, key: key::CommentOn, record| {
-                let (author, comment) = (record.author, key.comment.0);
-                let index = key::CommentBy { author, comment };
-                step.at.db.put(&index, &key.video);
-                Ok(())
-            }),
             _ => return Ok(None),
         };
         has_ended.map(Some)
@@ -321,7 +312,7 @@ impl<V: View> Step<'_, '_, V> {
                 &PurgeId::of_user(Part::References, owner).key(),
                 &self.pending,
             ),
-            Part::Comments | Part::References | Part::CommentIndex => return Ok(()),
+            Part::Comments | Part::References => return Ok(()),
         }
         // The owner's counters reach zero with the last of these purges.
         let counts = key::UserCount { user: owner };

@@ -23,7 +23,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             audit.expect_that(&key, &key::VideoById { video }, claim, move |it| {
                 it.author == owner && it.access.state == VideoState::Deleted
             })?;
-        } else if key != PurgeId::COMMENT_INDEX.key() {
+        } else {
             let claim = "the user whose data this purge removes";
             audit.expect_that(&key, &key::UserById { user: owner }, claim, move |it| {
                 video.0 == 0 && (part == Part::Comments || it.standing.state == UserState::Deleted)

@@ -4,7 +4,7 @@ use super::cursor::Cursor;
 use crate::error::Fault;
 use crate::key::{self, Key as _};
 use crate::outbox::{self, Hook};
-use crate::quota::{self, counted_size};
+use crate::quota::counted_size;
 use crate::read::Read;
 use crate::registration::invitation_key;
 use crate::view::View;
@@ -28,7 +28,6 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 }
 
 fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
-    let counted_until = quota::counted_until(audit.view)?;
     let mut sizes = Cursor::<key::SizeOf, _>::new(audit.view, |key| key.user);
     let mut sums = Cursor::<key::StoredBy, _>::new(audit.view, |key| key.user);
     for entry in audit.view.list::<key::UserById>((), None) {
@@ -51,8 +50,8 @@ fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     sums.finish(audit)?;
     for entry in audit.view.list::<key::VideoById>((), None) {
         let (key @ key::VideoById { video }, record) = entry?;
-        let is_counted = counted_until.is_none_or(|last| video <= last);
-        if let Some(size) = counted_size(&record).filter(|_| is_counted) {
+
+        if let Some(size) = counted_size(&record) {
             let user = record.author;
             audit.expect(&key, &key::SizeOf { user, video }, size)?;
         }

@@ -4,11 +4,10 @@ use super::cursor::Cursor;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::key::{self, Newest};
-use crate::level::LATEST;
 use crate::purge::Part;
 use crate::read::Read;
 use crate::record::{Account, Token, User, UserCounts};
-use crate::user::stored_forms;
+use crate::user::canonical_name;
 use crate::view::View;
 use crate::visibility::{UserState, VideoState};
 
@@ -25,7 +24,8 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         if is_deleted {
             super::deletion::user(audit, key.user, &record)?;
         } else {
-            check_name_index(audit, &key, stored_forms(&record.name, LATEST))?;
+            let folded = canonical_name(&record.name);
+            audit.expect(&key, &key::UserByName { folded }, key.user)?;
         }
         if let Some(tag) = record.avatar {
             let avatar = key::AvatarOf {
@@ -259,35 +259,13 @@ fn compare_counts<V: View>(
     );
 }
 
-/// Checks that one of `forms` of a name leads to its user. The form depends on the feature level at which
-/// the user registered.
-fn check_name_index<V: View>(
-    audit: &mut Audit<'_, V>,
-    key: &key::UserById,
-    mut forms: Vec<String>,
-) -> Result<(), Fault> {
-    let folded = forms.pop().unwrap_or_default();
-    let by_name = key::UserByName { folded };
-    if forms.is_empty() {
-        return audit.expect(key, &by_name, key.user);
-    }
-    let source = key.clone();
-    audit.lookup(&by_name, move |audit, found| {
-        if found == Some(source.user) {
-            return Ok(());
-        }
-        check_name_index(audit, &source, forms)
-    })
-}
-
 fn names<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key, user): (key::UserByName, UserId) = entry?;
         let folded = key.folded.clone();
         let record = key::UserById { user };
         audit.expect_that(&key, &record, "a user of this name", move |record| {
-            record.standing.state != UserState::Deleted
-                && stored_forms(&record.name, LATEST).contains(&folded)
+            record.standing.state != UserState::Deleted && canonical_name(&record.name) == folded
         })?;
     }
     Ok(())

@@ -10,14 +10,12 @@ use crate::read::Read;
 use crate::record::{Video, VideoCounts};
 use crate::view::View;
 use crate::visibility::VideoState;
-use crate::{level, purge};
 
 pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault> {
     let view = audit.view;
     let mut counts = Cursor::new(view, |key: &key::VideoCount| key.video);
     let mut likes = Cursor::new(view, |key: &key::Favorite| key.video);
     let mut comments = Cursor::new(view, |key: &key::CommentOn| key.video);
-    let is_indexed = audit.totals.level >= level::COMMUNITY && purge::are_comments_indexed(view)?;
     for entry in view.list((), None) {
         let (key, record): (key::VideoById, Video) = entry?;
         let id = key.video;
@@ -43,13 +41,11 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
             let count = comment.comment.0.0 >> SLOT_BITS;
             audit.seen.comments = audit.seen.comments.max(count);
             threads::comment(audit, &comment, &record)?;
-            if is_indexed {
-                let index = key::CommentBy {
-                    author: record.author,
-                    comment: comment.comment.0,
-                };
-                audit.expect(&comment, &index, id)?;
-            }
+            let index = key::CommentBy {
+                author: record.author,
+                comment: comment.comment.0,
+            };
+            audit.expect(&comment, &index, id)?;
             let author = key::UserById {
                 user: record.author,
             };

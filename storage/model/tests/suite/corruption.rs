@@ -2,8 +2,9 @@
 use std::collections::BTreeSet;
 
 use expect_test::expect;
+use model::account::CodeHash;
 use model::bucket::{Mark, MarkBucket};
-use model::cluster::{AdmitNode, Configure, CreateJoinToken, Found, RenewNode};
+use model::cluster::{AdmitNode, CreateJoinToken, Found, RenewNode};
 use model::command::Operation;
 use model::comment::{AddComment, AddReply};
 use model::favorite::{Like, Unlike};
@@ -20,6 +21,7 @@ use model::overlay::Changes;
 use model::profile::SetAvatar;
 use model::read::Read as _;
 use model::record::{Conversation, Record, UserCounts, VideoCounts};
+use model::registration::Register;
 use model::relation::{Follow, Unfollow};
 use model::replaced::HoldBlobs;
 use model::sweep::RetireBlob;
@@ -75,8 +77,8 @@ fn world() -> World {
     })];
     world.run("", Operation::Import(Import { records }));
     world.run("alice", crate::upload::operations()[0].clone());
-    add_level_7_data(&mut world, videos[5]);
-    add_level_8_data(&mut world, users[2], videos[5]);
+    add_account_data(&mut world, videos[5]);
+    add_media_data(&mut world, users[2], videos[5]);
     crate::viewing::add_data(&mut world);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
@@ -87,7 +89,8 @@ fn world() -> World {
 }
 
 /// Cleans a video of `author` and gives it a rendition, and adds a video that is processing.
-fn add_level_8_data(world: &mut World, author: UserId, video: VideoId) {
+fn add_media_data(world: &mut World, author: UserId, video: VideoId) {
+    world.remove_media(video);
     let (node, lease, task) = (NodeId(1), 1, Task::Backfill);
     let job = JobId {
         task,
@@ -142,7 +145,7 @@ fn a_replaced_blob_that_is_in_use_or_retired_is_found() {
 }
 
 /// Adds a thread with two replies, an avatar, and a session and recovery codes for a new user.
-fn add_level_7_data(world: &mut World, video: VideoId) {
+fn add_account_data(world: &mut World, video: VideoId) {
     let comments = model::comment::of_video(&world.memory, None, video, None, 1);
     let reply_to = comments.unwrap().unwrap()[0].id;
     for name in ["alice", "bob"] {
@@ -159,8 +162,9 @@ fn add_level_7_data(world: &mut World, video: VideoId) {
     }
     let image = Some(crate::samples::blob("face", "image/jpeg"));
     world.run("bob", SetAvatar { image }.into());
-    let mut samples = crate::samples::operations().into_iter();
-    world.run("", samples.find(|it| it.name() == "SignUp").unwrap());
+    let mut register = Register::new("Al".to_owned(), "$h".to_owned(), token("Al"));
+    register.recovery_codes.push(CodeHash([8; 32]));
+    world.run("", register.into());
 }
 
 /// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.
@@ -186,8 +190,7 @@ fn found_and_configure(world: &mut World) {
     };
     world.run("", Operation::AdmitNode(admit));
     for value in ["true", "false"] {
-        let (name, value) = ("chat.friends_only".to_owned(), value.to_owned());
-        world.run("", Operation::Configure(Configure { name, value }));
+        world.run("", world.setting("chat.friends_only", value));
     }
     world.run(
         "",

@@ -87,7 +87,7 @@ impl Town {
         };
         let first = town.comment("gone", bobs, None);
         town.comment("bob", video, None);
-        town.run("", level::raise(level::ACCOUNTS));
+        town.run("", level::raise(level::LATEST));
         for name in ["gone-a", "gone-b"] {
             let mut image = blob(name, "image/jpeg");
             image.sha256[0] = name.as_bytes()[5];
@@ -101,7 +101,7 @@ impl Town {
                 mailed_to: None,
             },
         );
-        town.run("", level::raise(level::LATEST));
+        town.world.remove_media(video);
         let (cleaned, properties) = (
             Some(blob("gone-clean", "video/mp4")),
             properties(Need::Playable),
@@ -308,11 +308,7 @@ fn racing(user: UserId, video: VideoId) -> [Operation; 10] {
             text: text(),
         }
         .into(),
-        EditVideo {
-            video,
-            title: Some(text()),
-        }
-        .into(),
+        EditVideo::title(video, Some(text())).into(),
         ChooseCover { video, time_ms: 0 }.into(),
         Follow { user }.into(),
         SetBlock { user, is_on: true }.into(),

@@ -43,7 +43,7 @@ pub(crate) fn records() -> (ErasureProgress, JournalEntry) {
 }
 
 #[test]
-fn a_state_from_before_the_level_repeats_later_changes_in_order() {
+fn a_restored_state_repeats_later_changes_in_order() {
     let mut world = World::at(1000);
     let [anna, ben, carl] = ["anna", "ben", "carl"].map(|name| world.register(name));
     let [video, deleted, hidden] = ["a", "b", "c"].map(|title| world.publish("ben", title));
@@ -52,7 +52,7 @@ fn a_state_from_before_the_level_repeats_later_changes_in_order() {
         panic!("no comment");
     };
     let (mut restored, comment) = (world.memory.clone(), comment.id);
-    world.run("ben", level::raise(level::COMMUNITY));
+    world.run("ben", level::raise(level::LATEST));
     let later = world.publish("ben", "unknown to the restored state");
     world.run("ben", DeleteComment { video, comment }.into());
     for video in [deleted, later] {
@@ -113,7 +113,7 @@ fn a_state_from_before_the_level_repeats_later_changes_in_order() {
 #[test]
 fn a_repeated_deletion_frees_its_quota() {
     let mut world = World::at(1000);
-    world.run("", level::raise(level::COMMUNITY));
+    world.run("", level::raise(level::LATEST));
     world.register("anna");
     let video = world.publish("anna", "a");
     let mut restored = world.memory.clone();
@@ -128,7 +128,7 @@ fn a_repeat_gets_the_text_although_only_the_comment_stores_it() {
     let mut world = World::at(1000);
     world.register("anna");
     let video = world.publish("anna", "a");
-    world.run("anna", level::raise(level::COMMUNITY));
+    world.run("anna", level::raise(level::LATEST));
     let text = "secret".to_owned();
     let keyed = Idempotent {
         key: idempotency_key("k"),
@@ -149,7 +149,7 @@ fn a_repeat_gets_the_text_although_only_the_comment_stores_it() {
 #[test]
 fn a_wrong_clock_expires_no_backup() {
     let mut world = World::at(1000);
-    world.run("anna", level::raise(level::COMMUNITY));
+    world.run("anna", level::raise(level::LATEST));
     world.now += 400 * 86_400_000;
     world.run("anna", report());
     let schedule = Schedule::of(&world.memory).unwrap().unwrap();

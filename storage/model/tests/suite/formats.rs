@@ -39,7 +39,8 @@ fn commands_are_encoded_as_ever() {
 
 #[test]
 fn there_is_a_sample_of_each_variant() {
-    all_variants(&samples::operations());
+    let names: Vec<_> = samples::operations().iter().map(Operation::name).collect();
+    assert_eq!(names, Operation::NAMES);
     all_variants(&samples::replies());
     all_variants(&samples::rejections());
 }
@@ -100,8 +101,8 @@ fn records_are_encoded_as_ever() {
     people(&mut out);
     things(&mut out);
     backups(&mut out);
-    level_7(&mut out);
-    level_8(&mut out);
+    accounts(&mut out);
+    media_records(&mut out);
     crate::privacy::records(&mut out);
     crate::viewing::records(&mut out);
     line(&mut out, "Pending", &crate::deletion::pending());
@@ -123,16 +124,22 @@ fn records_are_encoded_as_ever() {
     expect_file!["../records.hex"].assert_eq(&out);
 }
 
+#[test]
+fn the_totals_of_a_new_cluster_of_0_9_are_read() {
+    let totals = record::Totals::decode(&[1, 9, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0]).unwrap();
+    assert_eq!((totals.nodes, totals.request_time), (1, Timestamp(9)));
+}
+
 fn backups(out: &mut String) {
     let mut world = World::at(1000);
-    world.run("", level::raise(level::TIMELINES));
+    world.run("", level::raise(level::LATEST));
     world.run("", Operation::StartTimeline(samples::start_timeline(2)));
     world.run("", Operation::ReportBackup(samples::report_backup()));
     line(out, "Timeline", &timeline::current(&world.memory).unwrap());
     line(out, "BackupStatus", &backup::status(&world.memory).unwrap());
 }
 
-fn level_7(out: &mut String) {
+fn accounts(out: &mut String) {
     let (user, created, text) = (UserId(1025), Timestamp(9), str::to_owned);
     let profile = record::User {
         display_name: text("d"),
@@ -186,7 +193,7 @@ fn level_7(out: &mut String) {
     );
 }
 
-fn level_8(out: &mut String) {
+fn media_records(out: &mut String) {
     let (time, node) = (Timestamp(9), NodeId(3));
     let video = record::Video {
         author: UserId(1025),
@@ -507,7 +514,6 @@ fn rejections_speak() {
     }
     let setting = Rejection::InvalidSetting("x".to_owned());
     assert!(setting.to_string().ends_with(": x"));
-    assert!(matches!(samples::operations()[0], Operation::Register(_)));
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -102,12 +102,10 @@ proptest! {
     #[test]
     fn no_request_runs_twice(
         repeats in prop::collection::vec((0..10_usize, 0..900_000_u64, 0..5_000_000_u64), 1..60),
-        level in 0..=level::LATEST,
+        level in level::OLDEST..=level::LATEST,
     ) {
         let mut world = World::at(10_000_000);
-        if level > 0 {
             world.run("nobody", level::raise(level));
-        }
         world.register("alice");
         let commands: Vec<Command> = (0..10).map(|number| late_publish(&mut world, number)).collect();
         let mut first: Vec<Option<Reply>> = vec![None; 10];
@@ -138,6 +136,7 @@ fn late_publish(world: &mut World, number: usize) -> Command {
         title: "late".to_owned(),
         video: blob(&format!("{number}.mp4"), "video/mp4"),
         cover: blob(&format!("{number}.jpg"), "image/jpeg"),
+        ..Publish::default()
     };
     world.command(Some("alice"), Operation::Publish(publish))
 }

@@ -25,6 +25,7 @@ fn login(world: &mut World, user: UserId, label: &str) -> Reply {
         verified_hash: "$h".to_owned(),
         rehashed: None,
         token: token_of(label),
+        user_agent: String::new(),
     };
     world.run("nobody", Operation::Login(login))
 }
@@ -32,7 +33,7 @@ fn login(world: &mut World, user: UserId, label: &str) -> Reply {
 #[test]
 fn threads_are_limited_and_pages_skip_them_in_bounded_steps() {
     let mut world = World::default();
-    world.run("", level::raise(level::REPLIES));
+    world.run("", level::raise(level::LATEST));
     world.register("alice");
     let (video, text) = (world.publish("alice", "one"), String::new);
     let parents = [(); 3].map(|()| {
@@ -91,7 +92,7 @@ fn threads_are_limited_and_pages_skip_them_in_bounded_steps() {
 #[test]
 fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
     let mut world = World::default();
-    world.run("", level::raise(level::UNREAD_COUNTS));
+    world.run("", level::raise(level::LATEST));
     let (to, peer) = (world.register("alice"), world.register("bob"));
     let send = |_| match world.run(
         "bob",
@@ -182,7 +183,7 @@ fn a_sweep_is_bounded_and_ends() {
 #[test]
 fn a_long_reason_counts_for_each_edit() {
     let mut world = World::default();
-    world.run("nobody", level::raise(level::CLUSTER_SETTINGS));
+    world.run("nobody", level::raise(level::LATEST));
     let mut change = |reason_bytes: usize| {
         let edits = (0..100).map(|number| SettingEdit {
             name: format!("setting{number}"),
@@ -268,15 +269,15 @@ fn authors_take_turns_in_the_job_queue() {
     use model::job::{self, ClaimJob, Task};
 
     let mut world = World::at(1000);
-    world.run("", level::raise(level::RENDITIONS));
+    world.run("", level::raise(level::LATEST));
     let [alice, bob] = ["alice", "bob"].map(|name| world.register(name));
     for (number, name) in ["alice", "alice", "alice", "bob", "bob"]
         .into_iter()
         .enumerate()
     {
         let mut publish = crate::samples::publish_video();
-        publish.publish.video.key = format!("v{number}");
-        publish.publish.cover.key = format!("c{number}");
+        publish.video.key = format!("v{number}");
+        publish.cover.key = format!("c{number}");
         world.run(name, publish.into());
     }
     let mut served = vec![alice];

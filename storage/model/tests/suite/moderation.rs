@@ -51,7 +51,7 @@ pub(crate) fn records(out: &mut String) {
         world.memory.list::<K>((), None).next().unwrap().unwrap().1
     }
     let mut world = World::at(1000);
-    world.run("", level::raise(level::COMMUNITY));
+    world.run("", level::raise(level::LATEST));
     let [alice, _] = ["alice", "bob"].map(|name| world.register(name));
     let video = world.publish("alice", "t");
     populate(&mut world, alice, video);
@@ -102,7 +102,7 @@ fn service() -> Operation {
 #[test]
 fn the_purge_of_a_reported_video_waits_for_a_limited_time() {
     let mut world = World::at(1000);
-    world.run("", level::raise(level::COMMUNITY));
+    world.run("", level::raise(level::LATEST));
     for name in ["anna", "ben"] {
         world.register(name);
     }

@@ -4,11 +4,12 @@ use model::command::Operation;
 use model::error::Rejection;
 use model::favorite::Like;
 use model::id::{UserId, VideoId};
-use model::privacy::{SetPrivacy, ShareVideo, Sharing, UpdateVideo, WithLink};
+use model::privacy::{SetPrivacy, Sharing, WithLink};
 use model::record;
 use model::relation::{AcceptFollower, Follow, RemoveFollower};
 use model::time::Timestamp;
 use model::video::EditVideo;
+use model::video::Publish;
 use model::visibility::{
     Access, Audience, Labels, MessagesFrom, Privacy, Role, Standing, UserState, VideoState,
 };
@@ -38,7 +39,6 @@ pub(crate) fn operations() -> Vec<Operation> {
         comments_off: Some(true),
         link,
     };
-    let edit = EditVideo { video, title: None };
     let operation = Box::new(Like { video }.into());
     let privacy = SetPrivacy {
         is_private: Some(true),
@@ -48,16 +48,17 @@ pub(crate) fn operations() -> Vec<Operation> {
         hides_sensitive: None,
         hides_ai_generated: Some(true),
     };
-    let (video, labels) = (samples::publish_video(), SENSITIVE);
+    let labels = SENSITIVE;
     vec![
-        ShareVideo {
-            video,
+        Publish {
             sharing,
             labels,
+            ..samples::publish_video()
         }
         .into(),
-        UpdateVideo {
-            edit,
+        EditVideo {
+            video,
+            title: None,
             sharing,
             labels,
         }
@@ -115,11 +116,11 @@ pub(crate) fn add_data(world: &mut World, bob: UserId, video: VideoId) {
         audience: Some(Audience::Private),
         ..Sharing::default()
     };
-    let edit = EditVideo { video, title: None };
     world.run(
         "alice",
-        UpdateVideo {
-            edit,
+        EditVideo {
+            video,
+            title: None,
             sharing,
             labels: Labels::default(),
         }
@@ -163,24 +164,17 @@ pub(crate) fn operation(
     };
     let is_on = flag("on").unwrap_or(true);
     Some(match word {
-        "share_video" => ShareVideo {
-            video: crate::scripts::media::publish_video(
-                args,
-                samples::properties(model::media::Need::Nothing),
-            ),
+        "publish" => Publish {
             sharing,
             labels: flag("sensitive").map_or(Labels::default(), |_| SENSITIVE),
+            ..crate::scripts::media::publish(args)
         }
         .into(),
-        "update_video" => {
-            let edit = EditVideo { video, title: None };
-            UpdateVideo {
-                edit,
-                sharing,
-                labels: Labels::default(),
-            }
-            .into()
+        "edit_video" => EditVideo {
+            sharing,
+            ..EditVideo::title(video, args.option("title").map(str::to_owned))
         }
+        .into(),
         "set_privacy" => SetPrivacy {
             is_private: flag("private"),
             hides_likes: flag("hides_likes"),

@@ -6,13 +6,14 @@ use model::account::{
 use model::backup::{
     BackupEvent, BackupFailure, BackupTask, CompletedBackup, ReportBackup, RestorePoint,
 };
-use model::bucket::{ClaimBucket, Mark, MarkBucket};
+use model::bucket::{Mark, MarkBucket};
 use model::cluster::{
-    AdmitNode, Configure, CreateJoinToken, Found, Identity, NodeInfo, RenewNode, Renewal,
-    RetireNode, WithdrawJoinToken,
+    AdmitNode, CreateJoinToken, Found, Identity, NodeInfo, RenewNode, Renewal, RetireNode,
+    WithdrawJoinToken,
 };
 use model::command::{Command, Operation, Reply, RequestId};
 use model::comment::{AddComment, AddReply, DeleteComment, PostedComment};
+use model::compat::ClaimBucket;
 use model::conversation::MarkRead;
 use model::error::Rejection;
 use model::favorite::{Like, Unlike};
@@ -23,7 +24,7 @@ use model::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
 use model::level::RaiseLevel;
-use model::media::{ChooseCover, Need, Properties, PublishVideo, RecordCleaning, Rendition};
+use model::media::{ChooseCover, Need, Properties, RecordCleaning, Rendition};
 use model::message::SendMessage;
 use model::profile::{EditProfile, SetAvatar};
 use model::relation::{Follow, Unfollow};
@@ -34,8 +35,8 @@ use model::time::{AdvanceClock, Timestamp};
 use model::timeline::{Cause, StartTimeline, TimelineId};
 use model::token::{EndSession, SessionId, TokenHash};
 use model::traffic::{Place, ReportTraffic, Traffic};
-use model::user::{Login, Logout, Register, SignIn, SignUp};
-use model::video::{BlobRef, EditVideo, Publish};
+use model::user::{Login, Logout};
+use model::video::{BlobRef, Publish};
 
 /// Returns an operation's name in scripts, for example `add_comment`.
 pub(crate) fn word(operation: &Operation) -> String {
@@ -217,16 +218,14 @@ pub(crate) fn rendition(key: &str) -> Rendition {
     }
 }
 
-pub(crate) fn publish_video() -> PublishVideo {
-    let publish = Publish {
+pub(crate) fn publish_video() -> Publish {
+    Publish {
         title: "t".to_owned(),
         video: blob("v", "video/mp4"),
         cover: blob("c", "image/jpeg"),
-    };
-    PublishVideo {
-        publish,
+
         properties: properties(Need::Playable),
-        needs_cover: false,
+        ..Publish::default()
     }
 }
 
@@ -239,7 +238,6 @@ fn media_operations() -> Vec<Operation> {
     };
     let (cleaned, properties) = (Some(blob("w", "video/mp4")), properties(Need::Smaller));
     vec![
-        publish_video().into(),
         RecordCleaning {
             video,
             cleaned,
@@ -294,7 +292,7 @@ fn social_operations() -> Vec<Operation> {
             text: text("r"),
         }
         .into(),
-        EditVideo {
+        model::compat::EditTitle {
             video,
             title: Some(text("t")),
         }
@@ -310,20 +308,12 @@ fn social_operations() -> Vec<Operation> {
 fn account_operations() -> Vec<Operation> {
     let (user, code) = (UserId(1025), CodeHash([8; 32]));
     let text = str::to_owned;
-    let [Operation::Register(register), Operation::Login(login), ..] = &operations_of_users()[..]
-    else {
-        panic!("the order of variants changed");
-    };
-    let (register, login) = (register.clone(), login.clone());
     vec![
-        SignUp {
-            register,
-            user_agent: text("u"),
-            recovery_codes: vec![code],
-        }
-        .into(),
-        SignIn {
-            login,
+        Login {
+            user,
+            verified_hash: text("$h"),
+            rehashed: Some(text("$i")),
+            token: TokenHash([5; 32]),
             user_agent: text("u"),
         }
         .into(),
@@ -373,26 +363,9 @@ fn account_operations() -> Vec<Operation> {
 
 /// The first variants: `Register` to `SendMessage`.
 fn operations_of_users() -> Vec<Operation> {
-    let token = TokenHash([5; 32]);
     let (user, video, comment) = (UserId(1025), VideoId(2049), CommentId(3073));
     vec![
-        Operation::Register(Register {
-            name: "Al".to_owned(),
-            password_hash: "$h".to_owned(),
-            token,
-        }),
-        Operation::Login(Login {
-            user,
-            verified_hash: "$h".to_owned(),
-            rehashed: Some("$i".to_owned()),
-            token,
-        }),
         Operation::Logout(Logout { everywhere: true }),
-        Operation::Publish(Publish {
-            title: "t".to_owned(),
-            video: blob("v", "video/mp4"),
-            cover: blob("c", "image/jpeg"),
-        }),
         Operation::Like(Like { video }),
         Operation::Unlike(Unlike { video }),
         Operation::AddComment(AddComment {
@@ -431,10 +404,6 @@ fn later_operations() -> Vec<Operation> {
             node: node(6),
         }),
         Operation::RetireNode(RetireNode { node: NodeId(3) }),
-        Operation::Configure(Configure {
-            name: "n".to_owned(),
-            value: "v".to_owned(),
-        }),
         Operation::RaiseLevel(RaiseLevel { to: 1 }),
         Operation::AdvanceClock(AdvanceClock {
             to: Timestamp(300),

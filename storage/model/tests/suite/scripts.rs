@@ -10,7 +10,7 @@
 //! keys. `show all` also shows the remembered reply and the totals. `> again` repeats the last
 //! request. `> actor: idempotent key word …` is a write with a client's own key.
 //!
-//! A script runs at the current feature level. One that tests an upgrade starts at level 0, and has `raise_level latest`.
+//! A script runs at the current feature level. One that contains `raise_level` starts without a level.
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
@@ -68,7 +68,7 @@ fn scripts_play_as_written() {
 fn every_script_reaches_the_current_level() {
     for (path, text) in scripts() {
         let is_current = !text.contains("> raise_level") || text.contains("> raise_level latest");
-        assert!(is_current || path.ends_with("level.txt"), "{path:?}");
+        assert!(is_current, "{path:?}");
     }
 }
 

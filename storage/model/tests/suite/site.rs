@@ -1,20 +1,21 @@
 //! Registration, quotas and webhooks: their samples, script syntax and bounds.
 use model::account::CodeHash;
 use model::command::{Operation, Reply};
+use model::compat::CountVideos;
 use model::error::Rejection;
 use model::id::UserId;
 use model::outbox::{
     self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, QueuedEvent, SetWebhook, Subject, Target, Webhook,
 };
-use model::quota::{self, CountVideos, Daily, DailyUse};
+use model::quota::{Daily, DailyUse};
 use model::record::Record as _;
+use model::registration::Register;
 use model::registration::{
-    CreateInvitation, FIRST_ADMIN, INVITATIONS_MAX, IndexNames, Invitation, Join, NameForms,
+    CreateInvitation, FIRST_ADMIN, INVITATIONS_MAX, IndexNames, Invitation, NameForms,
     WithdrawInvitation,
 };
 use model::setting::{ChangeSettings, SettingEdit};
 use model::time::Timestamp;
-use model::user::{Register, SignUp};
 use model::visibility::Role;
 use model::{key, key::Key as _, level};
 
@@ -106,7 +107,6 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
     let hook = || Hook::ALL.into_iter().find(|it| it.name() == args.word(0));
     let form = args.number("form");
     Some(match word {
-        "join" => join(args.word(0), args.option("invite"), form),
         "index_names" => IndexNames {
             last: user,
             forms: vec![form?],
@@ -162,58 +162,9 @@ pub(crate) fn prepare(world: &mut World) {
 }
 
 #[test]
-fn a_setting_is_validated_only_from_its_level_on() {
-    let change = |world: &mut World, value: &str, seen| {
-        let (name, value) = ("erasure.deadline_s".to_owned(), value.to_owned());
-        let (edits, (author, reason)) =
-            (vec![SettingEdit { name, value, seen }], Default::default());
-        world.run(
-            "",
-            ChangeSettings {
-                edits,
-                author,
-                reason,
-            }
-            .into(),
-        )
-    };
-    let mut world = World::default();
-    world.run("", level::raise(level::RENDITIONS));
-    let default = model::erasure::deadline_ms(&world.memory);
-    assert_eq!(change(&mut world, "soon", 0), Reply::Done);
-    world.run("", level::raise(level::COMMUNITY));
-    assert_eq!(model::erasure::deadline_ms(&world.memory), default);
-    let reply = change(&mut world, "later", 1);
-    assert!(matches!(
-        reply,
-        Reply::Rejected(Rejection::InvalidSetting(_))
-    ));
-}
-
-#[test]
-fn old_videos_are_counted_in_bounded_steps() {
-    let mut world = World::default();
-    let alice = world.register("alice");
-    for number in 0..1_001 {
-        world.publish("alice", &number.to_string());
-    }
-    world.run("", level::raise(level::COMMUNITY));
-    world.publish("alice", "new");
-    for (counted, is_done) in [(1_001, false), (1_002, true)] {
-        world.run("", CountVideos {}.into());
-        assert_eq!(quota::stored_bytes(&world.memory, alice), Ok(counted * 300));
-        assert_eq!(
-            quota::counted_until(&world.memory).unwrap().is_none(),
-            is_done
-        );
-        assert_eq!(world.recount().differences, []);
-    }
-}
-
-#[test]
 fn invitations_and_queues_are_bounded() {
     let (mut world, hook) = (World::default(), Hook::Moderation);
-    world.run("", level::raise(level::COMMUNITY));
+    world.run("", level::raise(level::LATEST));
     for number in 0..=INVITATIONS_MAX {
         let reply = world.run("", invite(&number.to_string(), 1, 5_000, true));
         let is_rejected = reply == Reply::Rejected(Rejection::TooManyInvitations);
@@ -251,13 +202,9 @@ fn invitations_and_queues_are_bounded() {
 
 #[test]
 fn only_the_first_user_with_the_marked_invitation_becomes_an_admin() {
-    for (level, note, first) in [
-        (level::FIRST_ADMIN, FIRST_ADMIN, Role::Admin),
-        (level::FIRST_ADMIN, "a friend", Role::User),
-        (level::COMMUNITY, FIRST_ADMIN, Role::User),
-    ] {
+    for (note, first) in [(FIRST_ADMIN, Role::Admin), ("a friend", Role::User)] {
         let mut world = World::default();
-        world.run("", level::raise(level));
+        world.run("", level::raise(level::LATEST));
         let (name, value, seen) = ("registration".to_owned(), "invite".to_owned(), 0);
         let change = ChangeSettings {
             edits: vec![SettingEdit { name, value, seen }],
@@ -278,31 +225,22 @@ fn only_the_first_user_with_the_marked_invitation_becomes_an_admin() {
                 panic!("{name} cannot register");
             };
             let found = model::moderation::role::effective(&world.memory, user);
-            assert_eq!(found, Ok(role), "{name} at level {level} with {note:?}");
+            assert_eq!(found, Ok(role), "{name} with {note:?}");
         }
         assert_eq!(world.recount().differences, []);
     }
 }
 
 fn join(name: &str, invitation: Option<&str>, form: Option<u64>) -> Operation {
-    let sign_up = SignUp {
-        register: Register {
-            name: name.to_owned(),
-            password_hash: "$old".to_owned(),
-            token: token(name),
-        },
-        user_agent: String::new(),
-        recovery_codes: Vec::new(),
-    };
     let invitation = invitation.map(|label| CodeHash(token(label).0));
-    let name = NameForms {
+    let forms = NameForms {
         own: Vec::from_iter(form),
         conflicting: Vec::from_iter(form),
     };
-    Join {
-        sign_up,
+    Register {
         invitation,
-        name,
+        forms,
+        ..Register::new(name.to_owned(), "$old".to_owned(), token(name))
     }
     .into()
 }

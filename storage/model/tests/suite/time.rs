@@ -1,11 +1,11 @@
-//! Properties of log time and request time from level 1 on, for any behaviour of the clocks.
+//! Properties of log time and request time, for any behaviour of the clocks.
 use model::apply::apply;
 use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::favorite::Like;
 use model::id::VideoId;
 use model::level;
-use model::time::{LEAP_MS_MAX, Timestamp, advance, log_time, request_time};
+use model::time::{AdvanceClock, LEAP_MS_MAX, Timestamp, log_time, request_time};
 use proptest::prelude::*;
 
 use crate::world::World;
@@ -72,7 +72,14 @@ fn two_wrong_leaps_are_not_more_than_one() {
     let right = world.now;
     let leap = |world: &mut World, days: u64| {
         let to = Timestamp(right + days * DAY_MS);
-        world.run("nobody", advance(level::LATEST, to, false))
+        world.run(
+            "nobody",
+            AdvanceClock {
+                to,
+                is_ordered: false,
+            }
+            .into(),
+        )
     };
     assert_eq!(leap(&mut world, 6), Reply::Done);
     assert_eq!(log_time(&world.memory).unwrap().0, right + 6 * DAY_MS);
@@ -86,23 +93,15 @@ fn two_wrong_leaps_are_not_more_than_one() {
     assert_eq!(LEAP_MS_MAX, 7 * DAY_MS);
 }
 
-/// Before level 1 a leader moves log time by its stamp on a sweep of nothing.
-#[test]
-fn level_0_leaps_by_a_sweep_of_nothing() {
-    let mut world = World::at(DAY_MS);
-    world.register("alice");
-    world.now += 60 * DAY_MS;
-    let now = Timestamp(world.now);
-    let leap = world.command(None, advance(0, now, false));
-    assert_eq!(world.apply(leap).reply, Reply::Swept { removed: 0 });
-    assert_eq!(log_time(&world.memory).unwrap(), now);
-    assert_eq!(level::of(&world.memory).unwrap(), 0);
-}
-
 #[test]
 fn a_level_that_this_build_does_not_know_stops_the_replica() {
     let mut world = World::at(1);
-    let command = world.command(None, level::raise(level::LATEST + 1));
-    let fault = apply(&world.memory, command).unwrap_err();
-    assert!(fault.0.contains("start the newer build"), "{fault}");
+    for (level, advice) in [
+        (level::LATEST + 1, "start the newer build"),
+        (level::OLDEST - 1, "with yin 0.9.0"),
+    ] {
+        let command = world.command(None, level::raise(level));
+        let fault = apply(&world.memory, command).unwrap_err();
+        assert!(fault.0.contains(advice), "{fault}");
+    }
 }

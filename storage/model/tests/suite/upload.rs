@@ -3,12 +3,10 @@ use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::VideoId;
 use model::level;
-use model::privacy::{ShareVideo, Sharing};
 use model::time::Timestamp;
 use model::upload::{
     AppendUpload, CreateUpload, EndUpload, Piece, PublishUpload, UPLOADS_MAX, Upload,
 };
-use model::visibility::Labels;
 
 use crate::samples::{self, publish_video};
 use crate::scripts::line::Args;
@@ -23,7 +21,7 @@ pub(crate) const REJECTIONS: [Rejection; 3] = [
 #[rustfmt::skip]
 fn commands(upload: u64, offset: u64, length: Option<u64>, bytes: Option<u64>) -> [Operation; 4] {
     let piece = bytes.map(|bytes| Piece { tag: 7, bytes, checksum: 8 });
-    let video = ShareVideo { video: publish_video(), sharing: Sharing::default(), labels: Labels::default() };
+    let video = publish_video();
     [
         CreateUpload { upload, length, metadata: "m".to_owned(), lifetime_ms: 1_000 }.into(),
         AppendUpload { upload, offset, length, piece }.into(),

@@ -44,7 +44,7 @@ pub(crate) fn add_data(world: &mut World) {
 pub(crate) fn records(out: &mut String) {
     let mut world = World::at(1000);
     let user = world.register("alice");
-    world.run("", level::raise(level::VIEWS));
+    world.run("", level::raise(level::LATEST));
     let mut restored = world.memory.clone();
     add_data(&mut world);
     let view = &world.memory;

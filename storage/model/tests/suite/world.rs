@@ -3,11 +3,14 @@ use model::apply::{Outcome, apply};
 use model::command::{Command, Operation, Reply, RequestId};
 use model::id::{UserId, VideoId};
 use model::idempotency::IdempotencyKey;
+use model::key::{self, Key as _};
 use model::level;
 use model::memory::Memory;
+use model::record::Record as _;
+use model::registration::Register;
+use model::setting::{self, ChangeSettings};
 use model::time::{Timestamp, request_time};
 use model::token::TokenHash;
-use model::user::Register;
 use model::verify::{self, Report};
 use model::video::Publish;
 
@@ -58,9 +61,9 @@ impl World {
         }
     }
 
-    /// Marks a request as an entry node does: by its clock before level 1, then by request time.
+    /// Marks a request as an entry node does: by its clock in a new cluster, then by request time.
     fn issued(&self) -> Timestamp {
-        if level::of(&self.memory).unwrap() < level::CLOCKS {
+        if level::of(&self.memory).unwrap() == level::UNSET {
             return Timestamp(self.now);
         }
         request_time(&self.memory).unwrap()
@@ -82,11 +85,7 @@ impl World {
 
     /// Registers a user. The label of the first token is the user's name.
     pub(crate) fn register(&mut self, name: &str) -> UserId {
-        let register = Register {
-            name: name.to_owned(),
-            password_hash: "$h".to_owned(),
-            token: token(name),
-        };
+        let register = Register::new(name.to_owned(), "$h".to_owned(), token(name));
         match self.run("nobody", Operation::Register(register)) {
             Reply::Registered { user } => user,
             other => panic!("{name} was not registered: {other:?}"),
@@ -98,11 +97,29 @@ impl World {
             title: title.to_owned(),
             video: blob(&format!("{title}.mp4"), "video/mp4"),
             cover: blob(&format!("{title}.jpg"), "image/jpeg"),
+            ..Publish::default()
         };
         match self.run(actor, Operation::Publish(publish)) {
             Reply::Published { video, .. } => video,
             other => panic!("{title} was not published: {other:?}"),
         }
+    }
+
+    /// Makes a video like an imported one, which has no `media` until it is cleaned.
+    pub(crate) fn remove_media(&mut self, video: VideoId) {
+        let mut record = model::video::record(&self.memory, video).unwrap().unwrap();
+        record.media = None;
+        self.memory
+            .commit([(key::VideoById { video }.encode(), Some(record.encode()))].into());
+    }
+
+    /// Returns the command that changes a setting from its current revision.
+    pub(crate) fn setting(&self, name: &str, value: &str) -> Operation {
+        let seen = setting::stored(&self.memory)
+            .unwrap()
+            .get(name)
+            .map_or(0, |it| it.revision);
+        ChangeSettings::one(name, value, seen).into()
     }
 
     pub(crate) fn recount(&self) -> Report {

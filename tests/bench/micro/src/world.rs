@@ -7,8 +7,8 @@ use model::command::Operation;
 use model::id::{UserId, VideoId};
 use model::key;
 use model::read::Read as _;
+use model::registration::Register;
 use model::token::TokenHash;
-use model::user::Register;
 use model::video::{BlobRef, Publish};
 use sha2::{Digest as _, Sha256};
 use storage::state::SharedView;
@@ -77,11 +77,11 @@ pub fn name(number: usize) -> String {
 #[must_use]
 pub fn register(number: usize) -> Operation {
     let password = format!("{:043x}", mix(number as u64));
-    Operation::Register(Register {
-        name: name(number),
-        password_hash: format!("$argon2id$v=19$m=19456,t=2,p=1$c2FsdHNhbHRzYWx0c2Fs${password}"),
-        token: token(number),
-    })
+    Operation::Register(Register::new(
+        name(number),
+        format!("$argon2id$v=19$m=19456,t=2,p=1$c2FsdHNhbHRzYWx0c2Fs${password}"),
+        token(number),
+    ))
 }
 
 /// Returns the command that publishes video `number`.
@@ -101,6 +101,7 @@ pub fn publish(number: usize) -> Operation {
         title: format!("this is what video number {number} is called"),
         video: blob("video", "video/mp4"),
         cover: blob("cover", "image/jpeg"),
+        ..Publish::default()
     })
 }
 

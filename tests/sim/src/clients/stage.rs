@@ -9,7 +9,6 @@ use http::Method;
 use model::cluster::{Found, Identity, NodeInfo};
 use model::command::{Operation, Reply as Replied, RequestId};
 use model::id::NodeId;
-use model::level::LATEST;
 use model::token::TokenHash;
 use model::video::{BlobRef, Publish};
 use raft::interface::{Error, Proposal, Written};
@@ -66,9 +65,7 @@ impl Lobby {
             self.admit_first(&mut rng).await?;
         }
         self.form().await?;
-        if self.shape.older == 0 {
-            self.level_up().await?;
-        }
+        self.level_up().await?;
         let mut users = Vec::new();
         for number in 0..self.shape.clients {
             users.push(self.register(&format!("user{number}")).await?);
@@ -113,11 +110,14 @@ impl Lobby {
         .await
     }
 
-    /// Waits until the feature level has risen, because the old rules hold until then.
+    /// Waits until the feature level is that of the oldest build.
     async fn level_up(&self) -> Step<()> {
         for _ in 0..TRIES {
             let survey = self.doors.on(1, |replica| async move { replica.survey() });
-            if survey.await.is_some_and(|survey| survey.level == LATEST) {
+            if survey
+                .await
+                .is_some_and(|survey| survey.level == self.shape.level(1, 1))
+            {
                 return Ok(());
             }
             sleep(Duration::from_millis(500)).await;
@@ -165,6 +165,7 @@ impl Lobby {
             title: title.to_owned(),
             video: blob(video),
             cover: blob(cover),
+            ..Publish::default()
         }))
     }
 

@@ -207,12 +207,7 @@ impl World {
     /// Seconds, hours (longer than requests are remembered), days or a year.
     fn clock_leap(&mut self) -> i64 {
         let error = self.clock_error();
-        // Builds without feature levels trust their wall clocks, so they get small errors only.
-        let size = if self.shape.older > 0 {
-            0
-        } else {
-            self.faults.below(8)
-        };
+        let size = self.faults.below(8);
         match size {
             0..=3 => error,
             4..=5 => error * 1_000,

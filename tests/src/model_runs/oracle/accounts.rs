@@ -34,20 +34,6 @@ impl Oracle {
         now: u64,
     ) -> Expected {
         match operation {
-            Operation::SignUp(it) => {
-                self.admission(None)?;
-                let reply = self.register(&it.register, now)?;
-                self.agents.insert(it.register.token, it.user_agent.clone());
-                if let Some(user) = self.users.last_mut() {
-                    user.account.codes.clone_from(&it.recovery_codes);
-                }
-                return Ok(reply);
-            }
-            Operation::SignIn(it) => {
-                let reply = self.login(&it.login, now)?;
-                self.agents.insert(it.login.token, it.user_agent.clone());
-                return Ok(reply);
-            }
             Operation::EndSession(it) => {
                 let reply = self.end(actor?, |other| it.session == other.into());
                 let is_none = reply
@@ -183,13 +169,11 @@ impl Oracle {
                 .avatars
                 .push((tag, image.key.clone()));
         }
-        if self.level >= 8 {
-            let avatars = &mut self.user(user)?.account.avatars;
-            let old: Vec<_> = avatars.extract_if(.., |it| Some(it.0) != tag).collect();
-            self.processing
-                .replaced
-                .extend(old.into_iter().map(|it| (it.1, now)));
-        }
+        let avatars = &mut self.user(user)?.account.avatars;
+        let old: Vec<_> = avatars.extract_if(.., |it| Some(it.0) != tag).collect();
+        self.processing
+            .replaced
+            .extend(old.into_iter().map(|it| (it.1, now)));
         self.user(user)?.account.avatar = tag;
         Ok(())
     }

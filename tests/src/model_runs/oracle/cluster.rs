@@ -7,9 +7,6 @@ use model::token::TokenHash;
 
 use super::{DAY_MS, Expected, Oracle, Ticket};
 
-/// The settings that commands read.
-const SETTINGS: [&str; 3] = ["chat.friends_only", "token.lifetime_days", "cluster.voters"];
-
 impl Oracle {
     pub(super) fn act_on_cluster(&mut self, operation: &Operation, now: u64) -> Expected {
         match operation {
@@ -37,18 +34,8 @@ impl Oracle {
                 *retired = true;
                 Ok(Reply::Done)
             }
-            Operation::Configure(it) => {
-                if !SETTINGS.contains(&it.name.as_str()) {
-                    return Err(Rejection::InvalidSetting(String::new()));
-                }
-                self.configure(&it.name, it.value.trim())
-            }
             Operation::ChangeSettings(it) => self.change_settings(it),
             Operation::RaiseLevel(it) => {
-                if self.level < 8 && it.to >= 8 && !self.users.is_empty() {
-                    self.processing.holds.insert("before-upgrade".to_owned(), 0);
-                    self.set("api.upload.duration_s_max", Some("0"));
-                }
                 self.level = self.level.max(it.to);
                 Ok(Reply::Done)
             }

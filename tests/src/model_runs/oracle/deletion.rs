@@ -33,10 +33,6 @@ impl Oracle {
             Operation::ForceDelete(ForceDelete::Video(video)) => self.delete_video(*video),
             Operation::ForceDelete(ForceDelete::Account(user)) => self.delete_account(*user),
             Operation::Purge(it) => self.purge(it.id, now),
-            Operation::RaiseLevel(it) if self.level < 9 && it.to >= 9 && !self.ever.is_empty() => {
-                self.purges.insert(PurgeId::COMMENT_INDEX);
-                return None;
-            }
             _ => return None,
         })
     }
@@ -60,8 +56,7 @@ impl Oracle {
 
     fn purge(&mut self, id: PurgeId, now: u64) -> Expected {
         let PurgeId { part, owner, video } = id;
-        let waits = part == Part::Comments && self.purges.contains(&PurgeId::COMMENT_INDEX);
-        if waits || !self.purges.remove(&id) {
+        if !self.purges.remove(&id) {
             return Err(Rejection::JobTaken);
         }
         let mut files = Vec::new();
@@ -107,7 +102,6 @@ impl Oracle {
                 });
             }
             Part::References => self.purges.retain(|it| it.part != part || it.owner < owner),
-            Part::CommentIndex => {}
         }
         self.processing
             .replaced

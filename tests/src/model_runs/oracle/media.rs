@@ -5,7 +5,7 @@ use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
 use model::job::{ClaimJob, JobId, JobResult, Task};
-use model::media::{Media, Need, Properties, PublishVideo, RecordCleaning, Status};
+use model::media::{Media, Need, Properties, RecordCleaning, Status};
 use model::time::Timestamp;
 use model::visibility::VideoState;
 
@@ -27,13 +27,10 @@ impl Oracle {
         &mut self,
         operation: &Operation,
         actor: &Result<UserId, Rejection>,
-        (stamp, now, time): (Timestamp, u64, u64),
+        (now, time): (u64, u64),
     ) -> Option<Expected> {
         let actor = actor.clone();
         let done = match operation {
-            Operation::PublishVideo(it) => {
-                return Some(actor.and_then(|author| self.publish_video(author, it, stamp, time)));
-            }
             Operation::ClaimJob(it) => return Some(self.claim(it, time)),
             Operation::SettleJobs(_) => return Some(self.settle(time)),
             Operation::RecordCleaning(it) => self.record_cleaning(it, now),
@@ -112,14 +109,14 @@ impl Oracle {
         Ok(())
     }
 
-    fn publish_video(
+    pub(super) fn publish_video(
         &mut self,
         author: UserId,
-        it: &PublishVideo,
+        it: &model::video::Publish,
         stamp: Timestamp,
         time: u64,
     ) -> Expected {
-        let reply = self.publish(author, &it.publish, stamp)?;
+        let reply = self.publish(author, it, stamp)?;
         if let Reply::Published { video, .. } = reply {
             let waits = it.properties.need == Need::Playable && self.has_transcoder(time);
             let status = if waits {

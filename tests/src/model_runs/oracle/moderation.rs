@@ -86,7 +86,7 @@ impl Oracle {
             .users
             .iter()
             .any(|it| it.id == author && it.standing.role == Role::User);
-        self.level >= 9 && is_user && (review == "all" || (review == "new_accounts" && is_new))
+        !self.is_import && is_user && (review == "all" || (review == "new_accounts" && is_new))
     }
 
     pub(super) fn is_reported(&self, subject: Subject) -> bool {

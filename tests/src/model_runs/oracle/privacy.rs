@@ -36,18 +36,20 @@ impl Oracle {
             )
         };
         let done = match &command.operation {
-            Operation::ShareVideo(it) => {
-                let reply = run(self, it.video.clone().into());
+            Operation::Publish(it) => {
+                let reply = actor.and_then(|me| self.publish_video(me, it, command.stamp, time));
                 if let (Ok(_), Some(video)) = (&reply, self.videos.last_mut()) {
                     share(&mut video.access, it.sharing, it.labels);
                 }
                 return Some(reply);
             }
-            Operation::UpdateVideo(it) => run(self, it.edit.clone().into()).map(|_| {
-                let edited = self
-                    .videos
-                    .iter_mut()
-                    .filter(|video| video.id == it.edit.video);
+            Operation::EditTitle(it) => run(
+                self,
+                model::video::EditVideo::title(it.video, it.title.clone()).into(),
+            )
+            .map(drop),
+            Operation::EditVideo(it) => actor.and_then(|me| self.edit_video(me, it)).map(|_| {
+                let edited = self.videos.iter_mut().filter(|video| video.id == it.video);
                 edited.for_each(|video| share(&mut video.access, it.sharing, it.labels));
             }),
             Operation::WithLink(it) => {

@@ -6,7 +6,8 @@ use model::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
 use model::quota::Daily;
-use model::registration::{Invitation, Join};
+use model::registration::Invitation;
+use model::registration::Register;
 use model::time::Timestamp;
 use model::user::fold_name;
 use model::visibility::{UserState, VideoState};
@@ -19,8 +20,6 @@ pub(in super::super) struct Site {
     pub(super) now: u64,
     invitations: Vec<Invitation>,
     forms: BTreeSet<u64>,
-    /// Whether the videos from before the level were counted. No quota for stored bytes is set until then.
-    pub(in super::super) is_counted: bool,
     /// Each counted action: its user, its day, and the setting or the comment text that limits it.
     pub(super) actions: Vec<(UserId, u64, String)>,
 }
@@ -31,7 +30,7 @@ impl Oracle {
             .actor(command.actor, now)
             .and_then(|user| self.moderator(user));
         Some(match &command.operation {
-            Operation::Join(it) => self.join(it, now),
+            Operation::Register(it) => self.join(it, now),
             Operation::IndexNames(it) => {
                 self.site.forms.extend(&it.forms);
                 Ok(Reply::Done)
@@ -60,11 +59,9 @@ impl Oracle {
                 all.remove(place.ok_or(Rejection::InvitationNotFound)?);
                 Ok(Reply::Done)
             }),
-            Operation::CountVideos(_) => {
-                self.site.is_counted = true;
+            Operation::CountVideos(_) | Operation::SetWebhook(_) | Operation::AckEvents(_) => {
                 Ok(Reply::Done)
             }
-            Operation::SetWebhook(_) | Operation::AckEvents(_) => Ok(Reply::Done),
             _ => return None,
         })
     }
@@ -140,25 +137,25 @@ impl Oracle {
         Ok(())
     }
 
-    fn join(&mut self, it: &Join, now: u64) -> Expected {
+    fn join(&mut self, it: &Register, now: u64) -> Expected {
         let invitation = self.admission(it.invitation)?;
-        let name = fold_name(&it.sign_up.register.name);
+        let name = fold_name(&it.name);
         let is_taken = self
             .users
             .iter()
             .any(|user| fold_name(&user.name) == name && user.standing.state != UserState::Deleted);
         if !is_taken
             && it
-                .name
+                .forms
                 .conflicting
                 .iter()
                 .any(|form| self.site.forms.contains(form))
         {
             return Err(Rejection::NameConfusable);
         }
-        let reply = self.register(&it.sign_up.register, now)?;
-        self.agents.insert(it.sign_up.register.token, String::new());
-        self.site.forms.extend(&it.name.own);
+        let reply = self.register(it, now)?;
+
+        self.site.forms.extend(&it.forms.own);
         if let Some(place) = invitation {
             self.site.invitations[place].uses_left -= 1;
         }
@@ -169,7 +166,7 @@ impl Oracle {
     fn site_setting(&self, name: &str) -> Option<&str> {
         self.settings
             .get(name)
-            .filter(|_| self.level >= 9)
+            .filter(|_| !self.is_import)
             .map(String::as_str)
     }
 

@@ -223,7 +223,7 @@ impl Oracle {
             to,
             text: it.text.clone(),
             created,
-            is_unread: self.level >= 7,
+            is_unread: true,
         });
         Ok(Reply::Sent {
             message: id,

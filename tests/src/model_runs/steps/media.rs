@@ -4,18 +4,47 @@ use model::acme::{AcmeState, UpdateAcme};
 use model::command::Operation;
 use model::erasure::{Place, ReportErasure};
 use model::id::{NodeId, UserId};
+use model::import::{Import, OldRecord, OldUser, OldVideo};
 use model::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::media::{ChooseCover, Need, Properties, PublishVideo, RecordCleaning, Rendition};
-use model::replaced::{BEFORE_UPGRADE, HoldBlobs};
+use model::media::{ChooseCover, Need, Properties, RecordCleaning, Rendition};
+use model::replaced::HoldBlobs;
 use model::sweep::RetireBlob;
 use model::time::Timestamp;
 use model::video::BlobRef;
+use model::video::Publish;
 
 use super::{MINUTE_MS, Oracle, Steps, video};
 
 impl Steps {
+    /// Imports a user and a new video of that user. Only imported videos need cleaning.
+    fn import(&mut self, rng: &mut Rng) -> Operation {
+        let (name, password_hash) = ("imported".to_owned(), "$0".to_owned());
+        let Publish {
+            title,
+            video,
+            cover,
+            ..
+        } = self.publish(rng);
+        let user = OldUser {
+            old: 1,
+            name,
+            password_hash,
+            registered: Timestamp(1),
+        };
+        let video = OldVideo {
+            old: self.requests,
+            author: 1,
+            title,
+            video,
+            cover,
+            published: Timestamp(u64::MAX),
+        };
+        let records = vec![OldRecord::User(user), OldRecord::Video(video)];
+        Import { records }.into()
+    }
+
     /// There are so few nodes and lease ids that they often match.
     pub(super) fn media_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
         let (video, file) = (video(rng, oracle), self.blob(rng));
@@ -34,11 +63,12 @@ impl Steps {
             video,
         });
         let (node, lease, is_so) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
-        match rng.below(25) {
-            0..3 => PublishVideo {
-                publish: self.publish(rng),
+        match rng.below(26) {
+            0 | 25 => self.import(rng),
+            1..3 => Publish {
                 properties,
                 needs_cover: !is_so,
+                ..self.publish(rng)
             }
             .into(),
             3..5 => RecordCleaning {
@@ -72,7 +102,7 @@ impl Steps {
             }
             20 => SettleJobs {}.into(),
             21 => HoldBlobs {
-                location: [BEFORE_UPGRADE, "/b"][rng.index(2)].to_owned(),
+                location: ["/a", "/b"][rng.index(2)].to_owned(),
                 node: None,
                 oldest: is_so.then_some(Timestamp(self.now)),
             }

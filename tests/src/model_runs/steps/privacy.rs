@@ -5,10 +5,10 @@ use model::command::Operation;
 use model::comment::AddComment;
 use model::favorite::Like;
 use model::id::UserId;
-use model::media::{Need, Properties, PublishVideo};
-use model::privacy::{SetPrivacy, ShareVideo, Sharing, UpdateVideo, WithLink};
+use model::privacy::{SetPrivacy, Sharing, WithLink};
 use model::relation::{AcceptFollower, RemoveFollower};
 use model::video::EditVideo;
+use model::video::Publish;
 use model::visibility::{Audience, Labels, MessagesFrom};
 
 use super::{Oracle, Steps, user, video};
@@ -40,37 +40,21 @@ impl Steps {
             is_ai_generated: rng.in_thousand(200),
         };
         match rng.below(12) {
-            0..2 => {
-                let (width, height, duration_ms, need) = (16, 9, 1, Need::Nothing);
-                let video = PublishVideo {
-                    publish: self.publish(rng),
-                    properties: Properties {
-                        width,
-                        height,
-                        duration_ms,
-                        need,
-                    },
-                    needs_cover: false,
-                };
-                ShareVideo {
-                    video,
-                    sharing,
-                    labels,
-                }
-                .into()
+            0..2 => Publish {
+                sharing,
+                labels,
+                ..self.publish(rng)
             }
+            .into(),
             2..4 => {
                 let own = oracle
                     .videos()
                     .iter()
                     .rev()
                     .find(|it| it.author == me && !is_on);
-                let edit = EditVideo {
+                EditVideo {
                     video: own.map_or(video, |it| it.id),
-                    title: None,
-                };
-                UpdateVideo {
-                    edit,
+                    title: rng.in_thousand(300).then(|| rng.below(1000).to_string()),
                     sharing,
                     labels,
                 }

@@ -3,10 +3,10 @@ use harness::rng::Rng;
 use model::account::CodeHash;
 use model::command::Operation;
 use model::comment::AddComment;
+use model::compat::CountVideos;
 use model::outbox::{AckEvents, Hook, SetWebhook, Target};
-use model::quota::CountVideos;
-use model::registration::{CreateInvitation, IndexNames, Join, NameForms, WithdrawInvitation};
-use model::user::SignUp;
+use model::registration::Register;
+use model::registration::{CreateInvitation, IndexNames, NameForms, WithdrawInvitation};
 
 use super::{DAY_MS, Oracle, Steps, change_setting, user, video};
 
@@ -28,17 +28,13 @@ impl Steps {
         let (code, forms) = (CodeHash([[1, 2][rng.index(2)]; 32]), vec![rng.below(8)]);
         let (hook, is_so) = (Hook::ALL[rng.index(2)], rng.in_thousand(800));
         match rng.below(15) {
-            0..3 => Join {
-                sign_up: SignUp {
-                    register: self.register(rng, oracle),
-                    user_agent: String::new(),
-                    recovery_codes: Vec::new(),
-                },
+            0..3 => Register {
                 invitation: is_so.then_some(code),
-                name: NameForms {
+                forms: NameForms {
                     own: forms,
                     conflicting: vec![rng.below(8)],
                 },
+                ..self.register(rng, oracle)
             }
             .into(),
             3 => IndexNames {
@@ -77,9 +73,6 @@ impl Steps {
             .into(),
             _ => {
                 let (name, value) = SETTINGS[rng.index(SETTINGS.len())];
-                if name == "quota.stored_bytes" && !oracle.site.is_counted {
-                    return CountVideos {}.into();
-                }
                 change_setting(rng, oracle, name, value)
             }
         }

@@ -16,7 +16,7 @@ impl Steps {
         let lifetime_ms = rng.below(200 * MINUTE_MS);
         match (rng.below(if known.is_some() { 6 } else { 2 }), self.privacy_operation(rng, oracle, me)) {
             (0, _) => CreateUpload { upload, length, metadata: String::new(), lifetime_ms }.into(),
-            (_, Operation::ShareVideo(video)) => PublishUpload { upload, video }.into(),
+            (_, Operation::Publish(video)) => PublishUpload { upload, video }.into(),
             (2, _) => EndUpload { upload }.into(),
             _ => AppendUpload { upload, offset, length, piece }.into(),
         }

@@ -28,7 +28,6 @@ pub(super) fn operation(
         ("purge", Some(part)) => {
             let id = match part {
                 Part::Video => PurgeId::of_video(author, video),
-                Part::CommentIndex => PurgeId::COMMENT_INDEX,
                 _ => PurgeId::of_user(part, user),
             };
             let limit = args.number("limit").unwrap_or(100).try_into().unwrap();

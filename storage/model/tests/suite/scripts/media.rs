@@ -4,7 +4,7 @@ use model::id::{NodeId, UserId, VideoId};
 use model::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::media::{ChooseCover, Need, Properties, PublishVideo, RecordCleaning};
+use model::media::{ChooseCover, Need, RecordCleaning};
 use model::replaced::HoldBlobs;
 use model::time::Timestamp;
 use model::video::Publish;
@@ -19,12 +19,7 @@ pub(super) fn operation(
     video: VideoId,
     author: UserId,
 ) -> Option<Operation> {
-    let need = match args.option("need") {
-        Some("playable") => Need::Playable,
-        Some("smaller") => Need::Smaller,
-        _ => Need::Nothing,
-    };
-    let properties = properties(need);
+    let properties = properties(need(args));
     let task = Task::ALL
         .into_iter()
         .find(|it| args.option("task") == Some(it.name()));
@@ -36,7 +31,6 @@ pub(super) fn operation(
     };
     let (node, lease) = (NodeId(1), args.number("lease").unwrap_or(1));
     Some(match word {
-        "publish_video" => publish_video(args, properties).into(),
         "record_cleaning" => {
             let cleaned = args.option("file").map(|key| blob(key, "video/mp4"));
             RecordCleaning {
@@ -88,17 +82,24 @@ pub(super) fn operation(
     })
 }
 
-pub(crate) fn publish_video(args: &Args, properties: Properties) -> PublishVideo {
+pub(crate) fn publish(args: &Args) -> Publish {
     let title = args.word(0).to_owned();
-    let publish = Publish {
-        video: blob(&format!("{title}.mp4"), "video/mp4"),
-        cover: blob(&format!("{title}.jpg"), "image/jpeg"),
+    let (video, cover) = (format!("{title}.mp4"), format!("{title}.jpg"));
+    let own_cover = args.option("cover").filter(|it| *it != "poster");
+    Publish {
+        video: blob(args.option("video").unwrap_or(&video), "video/mp4"),
+        cover: blob(own_cover.unwrap_or(&cover), "image/jpeg"),
         title,
-    };
-    let needs_cover = args.option("cover") == Some("poster");
-    PublishVideo {
-        publish,
-        properties,
-        needs_cover,
+        properties: properties(need(args)),
+        needs_cover: args.option("cover") == Some("poster"),
+        ..Publish::default()
+    }
+}
+
+fn need(args: &Args) -> Need {
+    match args.option("need") {
+        Some("playable") => Need::Playable,
+        Some("smaller") => Need::Smaller,
+        _ => Need::Nothing,
     }
 }

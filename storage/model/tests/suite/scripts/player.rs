@@ -6,12 +6,13 @@ use model::account::{
     ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
     VerifyEmail,
 };
-use model::bucket::{self, ClaimBucket, Mark, MarkBucket};
+use model::bucket::{self, Mark, MarkBucket};
 use model::cluster::{
-    self, AdmitNode, Configure, CreateJoinToken, Found, RenewNode, RetireNode, WithdrawJoinToken,
+    self, AdmitNode, CreateJoinToken, Found, RenewNode, RetireNode, WithdrawJoinToken,
 };
 use model::command::{Command, Operation, Reply};
 use model::comment::{self, AddComment, AddReply, DeleteComment};
+use model::compat::ClaimBucket;
 use model::conversation::MarkRead;
 use model::favorite::{self, Like, Unlike};
 use model::feed;
@@ -21,14 +22,16 @@ use model::import::{Import, OldComment, OldMessage, OldRecord, OldUser, OldVideo
 use model::level::RaiseLevel;
 use model::message::{self, Part, SendMessage};
 use model::profile::{EditProfile, SetAvatar};
+use model::registration::NameForms;
+use model::registration::Register;
 use model::relation::{self, Follow, Unfollow};
 use model::setting::{ChangeSettings, SettingEdit};
 use model::sweep::{RetireBlob, Sweep};
 use model::time::{AdvanceClock, Timestamp};
 use model::token::{self, EndSession, SessionId};
 use model::traffic::{self, Place, ReportTraffic, Traffic};
-use model::user::{self, Login, Logout, Profile, Register, SignIn, SignUp};
-use model::video::{self, EditVideo, Publish, VideoItem};
+use model::user::{self, Login, Logout, Profile};
+use model::video::{self, VideoItem};
 
 use super::line::{Args, Line};
 use super::transcript;
@@ -89,7 +92,7 @@ impl Player {
         let own = args
             .words
             .first()
-            .filter(|_| ["register", "login", "sign_up", "join"].contains(&word));
+            .filter(|_| ["register", "login"].contains(&word));
         let labels = actor.into_iter().chain(args.option("token"));
         for label in labels.chain(own.map(String::as_str)) {
             self.name(format!("{:?}", token_of(label)), format!("token({label})"));
@@ -117,13 +120,17 @@ impl Player {
         self.last = Some(command.clone());
         let outcome = self.world.apply(command);
         self.meet(word, args, &outcome.reply);
+        if let (Reply::Published { video, .. }, Some(_)) = (&outcome.reply, args.option("imported"))
+        {
+            self.world.remove_media(*video);
+        }
         transcript(&outcome, self.shows_all)
     }
 
     /// Names the objects that a command created.
     fn meet(&mut self, word: &str, args: &Args, reply: &Reply) {
         match reply {
-            Reply::Registered { user } if ["register", "sign_up", "join"].contains(&word) => {
+            Reply::Registered { user } if word == "register" => {
                 self.users.insert(args.word(0).to_owned(), *user);
                 self.name(format!("{user:?}"), args.word(0).to_owned());
             }
@@ -212,17 +219,6 @@ impl Player {
             "logout" => Operation::Logout(Logout {
                 everywhere: args.words.iter().any(|it| it == "everywhere"),
             }),
-            "publish" => Operation::Publish(Publish {
-                title: text(0),
-                video: blob(
-                    args.option("video").unwrap_or(&(text(0) + ".mp4")),
-                    "video/mp4",
-                ),
-                cover: blob(
-                    args.option("cover").unwrap_or(&(text(0) + ".jpg")),
-                    "image/jpeg",
-                ),
-            }),
             "like" => Operation::Like(Like { video: video() }),
             "unlike" => Operation::Unlike(Unlike { video: video() }),
             "add_comment" => Operation::AddComment(AddComment {
@@ -282,6 +278,7 @@ impl Player {
             verified_hash: password_hash,
             rehashed: args.option("rehashed").map(str::to_owned),
             token,
+            user_agent: "app".to_owned(),
         }
     }
 
@@ -291,21 +288,10 @@ impl Player {
         let first = args.words.first();
         let name = first.map_or("", String::as_str);
         let user = self.user(name);
-        let (user_agent, password_hash) = ("app".to_owned(), "$new".to_owned());
+        let password_hash = "$new".to_owned();
         let codes = |from: usize| args.words[from..].iter().map(|it| code(it)).collect();
         let code = || code(args.word(1));
         match word {
-            "sign_up" => SignUp {
-                register: register(args),
-                user_agent,
-                recovery_codes: codes(1),
-            }
-            .into(),
-            "sign_in" => SignIn {
-                login: self.login(args),
-                user_agent,
-            }
-            .into(),
             "end_session" => EndSession {
                 session: token_of(name).into(),
             }
@@ -361,7 +347,7 @@ impl Player {
                 text: args.word(2).to_owned(),
             }
             .into(),
-            "edit_video" => EditVideo {
+            "edit_title" => model::compat::EditTitle {
                 video,
                 title: args.option("title").map(str::to_owned),
             }
@@ -413,10 +399,7 @@ impl Player {
             "retire_node" => Operation::RetireNode(RetireNode {
                 node: node_id(args.word(0)),
             }),
-            "configure" => Operation::Configure(Configure {
-                name: args.word(0).to_owned(),
-                value: args.word(1).to_owned(),
-            }),
+            "configure" => self.world.setting(args.word(0), args.word(1)),
             "change_settings" => Operation::ChangeSettings(change_settings(args)),
             "raise_level" => Operation::RaiseLevel(RaiseLevel {
                 to: match args.word(0) {
@@ -601,6 +584,13 @@ fn register(args: &Args) -> Register {
         name: args.word(0).to_owned(),
         password_hash: args.option("hash").unwrap_or("$old").to_owned(),
         token: token_of(args.option("token").unwrap_or_else(|| args.word(0))),
+        user_agent: "app".to_owned(),
+        recovery_codes: args.words[1..].iter().map(|it| code(it)).collect(),
+        invitation: args.option("invite").map(code),
+        forms: NameForms {
+            own: Vec::from_iter(args.number("form")),
+            conflicting: Vec::from_iter(args.number("form")),
+        },
     }
 }
 

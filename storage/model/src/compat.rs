@@ -1,0 +1,56 @@
+//! Commands that only release 0.9.0 proposes. Its logs and backups contain them, so they must keep their effect
+//! until [`crate::level::OLDEST`] rises. Then their rows in [`crate::command`] become [`Retired`].
+use serde::{Deserialize, Serialize};
+
+use crate::bucket;
+use crate::command::Reply;
+use crate::id::VideoId;
+use crate::key;
+use crate::read::Read;
+use crate::transaction::{RuleResult, Transaction};
+use crate::video::{self, EditVideo};
+use crate::view::View;
+
+/// Reserves the tag of a command that no supported release proposes. It has no values, so decoding it fails.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Retired {}
+
+/// An [`EditVideo`] that changes only the title.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditTitle {
+    pub video: VideoId,
+    pub title: Option<String>,
+}
+
+/// Advances a cursor that only 0.9.0 reads by 1,000 videos.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountVideos {}
+
+/// Sets a flag that only 0.9.0 reads.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimBucket {}
+
+impl EditTitle {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        EditVideo::title(self.video, self.title).apply(at)
+    }
+}
+
+impl CountVideos {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let after = at.db.read(&key::VideosCounted {})?.unwrap_or(VideoId(0));
+        let last = video::records(&at.db, after).nth(999).transpose()?;
+        let last = last.map_or(VideoId(u64::MAX), |(video, _)| video);
+        at.db.put(&key::VideosCounted {}, &last);
+        Ok(Reply::Done)
+    }
+}
+
+impl ClaimBucket {
+    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut bucket = bucket::known(&at.db)?;
+        bucket.is_claimed = true;
+        at.db.put(&key::BucketKnown {}, &bucket);
+        Ok(Reply::Done)
+    }
+}
