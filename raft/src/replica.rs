@@ -341,9 +341,6 @@ impl Replica {
     }
 
     /// Returns the cluster's feature level, as far as this node has applied the log.
-    ///
-    /// # Errors
-    /// When the state cannot be read.
     pub fn level(&self) -> Result<u32, Error> {
         self.shared.core.level()
     }

@@ -8,9 +8,6 @@ use parking_lot::Mutex;
 /// Metadata that survives a restart of the process.
 pub trait MetadataStore: Send + Sync + 'static {
     /// Returns the metadata that was saved last, or `None` before the first save.
-    ///
-    /// # Errors
-    /// When this machine cannot read it.
     fn load(&self) -> Result<Option<Vec<u8>>, Fault>;
 
     /// Replaces the metadata. Returns when a power cut can no longer undo that.

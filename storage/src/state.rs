@@ -118,9 +118,6 @@ pub trait StateStore: Send + Sync + 'static {
     fn note_damage(&self, _what: &str) {}
 
     /// Returns a view of the last commit.
-    ///
-    /// # Errors
-    /// When this machine cannot read it.
     fn read(&self) -> Result<MarkedView, Fault>;
 
     /// Commits `changes` and `marker` together, or neither. A kill or a power cut may undo the newest
@@ -132,15 +129,9 @@ pub trait StateStore: Send + Sync + 'static {
     fn commit(&self, changes: Changes, marker: Bytes) -> Result<(), Fault>;
 
     /// Makes all commits so far survive a kill and a power cut. Returns the marker of the last of them.
-    ///
-    /// # Errors
-    /// When the disk fails.
     fn make_durable(&self) -> Result<Bytes, Fault>;
 
     /// Writes a durable snapshot of the last commit and keeps it.
-    ///
-    /// # Errors
-    /// When the disk fails.
     fn build_snapshot(&self) -> Result<SnapshotInfo, Fault> {
         self.build_snapshot_while(&|| true)
     }
@@ -155,15 +146,9 @@ pub trait StateStore: Send + Sync + 'static {
     /// Lists the complete snapshots on this disk, built or received, oldest first. They survive
     /// restarts. Each one stays until [`StateStore::drop_snapshot`]. This crate cannot tell which of
     /// them is the newest state: only the layers above can read the markers.
-    ///
-    /// # Errors
-    /// When the disk fails.
     fn snapshots(&self) -> Result<Vec<SnapshotInfo>, Fault>;
 
     /// Drops the snapshot `id`, if it exists. A stream that is being read can still be read to its end.
-    ///
-    /// # Errors
-    /// When the disk fails.
     fn drop_snapshot(&self, id: &str) -> Result<(), Fault>;
 
     /// Returns the stream of the snapshot `id` in chunks of at most 1 MiB. The snapshot is kept until
@@ -177,9 +162,6 @@ pub trait StateStore: Send + Sync + 'static {
     ) -> Result<Box<dyn Iterator<Item = Result<Bytes, Fault>> + Send>, Fault>;
 
     /// Begins to receive a snapshot.
-    ///
-    /// # Errors
-    /// When the disk fails.
     fn receive_snapshot(&self) -> Result<Box<dyn SnapshotSink>, Fault>;
 
     /// Replaces the whole state by the snapshot `id`, atomically and durably.

@@ -67,9 +67,6 @@ impl FirstPage {
     }
 
     /// Returns the response for `viewer`, with the flags from `view`, which is at this page's position.
-    ///
-    /// # Errors
-    /// When this machine could not read its state.
     pub(crate) fn body(&self, view: &impl View, viewer: Option<UserId>) -> Result<Bytes, Fault> {
         let Some(viewer) = viewer else {
             return Ok(self.anonymous.clone());

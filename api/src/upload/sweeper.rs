@@ -213,9 +213,6 @@ impl Sweeper {
     }
 
     /// Returns the longest interval between sweeps that the erasure deadline allows.
-    ///
-    /// # Errors
-    /// When this node cannot read its state.
     pub async fn interval_max(&self) -> Result<Duration, Error> {
         let view = self.read(Consistency::Local).await?.view;
         Ok(Duration::from_millis(erasure::deadline_ms(&view)? / 16))

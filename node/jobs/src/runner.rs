@@ -30,9 +30,6 @@ pub trait ClusterState: Send + Sync + 'static {
     fn leader_term(&self) -> Option<u64>;
 
     /// Returns the feature level that this node has applied.
-    ///
-    /// # Errors
-    /// When the local state cannot be read.
     fn feature_level(&self) -> Result<u32>;
 }
 

@@ -54,9 +54,6 @@ pub(crate) struct Availability {
 
 impl Availability {
     /// Queries all members. Takes 2 s if one does not respond.
-    ///
-    /// # Errors
-    /// When this node cannot read its state.
     pub(crate) async fn now(state: &AdminState, admin: &AdminContext) -> Result<Self> {
         // During a change, `voters` has the old and the new ones. If it does not end, all of them count.
         let mut status = admin.replica.watch();

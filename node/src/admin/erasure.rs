@@ -16,9 +16,6 @@ use crate::data::cluster_settings::ClusterSettings;
 const READ_WITHIN: Duration = Duration::from_secs(1);
 
 /// Returns what prevents the deadline. A warning begins an eighth of the deadline before it is missed.
-///
-/// # Errors
-/// When this node cannot read its state.
 pub(crate) async fn warnings(replica: &Replica, settings: &ClusterSettings) -> Result<Vec<String>> {
     let view = replica.read(Consistency::Local, READ_WITHIN).await?.view;
     let location = settings.used().backup.location();

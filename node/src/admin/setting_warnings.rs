@@ -58,9 +58,6 @@ impl SettingsReport {
 }
 
 /// Queries all live members, and returns one warning for each finding.
-///
-/// # Errors
-/// When this node cannot read its state.
 pub(crate) async fn warnings(state: &AdminState, admin: &AdminContext) -> Result<Vec<String>> {
     let reading = admin.replica.read(Consistency::Local, WITHIN).await?;
     let mut stored = setting::stored(&reading.view)?;

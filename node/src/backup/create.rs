@@ -100,9 +100,6 @@ impl Drop for WorkDirectory {
 }
 
 /// Removes what a backup left behind that was killed.
-///
-/// # Errors
-/// When the disk fails.
 pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
     let path = data.join(WORK);
     match std::fs::remove_dir_all(&path) {

@@ -51,9 +51,6 @@ pub(crate) struct BackupHealth {
 
 impl BackupHealth {
     /// Judges the state in `view` by the settings `options`.
-    ///
-    /// # Errors
-    /// When the state cannot be read.
     pub(crate) fn of(view: &impl View, options: &BackupOptions) -> Result<Self, Fault> {
         let mut status = backup::status(view)?;
         let latest = status.latest.clone().map(|backup| BackupRecord {

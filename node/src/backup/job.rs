@@ -100,9 +100,6 @@ impl Backups {
     }
 
     /// Returns the health of the cluster's backups.
-    ///
-    /// # Errors
-    /// When this node cannot read its state.
     pub(crate) async fn health(
         &self,
         replica: &Replica,

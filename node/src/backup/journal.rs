@@ -103,9 +103,6 @@ async fn read(store: &BackupStore, file: JournalFile) -> Result<Vec<JournalEntry
 
 /// Deletes the files whose entries are all in the backup at `start`, which is the oldest one. The last of them
 /// stays, because it shows where the journal continues.
-///
-/// # Errors
-/// When the store fails.
 pub(crate) async fn prune(store: &BackupStore, start: (TimelineId, u64)) -> Result<()> {
     let mut files = list(store).await?;
     files.retain(|file| (file.timeline, file.index) <= start);

@@ -89,17 +89,11 @@ pub(crate) struct Replayed {
 
 impl Replayed {
     /// Returns a view of the state.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub(crate) fn view(&self) -> Result<SharedView> {
         Ok(self.state.read()?.view)
     }
 
     /// Applies journal entries to the state. Blocks.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub(crate) fn repeat(&self, entries: &[JournalEntry]) -> Result<()> {
         for entries in entries.chunks(REPEATED_AT_ONCE) {
             let read = self.state.read()?;

@@ -216,9 +216,6 @@ pub(crate) fn timeline_after(number: u32) -> TimelineId {
 }
 
 /// Returns the last log index up to which the cluster of `view` has verified `location`; 0 if it never has.
-///
-/// # Errors
-/// When the state cannot be read.
 pub(crate) fn verified_index(view: &SharedView, location: &BackupLocation) -> Result<u64> {
     let (status, location) = (backup::status(view)?, location.to_string());
     let archived = status.restorable.filter(|it| it.location == location);

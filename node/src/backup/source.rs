@@ -58,9 +58,6 @@ impl BackupSource {
     }
 
     /// Returns the latest state that this node can get, and whether a quorum confirmed that it is current.
-    ///
-    /// # Errors
-    /// When this node cannot read its state.
     pub(crate) async fn read(&self) -> Result<(Reading, bool)> {
         if let Ok(reading) = self
             .replica
@@ -73,17 +70,11 @@ impl BackupSource {
     }
 
     /// Returns what this node has applied.
-    ///
-    /// # Errors
-    /// When this node cannot read its state.
     pub(crate) async fn read_local(&self) -> Result<Reading> {
         Ok(self.replica.read(Consistency::Local, QUORUM_WITHIN).await?)
     }
 
     /// Returns an encoded entry of this node's log; `None` if the log does not have it.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
     pub(crate) fn entry(&self, index: u64) -> Result<Option<Bytes>> {
         let entries = self.stores.log.read(index..index.saturating_add(1), 1);
         Ok(entries

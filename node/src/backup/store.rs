@@ -143,9 +143,6 @@ impl BackupStore {
     }
 
     /// Returns the names of the files and folders in it, sorted.
-    ///
-    /// # Errors
-    /// When the disk or the bucket fails.
     pub(crate) async fn names(&self) -> Result<BTreeSet<String>> {
         let mut names = BTreeSet::new();
         match &self.backend {
@@ -364,9 +361,6 @@ impl BackupStore {
 
     /// Deletes files in this folder whose writer was killed. No other writer may be at work. A bucket shows only
     /// complete files.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub(crate) async fn delete_unfinished(&self) -> Result<()> {
         let Some(path) = self.directory() else {
             return Ok(());
@@ -394,9 +388,6 @@ async fn all_names(path: &Path) -> Result<Vec<String>> {
 }
 
 /// Returns the bytes of a file on this disk; `None` if there is no such file.
-///
-/// # Errors
-/// When the disk fails.
 pub(crate) async fn read_file(path: &Path) -> Result<Option<FileStream>> {
     let shown = path.display().to_string();
     let file = match File::open(path).await {

@@ -292,9 +292,6 @@ pub(crate) async fn archive_rest(
 
 impl Survey {
     /// Returns the backup that is due as of `view`, if any. The schedule follows the cluster's time.
-    ///
-    /// # Errors
-    /// When the state cannot be read.
     pub(crate) fn due(
         &self,
         view: &SharedView,

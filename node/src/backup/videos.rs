@@ -20,9 +20,6 @@ const BLOBS_AT_ONCE: usize = 1_000;
 const SAMPLED: usize = 16;
 
 /// Returns all videos and covers that a state names.
-///
-/// # Errors
-/// When the state cannot be read.
 pub(crate) fn named_by(view: &SharedView) -> Result<Vec<StoredFile>> {
     let mut files: Vec<StoredFile> = Vec::new();
     loop {

@@ -70,9 +70,6 @@ impl ClusterOptions {
     }
 
     /// Returns what node `me` uses with the settings in `view`.
-    ///
-    /// # Errors
-    /// [`Fault`] when this machine could not read its state.
     pub(crate) fn read(own: &api::Options, me: NodeId, view: &impl View) -> Result<Self, Fault> {
         let mut options = Self::new(own.clone());
         options.revision = Some(setting::revision(view)?);

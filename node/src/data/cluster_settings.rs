@@ -107,9 +107,6 @@ impl ClusterSettings {
     }
 
     /// Makes limits stricter on this node until it ends, without the other nodes. Returns once they hold.
-    ///
-    /// # Errors
-    /// When this node cannot read its state.
     pub(crate) async fn limit_this_node(&self, limits: &OwnLimits) -> Result<()> {
         self.own_limits.send_replace(limits.clone());
         self.look.notify_one();

@@ -91,9 +91,6 @@ impl UploadDisks {
 
     /// Keeps a file whose deletion lets the node continue after another program has filled the disk. A node with a
     /// bucket has its media cache for that.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub(crate) fn maintain_ballast(&self) -> Result<()> {
         let (path, free_bytes) = (self.data.join(BALLAST), free_space::free_bytes(&self.data)?);
         if free_bytes < 2 * ESSENTIAL_BYTES_MIN {

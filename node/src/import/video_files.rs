@@ -55,9 +55,6 @@ impl VideoFiles {
     }
 
     /// Returns the bytes of the file `key`, for example `2023/08/20/1693.mp4`; `None` if it is missing.
-    ///
-    /// # Errors
-    /// When the disk or the bucket fails.
     pub(crate) async fn read(
         &self,
         key: &str,

@@ -149,9 +149,6 @@ impl Handler for RenewalHandler {
 }
 
 /// Returns which nodes this node accepts, according to its applied log.
-///
-/// # Errors
-/// [`Fault`] when this machine cannot read its state.
 pub(crate) fn access(
     view: &impl View,
     members: &BTreeMap<NodeId, SocketAddr>,

@@ -213,9 +213,6 @@ impl DataDirectory {
     }
 
     /// Completes a change of identity after a crash. Returns where the old data was moved.
-    ///
-    /// # Errors
-    /// When the directory cannot be written.
     pub(crate) fn finish_superseding(&self) -> Result<Option<PathBuf>> {
         if self.next_identity()?.is_none() {
             return Ok(None);

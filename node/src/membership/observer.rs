@@ -111,9 +111,6 @@ impl Observer {
     }
 
     /// Returns the nodes that are retired according to the log.
-    ///
-    /// # Errors
-    /// When this node cannot read its state.
     pub(crate) async fn retired(&self) -> Result<BTreeSet<NodeId>> {
         let reading = self.replica.read(Consistency::Local, READ_WITHIN).await?;
         let nodes = model::cluster::nodes(&reading.view)?;

@@ -78,9 +78,6 @@ pub(crate) fn initialise(config: &Config) -> Result<()> {
 
 /// Sets up a site that has no users yet, and prints its address. Must run before clients are served, because
 /// registration is open by default.
-///
-/// # Errors
-/// When the log cannot be written.
 pub(crate) async fn welcome(
     config: &Config,
     directory: &DataDirectory,

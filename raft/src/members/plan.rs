@@ -124,9 +124,6 @@ pub fn namesake(
 
 impl Standing {
     /// Describes the cluster as this node knows it from its `status`, its state and the nodes' `liveness`.
-    ///
-    /// # Errors
-    /// [`Fault`] when this machine cannot read its state.
     pub fn new(status: Status, view: &impl View, liveness: MemberLiveness) -> Result<Self, Fault> {
         let nodes = model::cluster::nodes(view)?;
         let retired = nodes.iter().filter(|(_, node)| node.is_retired);

@@ -46,9 +46,6 @@ pub struct LogExtent {
 }
 
 /// Returns the extent of a node's log. The node may be running.
-///
-/// # Errors
-/// When the disk fails.
 pub fn extent(log: &dyn LogStore, state: &dyn StateStore) -> io::Result<LogExtent> {
     let marker = state.read().map_err(io::Error::other)?.marker;
     let applied = codec::decode_marker(&marker)?.last_log_id;
@@ -79,9 +76,6 @@ pub struct Members {
 }
 
 /// Returns the latest membership in this node's log.
-///
-/// # Errors
-/// When the disk fails.
 pub fn members(log: &dyn LogStore, state: &Arc<dyn StateStore>) -> io::Result<Members> {
     let durability = Durability::new(Arc::clone(state), Blocking::Threads);
     let membership = newest(log, &durability)?;
@@ -128,9 +122,6 @@ fn for_each_unapplied(
 
 /// Reconciles the log and the state of a stopped node, as at startup. Call it before [`adopt`] and
 /// [`become_only_voter`].
-///
-/// # Errors
-/// When the disk fails.
 pub async fn prepare(log: &dyn LogStore, state: &Arc<dyn StateStore>) -> io::Result<()> {
     let durability = Arc::new(Durability::new(Arc::clone(state), Blocking::Threads));
     reconcile::confirm(log).await?;

@@ -48,9 +48,6 @@ pub struct Replay {
 
 impl Replay {
     /// Starts after the last entry that `state` has applied.
-    ///
-    /// # Errors
-    /// When the state cannot be read.
     pub fn new(state: Arc<dyn StateStore>, target: ReplayTarget) -> Result<Self, Fault> {
         let last = codec::decode_marker(&state.read()?.marker)?.last_log_id;
         Ok(Self {

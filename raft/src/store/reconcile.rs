@@ -31,9 +31,6 @@ pub(crate) async fn confirm(log: &dyn LogStore) -> io::Result<()> {
 
 /// Cuts off log entries that differ from those that the state has applied. Takes a snapshot if the state is
 /// ahead of the log.
-///
-/// # Errors
-/// When the disk fails.
 pub(crate) async fn reconcile(durability: &Arc<Durability>, log: &dyn LogStore) -> io::Result<()> {
     let this = Arc::clone(durability);
     let applied = durability.work(move || this.applied()).await?;

@@ -70,9 +70,6 @@ impl Durability {
     }
 
     /// Does long work on the state, on a thread where blocking does not delay heartbeats.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub(crate) async fn work<T, W>(&self, work: W) -> io::Result<T>
     where
         T: Send + 'static,
@@ -125,9 +122,6 @@ impl Durability {
     }
 
     /// Returns the current snapshot, see [`Durability::furthest`].
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub(crate) async fn current(self: &Arc<Self>) -> io::Result<Option<SnapshotOf>> {
         let this = Arc::clone(self);
         let furthest = self.work(move || this.furthest()).await?;
@@ -315,9 +309,6 @@ impl Builder {
 ///
 /// openraft would install it at its start too, but keep entries that were never committed and differ from the
 /// snapshot's. [`crate::store::reconcile`] cuts them off in between.
-///
-/// # Errors
-/// When the disk fails.
 pub(crate) async fn finish_interrupted(durability: &Arc<Durability>) -> io::Result<()> {
     let this = Arc::clone(durability);
     let install = move || {

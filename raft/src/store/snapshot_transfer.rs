@@ -186,9 +186,6 @@ impl Drop for OutgoingTransfer {
 
 impl ArrivedPart {
     /// Begins with an empty part.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub(crate) async fn nothing(durability: &Durability) -> io::Result<Self> {
         let state = Arc::clone(&durability.state);
         let sink = durability.work(move || state.receive_snapshot()).await?;
@@ -265,9 +262,6 @@ pub(crate) async fn receive(
 ///
 /// Each chunk is a short task on another thread: one that waited there for a slow peer would delay all other
 /// blocking work.
-///
-/// # Errors
-/// When the disk fails.
 pub(crate) async fn send(
     snapshot: SnapshotData,
     mut skipped: u64,

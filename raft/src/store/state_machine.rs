@@ -66,9 +66,6 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     /// Continues from what the state has applied.
-    ///
-    /// # Errors
-    /// When the state cannot be read.
     pub(crate) fn open(applied: Arc<AppliedState>, guard: ShutdownGuard) -> Result<Self, Fault> {
         let meta = codec::decode_marker(&applied.state.read()?.marker)?;
         applied

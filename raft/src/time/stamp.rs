@@ -89,9 +89,6 @@ pub(crate) struct Stamps {
 
 impl Stamps {
     /// Returns the stamp for a command that is proposed now; `None` when clocks have to be compared first.
-    ///
-    /// # Errors
-    /// When log time cannot be read.
     pub(crate) fn stamp(
         &self,
         term: u64,
@@ -107,9 +104,6 @@ impl Stamps {
     }
 
     /// Like [`Stamps::stamp`], for the leader's own commands, which do not wait.
-    ///
-    /// # Errors
-    /// When log time cannot be read.
     pub(crate) fn stamp_at_once(
         &self,
         term: u64,

@@ -247,18 +247,12 @@ impl ClientCertVerifier for ClientVerifier {
 }
 
 /// Returns the time from which a certificate (DER) is valid.
-///
-/// # Errors
-/// When it cannot be read.
 pub fn valid_from(certificate: &[u8]) -> Result<SystemTime, identity::Error> {
     let certificate = identity::parse(certificate)?;
     Ok(date(certificate.validity().not_before.timestamp()))
 }
 
 /// Returns the expiry time of a certificate (DER).
-///
-/// # Errors
-/// When it cannot be read.
 pub fn valid_until(certificate: &[u8]) -> Result<SystemTime, identity::Error> {
     let certificate = identity::parse(certificate)?;
     Ok(date(certificate.validity().not_after.timestamp()))

@@ -12,9 +12,6 @@ use model::view::View;
 /// Data that is built from a view of the state, and then follows its events.
 pub trait Index: Sized + Send + Sync + 'static {
     /// Builds the index. May block for many seconds.
-    ///
-    /// # Errors
-    /// [`Fault`] when the state cannot be read.
     fn build(view: &impl View) -> Result<Self, Fault>;
 
     /// Applies the events that followed the previous call. `view` includes their changes, and possibly later ones.

@@ -246,9 +246,6 @@ impl Index for Search {
 
 impl Tag {
     /// Returns the tag as its most popular video spells it; `None` if `view` is too old to have that.
-    ///
-    /// # Errors
-    /// [`Fault`] when the state cannot be read.
     pub fn name(&self, view: &impl View) -> Result<Option<String>, Fault> {
         Ok(video::record(view, self.example)?.and_then(|record| {
             let mut written = tags(&record.title).into_iter();

@@ -130,17 +130,11 @@ pub struct ResetPassword {
 }
 
 /// Returns the recovery data of `user`, which is empty if there is no such user.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn recovery(view: &impl View, user: UserId) -> Result<Recovery, Fault> {
     Ok(view.read(&key::RecoveryOf { user })?.unwrap_or_default())
 }
 
 /// Returns the stored password hash of `user`, as a PHC string.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn password_hash(view: &impl View, user: UserId) -> Result<Option<String>, Fault> {
     let account = view.read(&key::AccountOf { user })?;
     Ok(account.map(|account| account.password_hash))

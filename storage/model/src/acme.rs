@@ -33,9 +33,6 @@ pub struct UpdateAcme {
 }
 
 /// Returns the stored state; revision 0 if there is none.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn state(view: &impl View) -> Result<AcmeState, Fault> {
     Ok(view.read(&key::Acme {})?.unwrap_or_default())
 }

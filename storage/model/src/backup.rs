@@ -107,17 +107,11 @@ pub struct BackupStatus {
 }
 
 /// Returns what the log knows about backups.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn status(view: &impl View) -> Result<BackupStatus, Fault> {
     Ok(view.read(&key::Backups {})?.unwrap_or_default())
 }
 
 /// Returns the setting `backup.to`, or else the location of the latest backup.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn location(view: &impl View) -> Result<Option<String>, Fault> {
     let configured = crate::setting::stored(view)?
         .remove("backup.to")
@@ -128,9 +122,6 @@ pub fn location(view: &impl View) -> Result<Option<String>, Fault> {
 }
 
 /// Returns whether the backup with this id was started in the history of `view`.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn is_own(view: &impl View, id: u64) -> Result<bool, Fault> {
     view.has(&key::OwnBackup { id })
 }
@@ -138,9 +129,6 @@ pub fn is_own(view: &impl View, id: u64) -> Result<bool, Fault> {
 impl ReportTime {
     /// Returns the milliseconds that have passed as of `view`. The stamps count downtime, and request time
     /// advances even after the clocks were set back, so the larger difference is used.
-    ///
-    /// # Errors
-    /// [`Fault`] when the state cannot be read.
     pub fn elapsed_ms(self, view: &impl View) -> Result<u64, Fault> {
         let now = view.read(&key::Watermarks {})?.unwrap_or_default();
         let by_stamps = now.stamped.0.saturating_sub(self.stamp.0);

@@ -61,9 +61,6 @@ impl Barrier {
 }
 
 /// Returns the users with ids above `after` for whose barrier with `user` `is_wanted` holds, by id.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn list(
     view: &impl View,
     user: UserId,

@@ -143,17 +143,11 @@ pub struct SettingRevision {
 }
 
 /// Returns the cluster's identity; `None` before the cluster is founded.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn identity(view: &impl View) -> Result<Option<Identity>, Fault> {
     view.read(&key::Founded {})
 }
 
 /// Returns the current settings.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn settings(view: &impl View) -> Result<Settings, Fault> {
     Ok(Settings {
         chat_friends_only: chat_friends_only(view)?,
@@ -163,9 +157,6 @@ pub fn settings(view: &impl View) -> Result<Settings, Fault> {
 }
 
 /// Returns the changes of settings, latest first, at most `limit`.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn history(view: &impl View, limit: usize) -> Result<Vec<SettingRevision>, Fault> {
     let listed = view.list::<key::ConfiguredAt>((), None).take(limit);
     let changes = listed.map(|entry| {
@@ -194,9 +185,6 @@ pub fn history(view: &impl View, limit: usize) -> Result<Vec<SettingRevision>, F
 }
 
 /// Returns every node that was ever admitted.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn nodes(view: &impl View) -> Result<BTreeMap<NodeId, Node>, Fault> {
     let listed = view.list::<key::Member>((), None);
     listed
@@ -205,9 +193,6 @@ pub fn nodes(view: &impl View) -> Result<BTreeMap<NodeId, Node>, Fault> {
 }
 
 /// Returns the newest certificate of each node. Nodes that still use their first one are left out.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn renewals(view: &impl View) -> Result<BTreeMap<NodeId, Renewal>, Fault> {
     let listed = view.list::<key::Renewed>((), None);
     listed
@@ -216,9 +201,6 @@ pub fn renewals(view: &impl View) -> Result<BTreeMap<NodeId, Renewal>, Fault> {
 }
 
 /// Returns the join tokens that are valid now, in no particular order.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn tickets(view: &impl View) -> Result<Vec<Ticket>, Fault> {
     let now = crate::time::log_time(view)?;
     let listed = view.list::<key::Joining>((), None);

@@ -87,9 +87,6 @@ impl CommentItem {
 /// hidden.
 ///
 /// The sort key is the comment's id.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn of_video(
     view: &impl View,
     viewer: Option<UserId>,
@@ -101,9 +98,6 @@ pub fn of_video(
 }
 
 /// Like [`of_video`], without replies.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn top_level(
     view: &impl View,
     viewer: Option<UserId>,
@@ -117,9 +111,6 @@ pub fn top_level(
 
 /// Returns the replies to `parent` with ids above `after`, oldest first; `None` if the video or that comment is
 /// missing or hidden.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn replies(
     view: &impl View,
     viewer: Option<UserId>,

@@ -45,9 +45,6 @@ pub struct ConversationItem {
 
 /// Returns up to `limit` conversations of `user` whose last message is older than `before`, most
 /// recent first. It omits those with hidden users.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn of_user(
     view: &impl View,
     user: UserId,
@@ -65,9 +62,6 @@ pub fn of_user(
 
 /// Returns the number of unread messages in the conversations that [`of_user`] lists. It counts at most
 /// [`CONVERSATIONS_MAX`] of them.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
     let listed = view.list::<key::UnreadFrom>(user, None);
     let entries = listed.map(|entry| entry.map(|(key, it)| (0, (key.peer, it.count))));
@@ -83,9 +77,6 @@ pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
 
 /// Returns the id up to which `peer` has read the conversation with `user`. `None` if `peer` has read nothing, or
 /// is hidden.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<MessageId>, Fault> {
     let pair = UserPair::of(user, peer);
     let Some(head) = view.read(&pair.head())? else {
@@ -102,9 +93,6 @@ pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<Me
 }
 
 /// Returns an id that no stored message exceeds, and every later one does.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn head(view: &impl View) -> Result<MessageId, Fault> {
     let count = view.read(&key::Watermarks {})?.unwrap_or_default().messages;
     Ok(MessageId(((count + 1) << SLOT_BITS) - 1))
@@ -113,9 +101,6 @@ pub fn head(view: &impl View) -> Result<MessageId, Fault> {
 /// Returns the first `limit` messages from and to `user` with ids above `after`, in the order in which they were
 /// sent. `None` if more than [`CONVERSATIONS_MAX`] conversations have such messages, or if their first `limit`
 /// messages add up to more than [`BACKLOG_MAX`].
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn messages_since(
     view: &impl View,
     user: UserId,

@@ -64,9 +64,6 @@ pub struct Schedule {
 
 impl Schedule {
     /// Returns the schedule; `None` while the feature level is [`crate::level::UNSET`].
-    ///
-    /// # Errors
-    /// [`Fault`] if the state cannot be read.
     pub fn of(view: &impl View) -> Result<Option<Self>, Fault> {
         let Some(progress) = view.read(&key::Erasure {})? else {
             return Ok(None);
@@ -104,9 +101,6 @@ impl Schedule {
     }
 
     /// Returns for how long `place` may have contained deleted data.
-    ///
-    /// # Errors
-    /// [`Fault`] if the state cannot be read.
     pub fn backlog_ms(&self, view: &impl View, place: Place) -> Result<u64, Fault> {
         let age_ms = self.age_ms(self.reported(place));
         if let (Place::Node(node), None) = (place, self.reported(place))
@@ -139,9 +133,6 @@ impl ReportErasure {
 }
 
 /// Returns the erasure deadline in milliseconds; 30 days by default.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn deadline_ms(view: &impl View) -> Result<u64, Fault> {
     Ok(setting::applied::<u64>(view, &DEADLINE)?.saturating_mul(1_000))
 }

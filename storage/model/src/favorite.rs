@@ -35,9 +35,6 @@ pub struct Unlike {
 /// or hidden.
 ///
 /// The sort key is the like's [`place`].
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn liked_by(
     view: &impl View,
     viewer: Option<UserId>,
@@ -58,9 +55,6 @@ pub fn liked_by(
 
 /// Returns the sequence number that positions the like in the user's list, even if it was removed.
 /// `None` if it never existed.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn place(view: &impl View, user: UserId, video: VideoId) -> Result<Option<u64>, Fault> {
     let standing = view.read(&key::Favorite { video, user })?;
     if standing.is_some() {

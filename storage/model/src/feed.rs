@@ -19,9 +19,6 @@ pub const FOLLOWS_MAX: usize = 2_000;
 ///
 /// The sort key is the publish time, which is unique. So a client that passes the last item's time as the next
 /// `bound` gets every video once.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn before(
     view: &impl View,
     viewer: Option<UserId>,
@@ -34,9 +31,6 @@ pub fn before(
 
 /// Returns a page of those `candidates`, each with its sort key, that a feed may show to `viewer`. They come from
 /// an index, which may be ahead of `view`.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn among(
     view: &impl View,
     viewer: Option<UserId>,
@@ -51,9 +45,6 @@ pub fn among(
 
 /// Returns whether the feed of `viewer` has all of these videos from a guest's feed, which have `labels`
 /// among them. If so, the two pages differ only in what the viewer likes and follows.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn is_like_guests(
     view: &impl View,
     viewer: UserId,
@@ -66,9 +57,6 @@ pub fn is_like_guests(
 }
 
 /// Returns the videos of the users that `viewer` follows, newest first. The sort key is the video's id.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn following(
     view: &impl View,
     viewer: UserId,
@@ -90,9 +78,6 @@ pub fn following(
 }
 
 /// Returns the newest video of `author` that is older than `after`, whether or not it is hidden.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn previous_by(
     view: &impl View,
     author: UserId,
@@ -141,9 +126,6 @@ pub struct Head {
 
 impl Head {
     /// Returns whether this head has the newest videos of `view`.
-    ///
-    /// # Errors
-    /// [`Fault`] when the state cannot be read.
     pub fn covers(&self, view: &impl View) -> Result<bool, Fault> {
         let is_known = newest(view)?.is_none_or(|newest| newest <= self.newest);
         Ok(is_known && revision(view)? == self.revision)
@@ -151,9 +133,6 @@ impl Head {
 
     /// Returns a head with the `keep` newest videos of `view`, which this one does not cover. Reads
     /// only the new ones, unless the revision differs.
-    ///
-    /// # Errors
-    /// [`Fault`] when the state cannot be read.
     pub fn advance(&self, view: &impl View, keep: usize) -> Result<Self, Fault> {
         let mut head = Self {
             newest: newest(view)?.unwrap_or_default(),
@@ -197,9 +176,6 @@ impl Head {
 }
 
 /// Like [`before`], for a view that `head` covers.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn before_by(
     head: &Head,
     view: &impl View,
@@ -213,9 +189,6 @@ pub fn before_by(
 }
 
 /// Returns the latest publish time in `view`.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn newest(view: &impl View) -> Result<Option<Timestamp>, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     Ok((totals.videos > 0).then_some(totals.newest))

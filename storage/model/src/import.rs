@@ -108,9 +108,6 @@ pub enum OldNoun {
 }
 
 /// Returns for each of the ids `old` whether such an object was imported.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn known(view: &impl View, noun: OldNoun, old: &[u64]) -> Result<Vec<bool>, Fault> {
     let keys = old.iter().map(|&old| noun.key(old));
     let found = view.read_many(keys)?;

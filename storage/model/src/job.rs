@@ -165,9 +165,6 @@ impl Job {
 }
 
 /// Returns a job, unless it is finished.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn get(view: &impl View, id: JobId) -> Result<Option<Job>, Fault> {
     view.read(&id.key())
 }
@@ -204,9 +201,6 @@ pub fn list(
 
 /// Returns a job that can be claimed. Authors take turns: the search begins after the author
 /// `previous`, and wraps around.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn next(view: &impl View, task: Task, previous: UserId) -> Result<Option<JobId>, Fault> {
     let now = time::request_time(view)?;
     for from in [previous.0.saturating_add(1), 0] {
@@ -221,9 +215,6 @@ pub fn next(view: &impl View, task: Task, previous: UserId) -> Result<Option<Job
 }
 
 /// Returns the nodes that count as transcoders at the request time `now`.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn transcoders(view: &impl View, now: Timestamp) -> Result<Transcoders, Fault> {
     let mut nodes = view.read(&key::Transcoding {})?.unwrap_or_default();
     nodes

@@ -39,9 +39,6 @@ pub enum Change {
 }
 
 /// Returns the number of entries.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn length(view: &impl View) -> Result<u64, Fault> {
     let latest = view.list::<key::Journal>((), None).next().transpose()?;
     Ok(latest.map_or(0, |(_, entry)| entry.number))
@@ -58,18 +55,12 @@ pub fn entries(view: &impl View, numbers: RangeInclusive<u64>) -> Result<Vec<Jou
 }
 
 /// Returns whether `entry` belongs to the history of `view`.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn contains(view: &impl View, entry: &JournalEntry) -> Result<bool, Fault> {
     Ok(view.read(&key_of(entry.number))?.as_ref() == Some(entry))
 }
 
 /// Returns the changes that apply `entries` to a restored state. Objects that it lacks are skipped. This is not
 /// a log command: it runs before the first node of the new cluster starts.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     let stamp = totals.stamped;

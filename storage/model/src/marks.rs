@@ -11,9 +11,6 @@ use crate::view::View;
 const LIST_FROM: usize = 8;
 
 /// Returns for each of `videos`, in the same order, whether `viewer` likes it.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn likes(view: &impl View, viewer: UserId, videos: &[VideoId]) -> Result<Vec<bool>, Fault> {
     among::<key::FavoriteBy, _, _>(view, viewer, videos, |video| key::Favorite {
         video,
@@ -22,9 +19,6 @@ pub fn likes(view: &impl View, viewer: UserId, videos: &[VideoId]) -> Result<Vec
 }
 
 /// Returns for each of `users`, in the same order, whether `viewer` follows them.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn follows(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<bool>, Fault> {
     // Most requests are for the viewer's own profile, and users cannot follow themselves.
     if users == [viewer] {
@@ -37,9 +31,6 @@ pub fn follows(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec
 }
 
 /// Returns for each of `users`, in the same order, whether they follow `viewer`.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn followed_by(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<bool>, Fault> {
     among::<key::Follower, _, _>(view, viewer, users, |follower| key::Follows {
         follower,
@@ -48,9 +39,6 @@ pub fn followed_by(view: &impl View, viewer: UserId, users: &[UserId]) -> Result
 }
 
 /// Returns the barrier between `viewer` and each of `users`, in the same order.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn barriers(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<Barrier>, Fault> {
     let mut found = vec![Barrier::default(); users.len()];
     if users == [viewer] {

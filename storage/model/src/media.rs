@@ -99,9 +99,6 @@ pub fn tag(file: &BlobRef) -> u64 {
 }
 
 /// Returns whether the video had a file or cover with this [`tag`] that was replaced.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn is_former(view: &impl View, video: VideoId, tag: u64) -> Result<bool, Fault> {
     view.has(&key::FormerFile { video, tag })
 }

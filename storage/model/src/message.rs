@@ -63,9 +63,6 @@ const FEW: u64 = 8;
 
 /// Returns messages between `me` and `peer` in ascending time, at most `limit`; `None` if the
 /// peer is missing or hidden.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn between(
     view: &impl View,
     me: UserId,

@@ -108,17 +108,11 @@ impl Hook {
 }
 
 /// Returns the target and the queue bounds of a webhook.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn webhook(view: &impl View, hook: Hook) -> Result<Webhook, Fault> {
     Ok(view.read(&hook.key())?.unwrap_or_default())
 }
 
 /// Returns the oldest `limit` events of a webhook, with their numbers.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn queued(
     view: &impl View,
     hook: Hook,

@@ -41,9 +41,6 @@ pub struct SetAvatar {
 }
 
 /// Returns the image of an avatar, if it is the current one of a user whom guests can see.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn current_avatar(view: &impl View, id: AvatarId) -> Result<Option<BlobRef>, Fault> {
     let AvatarId { user, tag } = id;
     let record = visibility::user(view, None, user)?;

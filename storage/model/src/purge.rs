@@ -131,9 +131,6 @@ pub fn pending(view: &impl View) -> impl Iterator<Item = Result<(PurgeId, Pendin
 
 /// Returns the log time of the oldest deletion whose purge is unfinished, including those that wait for a legal
 /// hold. Reads the whole queue.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn oldest(view: &impl View) -> Result<Option<Timestamp>, Fault> {
     pending(view).try_fold(None, |oldest: Option<Timestamp>, entry| {
         let queued = entry?.1.queued;
@@ -142,9 +139,6 @@ pub fn oldest(view: &impl View) -> Result<Option<Timestamp>, Fault> {
 }
 
 /// Returns the user for whose legal hold a purge waits, if any.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn hold(view: &impl View, id: PurgeId, pending: &Pending) -> Result<Option<UserId>, Fault> {
     let has_ended = pending.position == Position::default();
     let users = std::iter::once(id.owner).chain(pending.skipped.filter(|_| has_ended));
@@ -152,9 +146,6 @@ pub fn hold(view: &impl View, id: PurgeId, pending: &Pending) -> Result<Option<U
 }
 
 /// Returns a purge that does not have to wait. The search begins at the owner `from`, and wraps around.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn next(view: &impl View, part: Part, from: UserId) -> Result<Option<PurgeId>, Fault> {
     for entry in [from, UserId(0)]
         .into_iter()

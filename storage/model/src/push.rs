@@ -80,9 +80,6 @@ pub struct SettlePushes {
 }
 
 /// Returns the subscriptions of the unexpired sessions of `user`, oldest first.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn subscriptions(view: &impl View, user: UserId) -> Result<Vec<Subscription>, Fault> {
     let mut valid = Vec::new();
     for (session, subscription) in view.read(&key::PushOf { user })?.unwrap_or_default().0 {
@@ -94,9 +91,6 @@ pub fn subscriptions(view: &impl View, user: UserId) -> Result<Vec<Subscription>
 }
 
 /// Returns the bounds of the queue.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn bounds(view: &impl View) -> Result<PushBounds, Fault> {
     Ok(view.read(&key::PushQueue {})?.unwrap_or_default())
 }
@@ -112,9 +106,6 @@ pub fn queued(
 
 /// Returns the sender and the latest message of a conversation, if its message `id` is still unread. `None` also if
 /// `user` has replied, has muted the sender, or no longer sees the conversation.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn unread_message(
     view: &impl View,
     user: UserId,

@@ -57,17 +57,11 @@ impl Daily {
 }
 
 /// Returns the total size of the files that `user` has uploaded and not deleted.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn stored_bytes(view: &impl View, user: UserId) -> Result<u64, Fault> {
     Ok(view.read(&key::StoredBy { user })?.unwrap_or_default())
 }
 
 /// Returns what `user` did on the day of `now`.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn today(view: &impl View, user: UserId, now: Timestamp) -> Result<DailyUse, Fault> {
     let day = now.0 / DAY_MS;
     let stored = view.read(&key::UsedToday { user })?;

@@ -30,9 +30,6 @@ pub trait Read: View {
     }
 
     /// Returns whether `key` exists.
-    ///
-    /// # Errors
-    /// [`Fault`] when it could not be read.
     fn has<K: Key>(&self, key: &K) -> Result<bool, Fault> {
         Ok(self.get(&key.bytes())?.is_some())
     }

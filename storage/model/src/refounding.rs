@@ -15,9 +15,6 @@ use crate::timeline::StartTimeline;
 use crate::view::View;
 
 /// Returns the id of the node that founds the new cluster: one that the old cluster never used.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn founder(view: &impl View) -> Result<NodeId, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     Ok(NodeId(totals.nodes + 1))
@@ -28,9 +25,6 @@ pub fn founder(view: &impl View) -> Result<NodeId, Fault> {
 ///
 /// `identity` is the one of the new cluster; its epoch must be higher than the old one. `info` describes
 /// the [`founder`]. `is_continued`: the cluster keeps its id, and has lost no write.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn refound(
     view: &impl View,
     identity: &Identity,

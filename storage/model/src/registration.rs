@@ -105,9 +105,6 @@ pub fn check_admission(
 }
 
 /// Returns whether an account was ever created.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn has_users(view: &impl View) -> Result<bool, Fault> {
     Ok(view.read(&key::Watermarks {})?.unwrap_or_default().users > 0)
 }
@@ -126,18 +123,12 @@ pub fn check_name(view: &impl View, name: &NameForms) -> Result<(), Error> {
 }
 
 /// Returns the invitation with this code, which may have expired.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn invitation(view: &impl View, code: CodeHash) -> Result<Option<Invitation>, Fault> {
     let found = view.read(&invitation_key(code))?;
     Ok(found.filter(|it| it.code == code))
 }
 
 /// Returns the invitations that expire after `now`, newest first.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn invitations(view: &impl View, now: Timestamp) -> Result<Vec<Invitation>, Fault> {
     let listed = view.list::<key::Invited>((), None);
     let all = listed.map(|entry| entry.map(|(_, it)| it));
@@ -149,9 +140,6 @@ pub fn invitations(view: &impl View, now: Timestamp) -> Result<Vec<Invitation>, 
 
 /// Returns up to `limit` users whose forms may be missing, oldest first: those who were imported.
 /// The name of a deleted user is empty.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn unindexed_names(view: &impl View, limit: usize) -> Result<Vec<(UserId, String)>, Fault> {
     let from = key::UserById::prefix((indexed(view)? + 1) << SLOT_BITS);
     let listed = view.list_from::<key::UserById>((), from).take(limit);

@@ -45,9 +45,6 @@ pub struct RemoveFollower {
 /// Returns the users that `user` follows, latest first; `None` if the user is missing or hidden.
 ///
 /// The sort key is the follow's [`place`].
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn following(
     view: &impl View,
     viewer: Option<UserId>,
@@ -69,9 +66,6 @@ pub fn following(
 /// Returns the followers of `user`, latest first; `None` if the user is missing or hidden.
 ///
 /// The sort key is the follow's [`place`].
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn followers(
     view: &impl View,
     viewer: Option<UserId>,
@@ -91,9 +85,6 @@ pub fn followers(
 }
 
 /// Returns the users whose requests to follow `followee` await approval. The sort key is the user's id.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn requests(
     view: &impl View,
     followee: UserId,
@@ -111,9 +102,6 @@ pub fn requests(
 
 /// Returns the sequence number that positions a follow in both users' lists, even if the follow has
 /// ended. `None` if it never existed.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn place(view: &impl View, follower: UserId, followee: UserId) -> Result<Option<u64>, Fault> {
     let standing = view.read(&key::Follows { follower, followee })?;
     if standing.is_some() {

@@ -31,25 +31,16 @@ pub struct HoldBlobs {
 }
 
 /// Returns the holds of all backup locations.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn holds(view: &impl View) -> Result<Holds, Fault> {
     Ok(view.read(&key::BlobHolds {})?.unwrap_or_default())
 }
 
 /// Returns the log time at which the blob `key` was replaced; `None` if it was not, or is retired.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn since(view: &impl View, key: &str) -> Result<Option<Timestamp>, Fault> {
     view.read(&key::ReplacedBlob { key: key.into() })
 }
 
 /// Returns whether `key` is a replaced blob that a backup may reference.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn is_held(view: &impl View, key: &str) -> Result<bool, Fault> {
     let Some(replaced) = since(view, key)? else {
         return Ok(false);

@@ -187,18 +187,12 @@ pub fn split_node(name: &str) -> (&str, Option<NodeId>) {
 }
 
 /// Returns how often settings were changed. Each change has the next number as its revision.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn revision(view: &impl View) -> Result<u64, Fault> {
     let totals = view.read(&key::Watermarks {})?;
     Ok(totals.unwrap_or_default().revision)
 }
 
 /// Returns every setting that was ever changed, by its stored name. An empty value is the default.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn stored(view: &impl View) -> Result<BTreeMap<String, record::Setting>, Fault> {
     let listed = view.list::<key::Configured>((), None);
     listed
@@ -207,18 +201,12 @@ pub fn stored(view: &impl View) -> Result<BTreeMap<String, record::Setting>, Fau
 }
 
 /// Returns whether the setting `name` has a value for the whole cluster.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn is_set(view: &impl View, name: &str) -> Result<bool, Fault> {
     let stored = view.read(&key::Configured { name: name.into() })?;
     Ok(stored.is_some_and(|it| !it.value.is_empty()))
 }
 
 /// Returns the values that were set when `revision` was the latest, by their stored names.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn as_of(view: &impl View, revision: u64) -> Result<BTreeMap<String, String>, Fault> {
     let mut values = BTreeMap::new();
     for entry in view.list::<key::ConfiguredAt>((), None) {
@@ -233,9 +221,6 @@ pub fn as_of(view: &impl View, revision: u64) -> Result<BTreeMap<String, String>
 }
 
 /// Returns the latest value of a setting, by its stored name, that passes `test`.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn latest_that(
     view: &impl View,
     name: &str,

@@ -91,9 +91,6 @@ pub static SETTINGS: [SettingSpec; 12] = [
 ];
 
 /// Returns the value of one of [`SETTINGS`]; `None` if it is unset and has no default.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn value(view: &impl View, spec: &SettingSpec) -> Result<Option<String>, Fault> {
     let name = spec.name.to_owned();
     let stored = view.read(&key::Configured { name })?;
@@ -102,9 +99,6 @@ pub fn value(view: &impl View, spec: &SettingSpec) -> Result<Option<String>, Fau
 }
 
 /// Returns the limit that one of the `quota.` settings sets; `None` if there is none.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn limit(view: &impl View, spec: &SettingSpec) -> Result<Option<u64>, Fault> {
     let limit = value(view, spec)?.and_then(|value| value.parse().ok());
     Ok(limit.filter(|limit| *limit > 0))

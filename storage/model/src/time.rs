@@ -56,27 +56,18 @@ pub struct AdvanceClock {
 }
 
 /// Returns log time as of `view`. Tokens expire by it. Zero before the first command.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn log_time(view: &impl View) -> Result<Timestamp, Fault> {
     Ok(totals(view)?.clock)
 }
 
 /// Returns request time as of `view`. An entry node marks a new request with it, so that repeats
 /// are recognised. Zero before the first command.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn request_time(view: &impl View) -> Result<Timestamp, Fault> {
     Ok(totals(view)?.request_time)
 }
 
 /// Returns the stamp of the last command, which is what the leader's clock said then. Zero before the
 /// first command.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn last_stamp(view: &impl View) -> Result<Timestamp, Fault> {
     Ok(totals(view)?.stamped)
 }

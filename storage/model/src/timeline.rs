@@ -93,9 +93,6 @@ impl Default for Timeline {
 }
 
 /// Returns the timeline of `view`.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn current(view: &impl View) -> Result<Timeline, Fault> {
     Ok(view.read(&key::CurrentTimeline {})?.unwrap_or_default())
 }

@@ -51,9 +51,6 @@ pub struct SessionItem {
 
 /// Returns up to `limit` unexpired sessions of `user` in descending order of expiry time and id, starting
 /// below `before`. Reads at most [`SESSIONS_PER_USER_MAX`] keys.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn sessions(
     view: &impl View,
     user: UserId,
@@ -110,9 +107,6 @@ pub(crate) fn end_sessions(
 }
 
 /// Returns the user of a token that `view` knows and that has not expired by log time.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn user(view: &impl View, token: TokenHash) -> Result<Option<UserId>, Fault> {
     let mut reads = MultiGet::default();
     let session = reads.add([key::Session { token }]);

@@ -79,9 +79,6 @@ pub fn hour_of(time: Timestamp) -> u64 {
 }
 
 /// Returns the traffic from the hour `first` on.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn since(view: &impl View, first: u64) -> Result<TrafficSummary, Fault> {
     let mut summary = TrafficSummary::default();
     let from = key::FeedTraffic::prefix(first);

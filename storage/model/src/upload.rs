@@ -132,9 +132,6 @@ impl Upload {
 }
 
 /// Returns an upload of `user`, also a published one, unless it has expired at the log time `now`.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn get(
     view: &impl View,
     user: UserId,
@@ -146,9 +143,6 @@ pub fn get(
 }
 
 /// Returns the total size of the unfinished uploads of `user`: their declared lengths, or else their stored bytes.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn reserved_bytes(view: &impl View, user: UserId, now: Timestamp) -> Result<u64, Fault> {
     let own = list(view, user)?.into_iter().map(|(_, upload)| upload);
     let sizes = own.filter(|it| it.expires > now).map(|it| it.reserved());
@@ -157,9 +151,6 @@ pub fn reserved_bytes(view: &impl View, user: UserId, now: Timestamp) -> Result<
 
 /// Returns the bytes that unfinished uploads have announced but not sent, of those that expire after `expires_min`.
 /// Reads at most 1,000 uploads.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn expected_bytes(view: &impl View, expires_min: Timestamp) -> Result<u64, Fault> {
     let first = <key::UploadExpiry as key::Key>::prefix(expires_min);
     view.list_from::<key::UploadExpiry>((), first)

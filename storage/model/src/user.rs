@@ -114,9 +114,6 @@ pub fn canonical_name(name: &str) -> String {
 }
 
 /// Returns the profile of `user` as `viewer` sees it; `None` if it is missing or hidden.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn profile(
     view: &impl View,
     viewer: Option<UserId>,
@@ -130,9 +127,6 @@ pub fn profile(
 }
 
 /// Returns the profiles of `users` for `viewer`, in the same order, including hidden ones.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn profiles(
     view: &impl View,
     viewer: Option<UserId>,
@@ -240,9 +234,6 @@ pub(crate) fn set_standing(
 }
 
 /// Returns the account with this name, in any spelling that looks alike.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fault> {
     let Some(id) = named(view, name)? else {
         return Ok(None);
@@ -259,9 +250,6 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
 }
 
 /// Returns the user with this name, in any spelling that looks alike.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     let folded = canonical_name(name);
     view.read(&key::UserByName { folded })

@@ -98,9 +98,6 @@ impl VideoItem {
 }
 
 /// Returns a video as `viewer` sees it; `None` if it is missing or hidden.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn item(
     view: &impl View,
     viewer: Option<UserId>,
@@ -116,9 +113,6 @@ pub fn item(
 /// Returns the videos of `author` that `viewer` may see, newest first; `None` if the user is missing or hidden.
 ///
 /// The sort key is the video's id.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn published_by(
     view: &impl View,
     viewer: Option<UserId>,
@@ -138,18 +132,12 @@ pub fn published_by(
 }
 
 /// Returns the blobs of a video: video and cover.
-///
-/// # Errors
-/// [`Fault`] when this machine could not read its state.
 pub fn blobs(view: &impl View, id: VideoId) -> Result<Option<(BlobRef, BlobRef)>, Fault> {
     let record = view.read(&key::VideoById { video: id })?;
     Ok(record.map(|record| (record.video, record.cover)))
 }
 
 /// Returns the record of a video.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn record(view: &impl View, video: VideoId) -> Result<Option<record::Video>, Fault> {
     view.read(&key::VideoById { video })
 }

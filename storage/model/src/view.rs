@@ -10,9 +10,6 @@ pub type Pair = (Vec<u8>, Vec<u8>);
 /// A consistent, read-only view of the key space.
 pub trait View {
     /// Returns the value under `key`.
-    ///
-    /// # Errors
-    /// [`Fault`] when this machine could not read it.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault>;
 
     /// Like [`View::get`], for a key that is rarely read again: the engine need not cache it.
@@ -33,9 +30,6 @@ pub trait View {
     ) -> Box<dyn Iterator<Item = Result<Pair, Fault>> + 'a>;
 
     /// Returns the values under `keys`, in the same order. An engine may read them together.
-    ///
-    /// # Errors
-    /// [`Fault`] when this machine could not read one of them.
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
         keys.iter().map(|key| self.get(key)).collect()
     }
@@ -43,9 +37,6 @@ pub trait View {
     /// Returns all pairs under `prefix`, which is the tag of one of [`crate::adjacency::KINDS`] and
     /// an id. `None` if they are too many to pack, or were when the engine last read them. Then
     /// read single keys.
-    ///
-    /// # Errors
-    /// [`Fault`] when this machine could not read one of them.
     fn adjacency(&self, prefix: &[u8]) -> Result<Option<Adjacency>, Fault> {
         Adjacency::pack(self.scan(prefix, &[]), prefix.len())
     }

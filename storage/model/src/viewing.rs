@@ -93,14 +93,10 @@ pub enum TuneFeed {
     ClearHistory,
 }
 
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn progress(view: &impl View) -> Result<Progress, Fault> {
     Ok(view.read(&key::ViewProgress {})?.unwrap_or_default())
 }
 
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn preferences(view: &impl View, user: UserId) -> Result<Preferences, Fault> {
     Ok(view.read(&key::FeedOf { user })?.unwrap_or_default())
 }
@@ -115,9 +111,6 @@ pub fn batches(
 
 /// Returns how long a batch is stored, in milliseconds: 6 days with the default erasure deadline. A backup keeps it
 /// for another three quarters of the deadline at most, so a view is in no file when the deadline has passed.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn retention_ms(view: &impl View) -> Result<u64, Fault> {
     Ok((erasure::deadline_ms(view)? / 5).min(RETENTION_MS_MAX))
 }

@@ -265,9 +265,6 @@ pub fn standing(view: &impl View, user: UserId) -> Result<Standing, Fault> {
 }
 
 /// Returns the record of `user` if `viewer` may see it.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn user(
     view: &impl View,
     viewer: Option<UserId>,
@@ -291,9 +288,6 @@ pub(crate) fn user_and_viewpoint(
 }
 
 /// Returns the record of a video if `viewer` may see it in `context`.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn video(
     view: &impl View,
     viewer: Option<UserId>,

@@ -68,9 +68,6 @@ impl LocalBlobs {
     }
 
     /// Returns the blobs on the disk, after waiting for those that are being written.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub async fn unmoved(&self) -> Result<Vec<StoredBlob>, Error> {
         if self.is_moving() {
             drop(self.writers.write().await);
@@ -88,17 +85,11 @@ impl LocalBlobs {
 
     /// Returns the keys of the blobs that were written here and not confirmed since, with their age in seconds. Only
     /// such a blob is known to be left over from an interrupted upload if nothing references it.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub async fn unconfirmed(&self) -> Result<Vec<(String, u64)>, Error> {
         self.disk.unconfirmed().await
     }
 
     /// Records that the state has referenced the blob `key`.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub async fn confirm(&self, key: &str) -> Result<(), Error> {
         self.disk.confirm(key).await
     }

@@ -171,9 +171,6 @@ impl SegmentLog {
     }
 
     /// Returns whether a segment from before the last [`SegmentLog::seal`] is still on the disk.
-    ///
-    /// # Errors
-    /// When the directory cannot be read.
     pub fn has_sealed_segments(&self) -> io::Result<bool> {
         let shared = &self.inner.shared;
         let first = shared.sealed_below.load(Ordering::Relaxed);

@@ -77,9 +77,6 @@ impl Database {
     }
 
     /// Writes down which node the database belongs to.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub(super) fn set_owner(&self, owner: &DirectoryOwner) -> Result<(), Fault> {
         let what = "the owner of the state cannot be recorded";
         let encoded = postcard::to_stdvec(owner).map_err(|error| fault(what, &error))?;

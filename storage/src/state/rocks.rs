@@ -126,9 +126,6 @@ impl RocksState {
     /// Copies the state to the new directory `path`, for backups. [`RocksState::open`] can open it. On
     /// the same file system the copy consists of hard links. Returns a view of what was copied; commits
     /// go on meanwhile.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn checkpoint(&self, path: &Path) -> Result<MarkedView, Fault> {
         let what = "a checkpoint cannot be created";
         fs::create_dir(path).map_err(|error| fault(what, &error))?;

@@ -177,18 +177,12 @@ impl Process {
     }
 
     /// Returns all output so far.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
     pub fn log(&self) -> Result<String> {
         let log = &self.log;
         std::fs::read_to_string(log).with_context(|| format!("reading {}", log.display()))
     }
 
     /// Empties the log.
-    ///
-    /// # Errors
-    /// When the disk refuses.
     pub fn forget_log(&self) -> Result<()> {
         let file = OpenOptions::new().write(true).open(&self.log);
         let cut = file.and_then(|file: File| file.set_len(0));

@@ -194,9 +194,6 @@ impl Disk {
     }
 
     /// Returns the disk that the next process finds. The old process's handles fail from now on.
-    ///
-    /// # Errors
-    /// When the state cannot be read.
     pub(crate) fn reborn(&self, is_power_cut: bool) -> Result<Self, String> {
         let left = is_power_cut.then(|| self.platter.writes_left_by_power_cut());
         let log = match left {
@@ -214,9 +211,6 @@ impl Disk {
 
     /// Copies a dead process's disk. The copy gets its own `Watch`, because nodes on old copies
     /// break the other invariants.
-    ///
-    /// # Errors
-    /// When the state cannot be read.
     pub(crate) fn copy(&self) -> Result<Self, String> {
         let (log, state) = (self.log.memory().kill(), self.state.memory().crash());
         let (_, hash) = look(&state)?;

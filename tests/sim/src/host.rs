@@ -237,9 +237,6 @@ impl Host {
     }
 
     /// Ends the process at once. Only its disk remains.
-    ///
-    /// # Errors
-    /// When the disk cannot be read.
     pub(crate) fn kill(&mut self, is_power_cut: bool) -> Result<(), String> {
         self.ground.net.unplug(self.id);
         // Done first, so that the last actions of the tasks have no effect.

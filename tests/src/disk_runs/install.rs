@@ -64,9 +64,6 @@ pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Figures, Trou
 }
 
 /// The child process: installs two snapshots in turn until it is killed.
-///
-/// # Errors
-/// When the disk fails.
 pub fn for_ever(target: &Path, source: &Path) -> Result<(), Trouble> {
     let source = RocksState::create(source, &owner(2), options()).map_err(own_failure)?;
     let target = RocksState::open(target, &owner(1), options()).map_err(own_failure)?;

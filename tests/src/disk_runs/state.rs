@@ -141,9 +141,6 @@ fn open(dir: &Path) -> Result<RocksState, Trouble> {
 }
 
 /// The child process: commits until it is killed, makes some commits durable, and prints both.
-///
-/// # Errors
-/// When the disk fails.
 pub fn for_ever(dir: &Path, seed: u64) -> Result<(), Trouble> {
     let state = RocksState::open(dir, &owner(1), options()).map_err(own_failure)?;
     let (done, _) = contents(&state)?;

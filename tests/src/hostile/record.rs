@@ -68,9 +68,6 @@ impl Record {
 
     /// Writes the last inputs into `dir`, a file each: `requests-001` is the last request before the first
     /// fault was noticed, `requests-002` the one before it.
-    ///
-    /// # Errors
-    /// When the disk refuses.
     pub fn save(&self, dir: &Path) -> io::Result<()> {
         std::fs::create_dir_all(dir)?;
         for (name, kind) in &self.0.lock().kinds {

@@ -24,9 +24,6 @@ const UNPUBLISHED_MAX: Duration = Duration::from_secs(3_600);
 impl Sweeper {
     /// Confirms new files, and deletes those of interrupted uploads. If space `is_short`, also deletes released files
     /// without their grace period. It does not list the videos, so it can run every few seconds.
-    ///
-    /// # Errors
-    /// When the disk or the log fails.
     pub async fn reclaim(&self, disk: &LocalBlobs, is_short: bool) -> Result<(), Error> {
         let age_min = if is_short {
             self.age_min.min(UNPUBLISHED_MAX)
@@ -75,9 +72,6 @@ impl Sweeper {
     }
 
     /// Returns the files that belong to nothing in the state, in the order of their keys. No sweep deletes them.
-    ///
-    /// # Errors
-    /// When the disk fails, or the state cannot be read.
     pub async fn unknown_files(&self, disk: &LocalBlobs) -> Result<Vec<StoredBlob>, Error> {
         // In this order, because a file is marked before it appears, and is in the state before its marker is removed.
         let files = disk.unmoved().await?;

@@ -17,17 +17,11 @@ const OPTIONAL: [&str; 4] = ["renewing.json", "founding.json", "former.json", ST
 
 impl DataDirectory {
     /// Moves log, state and identity to `damaged-N`, so that they can be examined later.
-    ///
-    /// # Errors
-    /// When the directory cannot be written.
     pub(crate) fn set_aside(&self) -> Result<PathBuf> {
         self.move_aside(&REQUIRED)
     }
 
     /// Returns the directories with corrupt data that no operator has removed.
-    ///
-    /// # Errors
-    /// When the directory cannot be read.
     pub(crate) fn kept_damage(&self) -> Result<Vec<PathBuf>> {
         let mut kept = Vec::new();
         for entry in fs::read_dir(&self.path).context("reading the data directory")? {
@@ -41,9 +35,6 @@ impl DataDirectory {
     }
 
     /// Replaces the node by the one in `new`, a directory below this one. Returns where the old files are.
-    ///
-    /// # Errors
-    /// When the directory cannot be written.
     pub(crate) fn replace_node(&self, new: &Path) -> Result<PathBuf> {
         fs::rename(new, self.path.join(REPAIRED))?;
         self.sync()?;

@@ -23,9 +23,6 @@ pub(crate) struct LogTally {
 impl LogTally {
     /// Reads the lines that are new in `folder`, and returns the problems of the last day by kind. Waits for the
     /// disk.
-    ///
-    /// # Errors
-    /// When the disk refuses.
     pub(crate) fn count(
         &mut self,
         folder: &Path,

@@ -34,8 +34,6 @@ pub struct Tuning {
 }
 
 impl Tuning {
-    /// # Errors
-    /// [`Fault`] when the state cannot be read.
     pub fn read(view: &impl View) -> Result<Self, Fault> {
         let value = |row: usize| site::limit(view, &SETTINGS[row]).map(Option::unwrap_or_default);
         Ok(Self {

@@ -175,9 +175,6 @@ pub fn get(view: &impl View, id: u64) -> Result<ActionItem, Fault> {
 }
 
 /// Returns up to `limit` entries of the audit log, or of its part about `user`: latest first, after `after`.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn audit_log(
     view: &impl View,
     user: Option<UserId>,

@@ -70,9 +70,6 @@ impl Queue {
     }
 
     /// Reads the entry `id`, which [`Queue::ids`] returned. The caller has checked that `viewer` is a moderator.
-    ///
-    /// # Errors
-    /// [`Fault`] if the state cannot be read.
     pub fn item(
         self,
         view: &impl View,
@@ -130,9 +127,6 @@ impl Queue {
 }
 
 /// Counts users, videos and bytes. Reads every user and video, so it must not run on a request's thread.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn census(view: &impl View) -> Result<Census, Fault> {
     let mut census = Census::default();
     for entry in view.list::<key::UserById>((), None) {

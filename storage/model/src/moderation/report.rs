@@ -108,9 +108,6 @@ impl CaseStatus {
 }
 
 /// Returns the report `id`.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn get(view: &impl View, id: u64) -> Result<Option<ReportItem>, Fault> {
     let report = view.read(&key::ReportById { report: id })?;
     report.map(|report| item(view, id, report)).transpose()

@@ -34,9 +34,6 @@ pub struct NotificationItem {
 }
 
 /// Returns the notifications of `user` with ids below `before`, latest first.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn list(
     view: &impl View,
     user: UserId,
@@ -54,9 +51,6 @@ pub fn list(
 }
 
 /// Returns the notification `id` of `user`, unless it is missing or hidden.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn get(view: &impl View, user: UserId, id: u64) -> Result<Option<NotificationItem>, Fault> {
     let page = list(view, user, Some(id.saturating_add(1)), 1)?;
     Ok(page.into_iter().find(|it| it.id == id))
@@ -64,9 +58,6 @@ pub fn get(view: &impl View, user: UserId, id: u64) -> Result<Option<Notificatio
 
 /// Returns the first `limit` notifications of `user` that have changed after the sequence number `after`, in the
 /// order of their last changes. Uploads are included even if they are turned off.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn changed_since(
     view: &impl View,
     user: UserId,
@@ -83,17 +74,11 @@ pub fn changed_since(
 }
 
 /// Returns a sequence number that no stored notification exceeds, and every later change does.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn head(view: &impl View) -> Result<u64, Fault> {
     Ok(view.read(&key::Watermarks {})?.unwrap_or_default().sequence)
 }
 
 /// Returns the number of unread notifications that [`list`] shows.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn unread_count(view: &impl View, user: UserId) -> Result<u64, Fault> {
     let (summary, mut count) = (settings(view, user)?, 0);
     for group in unread(view, user)? {
@@ -104,9 +89,6 @@ pub fn unread_count(view: &impl View, user: UserId) -> Result<u64, Fault> {
 }
 
 /// Returns the settings of `user`, and how many notifications are stored.
-///
-/// # Errors
-/// [`Fault`] if the state cannot be read.
 pub fn settings(view: &impl View, user: UserId) -> Result<Summary, Fault> {
     let summary = view.read(&key::NotificationSummary { user })?;
     Ok(summary.unwrap_or_default())

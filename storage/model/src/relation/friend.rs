@@ -34,9 +34,6 @@ pub struct FriendItem {
 ///
 /// In the user's own list, friends with the latest message come first, then the latest friendships.
 /// Another user's list shows the latest friendships first, and no messages.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn friends(
     view: &impl View,
     viewer: UserId,
@@ -48,9 +45,6 @@ pub fn friends(
 
 /// Like [`friends`], but continues after the friend `after`, from the position that this friend has now or
 /// would have. If the two never had a [`friendship_place`], the list begins again.
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn friends_after(
     view: &impl View,
     viewer: UserId,
@@ -144,9 +138,6 @@ fn all_friends_after(
 
 /// Returns the current or former position of a friendship in both users' lists. `None` unless both
 /// follows have a [`place`].
-///
-/// # Errors
-/// [`Fault`] when the state cannot be read.
 pub fn friendship_place(
     view: &impl View,
     one: UserId,

@@ -117,9 +117,6 @@ impl Store {
     }
 
     /// Returns a view of the committed state.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn view(&self) -> Result<SharedView> {
         Ok(self.state.read()?.view)
     }

@@ -31,9 +31,6 @@ pub struct World {
 
 impl World {
     /// Reads the ids, which are in ascending order.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn read(view: &SharedView) -> Result<Self> {
         let users = view.list::<key::UserById>((), None);
         let videos = view.list::<key::VideoById>((), None);
